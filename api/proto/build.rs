@@ -68,6 +68,7 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
         let places = [("Record", "record"), ("Code", "code"), ("Link", "link")];
         let said = places.iter().find(|(_, option)| !text(&call, option).is_empty());
         let place = match said {
+            _ if is(&call, "replica") => "Place::Anywhere".to_owned(),
             Some((place, option)) => format!("Place::{place}({})", field(&text(&call, option))),
             None if !text(&call, "payment").is_empty() => {
                 format!("Place::Record(paid_for({}))", field(&text(&call, "payment")))
@@ -103,7 +104,7 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
         writeln!(
             table,
             "    Call {{ service: {:?}, name: {:?}, path: \"/{}/{}\", roles: &{:?}, verb: {:?}, route: {:?}, body: {:?}, response_body: {:?}, \
-             record: {record:?}, creates: {:?}, operation: {:?}, request: {:?}, response: {:?} }},",
+             record: {record:?}, creates: {:?}, line_token: {}, operation: {:?}, request: {:?}, response: {:?} }},",
             method.parent_service().full_name(),
             method.name(),
             method.parent_service().full_name(),
@@ -114,6 +115,7 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
             http("body"),
             http("response_body"),
             text(&call, "creates"),
+            is(&call, "line_token"),
             text(&call, "operation"),
             request.full_name(),
             response.full_name(),

@@ -78,6 +78,9 @@ pub struct Arguments {
     /// What a unit costs in flash-sale, in won. Orders are paid then, and one payment in ten is declined.
     #[arg(long, default_value_t = 0)]
     pub price: u64,
+    /// Sales: measures `echo` and `schedule` first, for --seconds each, and reports rates as ratios to theirs.
+    #[arg(long)]
+    pub compare: bool,
     /// Handlers at once in each process of gift executors.
     #[arg(long)]
     pub handlers: Option<usize>,
@@ -123,6 +126,12 @@ pub enum Scenario {
     FlashSale,
     /// A million requests of 300,000 users for 100,000 coupons; a third of them are repeated.
     CouponRush,
+    /// A million users come to a line that takes 110,000; they poll, and 6,000 at a time choose among 100,000 seats.
+    TicketOpening,
+    /// 200,000 orders of random seats, of which 95 % are never paid.
+    SeatChurn,
+    /// One flash sale after the other, while their leader is killed every --seconds, --kills times.
+    SaleFailover,
 }
 
 impl Scenario {
@@ -147,6 +156,9 @@ impl Scenario {
             Self::Valentine => "valentine",
             Self::FlashSale => "flash-sale",
             Self::CouponRush => "coupon-rush",
+            Self::TicketOpening => "ticket-opening",
+            Self::SeatChurn => "seat-churn",
+            Self::SaleFailover => "sale-failover",
         }
     }
 
@@ -159,7 +171,7 @@ impl Scenario {
             Self::Schedule | Self::ScheduleStream | Self::ScheduleBatch | Self::Burst | Self::Lateness => false,
             Self::Churn | Self::Mixed | Self::Soak => false,
             // Codes need a key, which all nodes share.
-            Self::FlashSale | Self::CouponRush => true,
+            Self::FlashSale | Self::CouponRush | Self::TicketOpening | Self::SeatChurn | Self::SaleFailover => true,
         }
     }
 }

@@ -66,6 +66,18 @@ pub enum Bug {
     DrawsEveryTurn,
     /// A gift that is passed on keeps the code its earlier holder has seen.
     KeepsOldCode,
+    /// Units of unpaid orders count as free.
+    SellsHeldUnits,
+    /// Time frees a seat while its payment is under way.
+    FreesSeatBeingPaid,
+    /// A line admits users without counting the offers it has made.
+    ForgetsOffers,
+    /// A user with priority takes an offer back from the normal queue.
+    PriorityPushesBack,
+    /// A wallet does not know a debit that comes again.
+    MovesMoneyEveryTime,
+    /// Only the first step of a line is scheduled.
+    OffersNeverEnd,
     /// An executor says that a provider was not reached when it was, and gave no answer.
     TakesSilenceForAbsence,
     /// An executor that is told that a message may be on its way sends it without looking.
@@ -78,7 +90,7 @@ pub enum Bug {
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 32] = [
+    pub const ALL: [Bug; 38] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -107,6 +119,12 @@ impl Bug {
         Bug::LeaseByOpenraft,
         Bug::DrawsEveryTurn,
         Bug::KeepsOldCode,
+        Bug::SellsHeldUnits,
+        Bug::FreesSeatBeingPaid,
+        Bug::ForgetsOffers,
+        Bug::PriorityPushesBack,
+        Bug::MovesMoneyEveryTime,
+        Bug::OffersNeverEnd,
         Bug::TakesSilenceForAbsence,
         Bug::SendsAgainUnseen,
         Bug::ForgetsTimeOut,

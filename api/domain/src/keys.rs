@@ -44,10 +44,26 @@ pub const UNPAID: u8 = 0x91;
 pub const BUYER: u8 = 0x92;
 /// (namespace, user, newest first) → order, for lists.
 pub const ORDER_OF_USER: u8 = 0x93;
+/// (namespace, sale, item, seat) → who has it. Free seats have no row.
+pub const SEAT: u8 = 0x94;
+/// (namespace, sale, user) → place in the line.
+pub const PLACE: u8 = 0x95;
 /// (namespace, hash of the voucher's code) → voucher.
 pub const VOUCHER: u8 = 0x96;
+/// (namespace, user) → wallet.
+pub const WALLET: u8 = 0x97;
 /// (namespace, sale, order) → nothing: orders that wait for a human.
 pub const ORDER_ATTENTION: u8 = 0x98;
+/// (namespace, sale) → the counters of its line.
+pub const LINE: u8 = 0x99;
+/// (namespace, user, id) → the first answer to a charge, a debit or a refund.
+pub const WALLET_MOVEMENT: u8 = 0x9a;
+/// (namespace) → counter of won in all wallets.
+pub const WALLET_TOTAL: u8 = 0x9b;
+/// (namespace, sale, order) → since when it is being paid: orders whose payment is UNKNOWN.
+pub const ORDER_UNKNOWN: u8 = 0x9c;
+/// (namespace, provider, outcome) → counter of payments of orders.
+pub const PAYMENT_OUTCOMES: u8 = 0x9d;
 
 fn table(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
@@ -74,15 +90,18 @@ fn named(tag: u8, namespace: &str, name: &[u8]) -> Vec<u8> {
     key
 }
 
-/// First key of a namespace in a table, and the first one behind it.
-pub fn namespace_range(tag: u8, namespace: &str) -> (Vec<u8>, Vec<u8>) {
-    let from = table(tag, namespace);
+/// All keys that begin with a text and its zero byte: the first, and the first one behind them.
+fn range(from: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
     let mut to = from.clone();
-    // The zero byte behind the namespace.
     if let Some(last) = to.last_mut() {
         *last = 1;
     }
     (from, to)
+}
+
+/// First key of a namespace in a table, and the first one behind it.
+pub fn namespace_range(tag: u8, namespace: &str) -> (Vec<u8>, Vec<u8>) {
+    range(table(tag, namespace))
 }
 
 /// The namespace in a key of any table.
@@ -187,13 +206,7 @@ pub fn terminal(namespace: &str, shop: &str, id: &str) -> Vec<u8> {
 
 /// First key of a shop's terminals, and the first one behind them.
 pub fn terminals(namespace: &str, shop: &str) -> (Vec<u8>, Vec<u8>) {
-    let from = terminal(namespace, shop, "");
-    let mut to = from.clone();
-    // The zero byte behind the shop.
-    if let Some(last) = to.last_mut() {
-        *last = 1;
-    }
-    (from, to)
+    range(terminal(namespace, shop, ""))
 }
 
 /// A sale.
@@ -201,37 +214,31 @@ pub fn sale(namespace: &str, id: &str) -> Vec<u8> {
     named(SALE, namespace, id.as_bytes())
 }
 
-fn of_sale(tag: u8, namespace: &str, sale: &str, name: &str) -> Vec<u8> {
+fn pair(tag: u8, namespace: &str, owner: &str, name: &str) -> Vec<u8> {
     let mut key = table(tag, namespace);
-    text(&mut key, sale);
+    text(&mut key, owner);
     key.extend_from_slice(name.as_bytes());
     key
 }
 
 /// First key of a sale in one of the tables that begin with it, and the first one behind them.
 pub fn within_sale(tag: u8, namespace: &str, sale: &str) -> (Vec<u8>, Vec<u8>) {
-    let from = of_sale(tag, namespace, sale, "");
-    let mut to = from.clone();
-    // The zero byte behind the sale.
-    if let Some(last) = to.last_mut() {
-        *last = 1;
-    }
-    (from, to)
+    range(pair(tag, namespace, sale, ""))
 }
 
 /// An item of a sale.
 pub fn item_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
-    of_sale(ITEM, namespace, sale, item)
+    pair(ITEM, namespace, sale, item)
 }
 
 /// What became of an item; without one, the newest tally of the sale.
 pub fn counts_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
-    of_sale(COUNTS, namespace, sale, item)
+    pair(COUNTS, namespace, sale, item)
 }
 
 /// An order.
 pub fn order(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
-    of_sale(ORDER, namespace, sale, id)
+    pair(ORDER, namespace, sale, id)
 }
 
 /// An order that ends then unless it is paid.
@@ -243,7 +250,7 @@ pub fn unpaid(namespace: &str, sale: &str, item: &str, end: Timestamp, order: &s
 
 /// The first order of an item that ends at this time or later, if it is not paid.
 pub fn unpaid_from(namespace: &str, sale: &str, item: &str, end: Timestamp) -> Vec<u8> {
-    let mut key = of_sale(UNPAID, namespace, sale, "");
+    let mut key = pair(UNPAID, namespace, sale, "");
     text(&mut key, item);
     key.extend_from_slice(&end.as_millis().to_be_bytes());
     key
@@ -257,11 +264,11 @@ pub fn end_of_unpaid(key: &[u8], from: &[u8]) -> Option<Timestamp> {
 
 /// An order that waits for a human.
 pub fn order_attention(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
-    of_sale(ORDER_ATTENTION, namespace, sale, id)
+    pair(ORDER_ATTENTION, namespace, sale, id)
 }
 
-/// Sale and order in a key of [`order_attention`].
-pub fn order_needing_attention(key: &[u8]) -> (String, String) {
+/// The two texts behind the namespace in a key of [`order_attention`] or [`payment_outcomes`].
+pub fn pair_of(key: &[u8]) -> (String, String) {
     let mut parts = key.get(1..).unwrap_or_default().split(|byte| *byte == 0).skip(1);
     // Neither has a byte that keys write in another way.
     let mut part = || String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
@@ -270,7 +277,7 @@ pub fn order_needing_attention(key: &[u8]) -> (String, String) {
 
 /// What a user has of an item.
 pub fn buyer(namespace: &str, sale: &str, item: &str, user: &str) -> Vec<u8> {
-    let mut key = of_sale(BUYER, namespace, sale, "");
+    let mut key = pair(BUYER, namespace, sale, "");
     text(&mut key, item);
     key.extend_from_slice(user.as_bytes());
     key
@@ -303,6 +310,54 @@ pub fn orders_of_user(namespace: &str, user: &str, before: u64) -> (Vec<u8>, Vec
 /// The voucher with a code.
 pub fn voucher(namespace: &str, hash: &[u8]) -> Vec<u8> {
     named(VOUCHER, namespace, hash)
+}
+
+/// A seat that is held or sold.
+pub fn seat(namespace: &str, sale: &str, item: &str, seat: &str) -> Vec<u8> {
+    let mut key = pair(SEAT, namespace, sale, "");
+    text(&mut key, item);
+    key.extend_from_slice(seat.as_bytes());
+    key
+}
+
+/// First key of an item's seats, and the first one behind them.
+pub fn seats(namespace: &str, sale: &str, item: &str) -> (Vec<u8>, Vec<u8>) {
+    range(seat(namespace, sale, item, ""))
+}
+
+/// The counters of a line.
+pub fn line(namespace: &str, sale: &str) -> Vec<u8> {
+    named(LINE, namespace, sale.as_bytes())
+}
+
+/// A user's place in a line.
+pub fn place(namespace: &str, sale: &str, user: &str) -> Vec<u8> {
+    pair(PLACE, namespace, sale, user)
+}
+
+/// An order whose payment is UNKNOWN.
+pub fn order_unknown(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
+    pair(ORDER_UNKNOWN, namespace, sale, id)
+}
+
+/// How many payments of orders had this outcome.
+pub fn payment_outcomes(namespace: &str, provider: &str, outcome: &str) -> Vec<u8> {
+    pair(PAYMENT_OUTCOMES, namespace, provider, outcome)
+}
+
+/// A wallet.
+pub fn wallet(namespace: &str, user: &str) -> Vec<u8> {
+    named(WALLET, namespace, user.as_bytes())
+}
+
+/// A movement of a wallet.
+pub fn wallet_movement(namespace: &str, user: &str, id: &str) -> Vec<u8> {
+    pair(WALLET_MOVEMENT, namespace, user, id)
+}
+
+/// What is in all wallets.
+pub fn wallet_total(namespace: &str) -> Vec<u8> {
+    table(WALLET_TOTAL, namespace)
 }
 
 #[cfg(test)]

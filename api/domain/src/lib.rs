@@ -15,6 +15,7 @@ pub mod party;
 pub mod payment;
 pub mod product;
 pub mod refusal;
+pub mod remote;
 pub mod results;
 pub mod sale;
 pub mod secret;
@@ -22,6 +23,7 @@ pub mod shop;
 pub mod stored;
 pub mod subject;
 pub mod triggers;
+pub mod wallet;
 
 mod business;
 mod context;
@@ -29,12 +31,14 @@ mod reads;
 mod repeat;
 mod reply;
 mod text;
+mod user;
 
 pub use business::{Answered, Business, Own};
 pub use command::{Command, Kind};
 pub use context::Context;
 pub use refusal::{Detail, Reason, Refusal};
 pub use reply::Reply;
+pub use user::check_user;
 
 use bytes::Bytes;
 use prost::Message;
@@ -70,8 +74,18 @@ impl Domain for Domains {
         match (triggers::Business::of(id), triggers::parse(id)) {
             (Some(triggers::Business::Gift), Some(trigger)) => gift::given_up(&mut cx, id, &trigger),
             (Some(triggers::Business::Order), Some(trigger)) => sale::given_up(&mut cx, id, &trigger),
+            (Some(triggers::Business::Sale), Some(trigger)) => sale::timer_given_up(&mut cx, id, &trigger),
             // Operators who were not told that a terminal is locked see it in the list of terminals.
-            (Some(triggers::Business::Gift | triggers::Business::Order | triggers::Business::Shop) | None, _) => Ok(()),
+            (
+                Some(
+                    triggers::Business::Gift
+                    | triggers::Business::Order
+                    | triggers::Business::Sale
+                    | triggers::Business::Shop,
+                )
+                | None,
+                _,
+            ) => Ok(()),
         }
     }
 }

@@ -22,6 +22,7 @@ pub(crate) enum Asked {
     ResolvePayment = 25,
     ResolveRefund = 26,
     RetryRefund = 27,
+    CancelOrder = 28,
 }
 
 /// The entry that decided something, and its time. Zeros: those of the entry that asks.

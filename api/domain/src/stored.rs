@@ -62,6 +62,16 @@ pub(crate) fn scan<M: Message + Default>(
     broken.map_or(Ok(found), Err)
 }
 
+/// All counters of a table, with their keys.
+pub(crate) fn counters(rows: &dyn Read, table: u8) -> Result<Vec<(Vec<u8>, i64)>, StoreError> {
+    let mut found = Vec::new();
+    rows.scan(&[table], &[table + 1], &mut |key, value| {
+        found.push((key.to_vec(), scheduler::overlay::decode_counter(value)));
+        ControlFlow::Continue(())
+    })?;
+    Ok(found)
+}
+
 pub(crate) fn of_value<M: Message + Default>(
     row: &'static str,
     value: Option<Bytes>,

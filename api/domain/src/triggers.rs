@@ -13,19 +13,24 @@ use crate::subject;
 
 /// Topic of pure changes of state, run by the node itself.
 pub const INTERNAL: &str = "bosingak.internal";
+/// Topic of steps to another partition ([`remote`](crate::remote)), run by the node itself.
+pub const REMOTE: &str = "bosingak.remote";
 /// Topic of payments to be confirmed.
 pub const PAYMENT_CONFIRM: &str = "payment.confirm";
 /// Topic of payments whose fate is not known.
 pub const PAYMENT_QUERY: &str = "payment.query";
 /// Topic of payments to be given back.
 pub const PAYMENT_REFUND: &str = "payment.refund";
+/// Topic of payments to be given back in part.
+pub const PAYMENT_REFUND_PART: &str = "payment.refund-part";
 /// Topic of gifts to be sent.
 pub const GIFT_SEND: &str = "gift.send";
 /// Topic of gifts of which it is not known whether they were sent.
 pub const GIFT_FIND: &str = "gift.find";
 
 /// Whose a trigger is. All have ids that clients cannot make: `bosingak.gift.{GIFT}.PURPOSE.NUMBER`, `bosingak.shop.{SHOP}.PURPOSE.NUMBER`,
-/// `bosingak.order.{SALE}.ORDER.PURPOSE.NUMBER`. What stands in the braces puts the trigger into the partition of its subject.
+/// `bosingak.order.{SALE}.ORDER.PURPOSE.NUMBER`, `bosingak.sale.{SALE}.PURPOSE.NUMBER`.
+/// What stands in the braces puts the trigger into the partition of its subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Business {
     /// A gift's.
@@ -34,11 +39,13 @@ pub enum Business {
     Shop,
     /// An order's.
     Order,
+    /// A sale's, or that of its line.
+    Sale,
 }
 
 impl Business {
     /// All of them.
-    pub const ALL: [Business; 3] = [Business::Gift, Business::Shop, Business::Order];
+    pub const ALL: [Business; 4] = [Business::Gift, Business::Shop, Business::Order, Business::Sale];
 
     /// Whose the trigger with this id is; `None`: a client's, or the server's own.
     pub fn of(id: &str) -> Option<Business> {
@@ -51,6 +58,7 @@ impl Business {
             Business::Gift => "bosingak.gift.{",
             Business::Shop => "bosingak.shop.{",
             Business::Order => "bosingak.order.{",
+            Business::Sale => "bosingak.sale.{",
         }
     }
 }
@@ -76,11 +84,17 @@ pub enum Purpose {
     Notify,
     /// Let an order that is not paid fail.
     End,
+    /// Admit the first users of a line, or delete what is left of an old sale.
+    Tend,
+    /// End old offers to enter.
+    Offer,
+    /// End a place in a line.
+    EndPlace,
 }
 
 impl Purpose {
     /// All of them.
-    pub const ALL: [Purpose; 9] = [
+    pub const ALL: [Purpose; 12] = [
         Purpose::Pay,
         Purpose::Query,
         Purpose::Send,
@@ -90,6 +104,9 @@ impl Purpose {
         Purpose::Expire,
         Purpose::Notify,
         Purpose::End,
+        Purpose::Tend,
+        Purpose::Offer,
+        Purpose::EndPlace,
     ];
 
     /// As it stands in ids.
@@ -104,12 +121,18 @@ impl Purpose {
             Purpose::Expire => "expire",
             Purpose::Notify => "notify",
             Purpose::End => "end",
+            Purpose::Tend => "tend",
+            Purpose::Offer => "offer",
+            Purpose::EndPlace => "end-place",
         }
     }
 
     /// Whether it does what time does to a gift or an order, which no command of an operator does instead.
     pub fn is_clock(self) -> bool {
-        matches!(self, Purpose::Remind | Purpose::Expire | Purpose::End)
+        matches!(
+            self,
+            Purpose::Remind | Purpose::Expire | Purpose::End | Purpose::Tend | Purpose::Offer | Purpose::EndPlace
+        )
     }
 }
 
@@ -128,6 +151,7 @@ pub struct Named {
 pub fn id(subject: &str, purpose: Purpose, number: u64) -> String {
     let purpose = purpose.name();
     match subject::order_of(subject) {
+        Some((sale, "")) => format!("{}{sale}}}.{purpose}.{number}", Business::Sale.prefix()),
         Some((sale, order)) => format!("{}{sale}}}.{order}.{purpose}.{number}", Business::Order.prefix()),
         None => format!("{}{subject}}}.{purpose}.{number}", Business::Gift.prefix()),
     }
@@ -148,6 +172,7 @@ pub fn parse(id: &str) -> Option<Named> {
             let (order, rest) = rest.split_once('.')?;
             (subject::of_order(first, order), rest)
         }
+        Business::Sale => (subject::of_sale(first), rest),
         Business::Shop => return None,
     };
     let (name, number) = rest.split_once('.')?;
@@ -194,6 +219,7 @@ pub(crate) fn plan(cx: &mut Context<'_, '_, '_, '_>, planned: Planned<'_>) -> Re
 fn labels(subject: &str) -> Vec<Label> {
     let label = |key: &str, value: &str| Label { key: key.to_owned(), value: value.to_owned() };
     match subject::order_of(subject) {
+        Some((sale, "")) => vec![label("sale", sale)],
         Some((sale, order)) => vec![label("order", order), label("sale", sale)],
         None => vec![label("gift", subject)],
     }
@@ -208,8 +234,8 @@ pub(crate) fn plan_internal(
     payload: Vec<u8>,
 ) -> Result<String, DomainError> {
     let retry = retry(100, 1_000, 60_000);
-    // Others wait for the units of an order. A midnight of gifts that expire does not hold them up.
-    let class = if purpose == Purpose::End { Class::High } else { Class::Normal };
+    // Others wait for the units of an order, or for a place. A midnight of gifts that expire does not hold them up.
+    let class = if subject::order_of(subject).is_some() { Class::High } else { Class::Normal };
     plan(cx, Planned { subject, purpose, topic: INTERNAL, due, local: None, payload, class, retry })
 }
 
@@ -238,7 +264,8 @@ mod tests {
 
     #[test]
     fn ids_are_read_back_and_others_are_not() {
-        for (subject, purpose) in Purpose::ALL.into_iter().flat_map(|purpose| [("g-1", purpose), ("s-1=o_2", purpose)])
+        for (subject, purpose) in
+            Purpose::ALL.into_iter().flat_map(|purpose| [("g-1", purpose), ("s-1=o_2", purpose), ("s-1=", purpose)])
         {
             let named = Named { subject: subject.into(), purpose, number: u64::MAX };
             let id = id(subject, purpose, u64::MAX);

@@ -29,6 +29,7 @@ mod render;
 mod symbols;
 mod templates;
 mod texts;
+pub mod trial;
 mod view;
 
 pub use check::{CODE_MAX, CONTACT_MAX, Error, MESSAGE_MAX, NAME_MAX, NEW_NAME_MAX, check_image};

@@ -25,6 +25,8 @@ pub struct Call {
     pub record: &'static str,
     /// The field of the request with the id of what is created, if something is.
     pub creates: &'static str,
+    /// Over HTTP a line token stands for an API key.
+    pub line_token: bool,
     /// What the OpenAPI description calls it; empty: the name of the method.
     pub operation: &'static str,
     /// Full name of the request.

@@ -58,6 +58,8 @@ impl Cluster {
                 values.set("gift.key_file", key.display().to_string(), Origin::Flag);
             }
             let mut config = Config::check(&values)?;
+            config.trial_page = true;
+            config.wallet_enabled |= values.is_default("wallet.enabled");
             let bound = Listeners::bind(&config).await?;
             let addresses = bound.addresses()?;
             // Where links lead unless somebody said otherwise: to the first node, whatever its port.

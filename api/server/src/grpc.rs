@@ -2,31 +2,26 @@
 
 use std::time::Duration;
 
-use axum::extract::{Request, State};
-use axum::middleware::Next;
-use axum::response::Response;
-use client::gathered::Gathered;
-use futures::StreamExt;
 use proto::admin::v1::cluster_service_server::ClusterServiceServer;
 use proto::gift::v1::gift_service_server::GiftServiceServer;
+use proto::sale::v1::sale_service_server::SaleServiceServer;
 use proto::v1::executor_service_server::ExecutorServiceServer;
 use proto::v1::scheduler_service_server::SchedulerServiceServer;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use tonic::service::{Routes, RoutesBuilder};
-use tonic::transport::Server;
-use tonic::transport::server::TcpIncoming;
+use tonic::service::RoutesBuilder;
 use tonic_health::ServingStatus;
 
 use crate::node::Node;
 use crate::services::Services;
-use crate::{calls, canary, http};
+use crate::{accept, calls, canary, http};
 
 /// How often health is looked at.
 const HEALTH_EVERY: Duration = Duration::from_millis(500);
 
 /// Serves clients until `closing`, then finishes the calls under way.
-pub async fn serve(node: Node, listener: TcpListener, closing: CancellationToken) {
+pub async fn serve(services: Services, listener: TcpListener, closing: CancellationToken) {
+    let node = services.node.clone();
     let size = node.config().message_bytes_max;
     let (reporter, health) = tonic_health::server::health_reporter();
     let reflection = tonic_reflection::server::Builder::configure()
@@ -40,26 +35,13 @@ pub async fn serve(node: Node, listener: TcpListener, closing: CancellationToken
             None
         }
     };
-    let services = Services::new(node.clone());
-    let mut server = Server::builder()
-        .tcp_nodelay(true)
-        .http2_keepalive_interval(Some(Duration::from_secs(20)))
-        .http2_keepalive_timeout(Some(Duration::from_secs(10)))
-        // Hundreds of callers share one connection; the defaults of 64 KiB make them wait for each other.
-        .initial_stream_window_size(Some(1 << 20))
-        .initial_connection_window_size(Some(16 << 20))
-        .max_concurrent_streams(Some(16_384))
-        // Those who speak HTTP/1.1 are told apart by the first bytes of a connection.
-        .accept_http1(true);
-    if let Some(age) = node.config().connection_age_max {
-        server = server.max_connection_age(age).max_connection_age_grace(Duration::from_secs(30));
-    }
     let mut routes = RoutesBuilder::default();
     routes
         .add_service(health)
         .add_service(SchedulerServiceServer::new(services.clone()).max_decoding_message_size(size))
         .add_service(ExecutorServiceServer::new(services.clone()).max_decoding_message_size(size))
         .add_service(GiftServiceServer::new(services.clone()))
+        .add_service(SaleServiceServer::new(services.clone()))
         .add_service(ClusterServiceServer::new(services.clone()));
     if let Some(reflection) = reflection {
         routes.add_service(reflection);
@@ -75,28 +57,13 @@ pub async fn serve(node: Node, listener: TcpListener, closing: CancellationToken
     } else {
         merged
     };
-    let merged = merged.layer(axum::middleware::from_fn_with_state(node.clone(), tell_time));
-    let router = server.add_routes(Routes::from(merged));
-    let incoming = TcpIncoming::from(listener).with_nodelay(Some(true));
-    // Answers that are ready together leave together.
-    let incoming = incoming.map(|accepted| accepted.map(Gathered::new));
-    let serving = router.serve_with_incoming_shutdown(incoming, closing.clone().cancelled_owned());
+    // Around the keys: a browser asks for leave without one, and has to be able to read a refusal.
+    let merged = http::allow_origins(merged, &node.config().allowed_origins);
     tokio::select! {
-        result = serving => {
-            if let Err(error) = result {
-                tracing::error!(%error, "the client port failed");
-            }
-        }
+        () = accept::serve(node.clone(), merged, listener, closing) => {}
         () = report_health(node.clone(), reporter) => {}
         () = node.keys().keep_reading() => {}
     }
-}
-
-/// Adds the time to an answer: callers put it into their request ids.
-async fn tell_time(State(node): State<Node>, request: Request, next: Next) -> Response {
-    let mut response = next.run(request).await;
-    response.headers_mut().insert(proto::TIME_HEADER, node.present().as_millis().into());
-    response
 }
 
 /// The process as a whole serves; scheduling needs a leader of every partition, executing at least one known leader.

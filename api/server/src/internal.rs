@@ -8,18 +8,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use prost::Message;
-use scheduler::dispatcher::{Done, HeldLease, Hello, Outcome, OutcomeResult, Verdict};
+use scheduler::dispatcher::{Delivery, Done, HeldLease, Hello, Outcome, OutcomeResult, Verdict};
 use scheduler::record::{Topic, Trigger};
 use tokio::sync::{oneshot, watch};
 
 use crate::dispatch::{self, Event, Handle, Outbound};
 use crate::feed::{Feed, Progress};
 
-/// Executor of internal triggers.
-pub const EXECUTOR: &str = "bosingak.internal";
 /// Triggers of a namespace that may be undecided.
 const IN_FLIGHT_MAX: u32 = 4_096;
 /// How long to wait before a session that ended is opened again.
@@ -27,13 +25,27 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Completes internal triggers of a partition until dropped.
 pub async fn run(partition: u32, feed: &Feed, dispatcher: watch::Receiver<Option<Handle>>) {
-    let serve = |namespace| serve(partition, namespace, dispatcher.clone());
-    for_each_namespace(feed.progress(), || feed.topics(), serve).await;
+    // The payload is the command.
+    let work = |_, _, business| std::future::ready(Done::Success { business });
+    execute(partition, feed, dispatcher, domain::triggers::INTERNAL, work).await;
 }
 
-/// Serves every namespace that has internal triggers, from when its topic exists.
+/// Is the executor of a topic of the node's own, under the topic's name, until dropped. `work` gets namespace, id and payload.
+pub(crate) async fn execute<F: Future<Output = Done>>(
+    partition: u32,
+    feed: &Feed,
+    dispatcher: watch::Receiver<Option<Handle>>,
+    topic: &'static str,
+    work: impl Fn(Arc<str>, String, Bytes) -> F,
+) {
+    let serve = |namespace| serve(partition, namespace, dispatcher.clone(), topic, &work);
+    for_each_namespace(feed.progress(), topic, || feed.topics(), serve).await;
+}
+
+/// Serves every namespace that has the topic with this name, from when it exists.
 async fn for_each_namespace<F: Future<Output = ()>>(
     mut progress: watch::Receiver<Progress>,
+    name: &str,
     topics: impl Fn() -> Arc<Vec<Topic>>,
     serve: impl Fn(Arc<str>) -> F,
 ) {
@@ -41,7 +53,7 @@ async fn for_each_namespace<F: Future<Output = ()>>(
     let mut sessions = FuturesUnordered::new();
     loop {
         let seen = topics();
-        for topic in seen.iter().filter(|topic| topic.name == domain::triggers::INTERNAL) {
+        for topic in seen.iter().filter(|topic| topic.name == name) {
             if served.insert(topic.namespace.clone()) {
                 sessions.push(serve(topic.namespace.as_str().into()));
             }
@@ -62,27 +74,39 @@ async fn for_each_namespace<F: Future<Output = ()>>(
 }
 
 /// Serves one namespace, in one session after another.
-async fn serve(partition: u32, namespace: Arc<str>, mut dispatcher: watch::Receiver<Option<Handle>>) {
+async fn serve<F: Future<Output = Done>>(
+    partition: u32,
+    namespace: Arc<str>,
+    mut dispatcher: watch::Receiver<Option<Handle>>,
+    topic: &str,
+    work: &impl Fn(Arc<str>, String, Bytes) -> F,
+) {
     loop {
         let Ok(handle) = dispatcher.wait_for(Option::is_some).await.map(|handle| handle.clone()) else {
             // Without a dispatcher the term is about to end.
             return std::future::pending().await;
         };
         if let Some(handle) = handle {
-            session(partition, &namespace, &handle).await;
+            session(partition, &namespace, &handle, topic, work).await;
         }
         tokio::time::sleep(PAUSE).await;
     }
 }
 
-async fn session(partition: u32, namespace: &Arc<str>, dispatcher: &Handle) {
+async fn session<F: Future<Output = Done>>(
+    partition: u32,
+    namespace: &Arc<str>,
+    dispatcher: &Handle,
+    topic: &str,
+    work: &impl Fn(Arc<str>, String, Bytes) -> F,
+) {
     let (outbound, mut outbox) = dispatch::outbox();
     let (reply, welcome) = oneshot::channel();
-    let executor: Arc<str> = EXECUTOR.into();
+    let executor: Arc<str> = topic.into();
     let hello = Hello {
         executor: executor.clone(),
         namespace: namespace.clone(),
-        topics: vec![domain::triggers::INTERNAL.into()],
+        topics: vec![topic.into()],
         in_flight_max: IN_FLIGHT_MAX,
         held: Vec::new(),
         bytes_max: usize::MAX,
@@ -92,41 +116,41 @@ async fn session(partition: u32, namespace: &Arc<str>, dispatcher: &Handle) {
         return;
     }
     let Ok(welcome) = welcome.await else { return };
-    while let Some(outbound) = outbox.recv().await {
-        match outbound {
-            Outbound::Deliveries(deliveries) => {
-                let count = deliveries.len() as u32;
-                let outcomes = deliveries.into_iter().map(|delivery| Outcome {
-                    sequence: delivery.row.position.generation.number(),
-                    result: command_of(&delivery.row.value),
-                    lease: HeldLease {
-                        namespace: delivery.topic.namespace.clone(),
-                        id: delivery.row.id,
-                        generation: delivery.row.position.generation,
-                        token: delivery.token,
-                        attempt: delivery.row.attempt,
-                    },
-                });
-                let report = Event::Report(welcome.session, executor.clone(), outcomes.collect());
-                for event in [report, Event::Credit(welcome.session, count)] {
+    let mut running = FuturesUnordered::new();
+    loop {
+        tokio::select! {
+            outbound = outbox.recv() => match outbound {
+                Some(Outbound::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|one| outcome(one, work))),
+                Some(Outbound::Results(results)) => results.iter().for_each(|result| told(partition, namespace, result)),
+                Some(Outbound::Assigned { .. } | Outbound::Extended(_)) => {}
+                Some(Outbound::GoAway { .. }) | None => return,
+            },
+            Some(first) = running.next() => {
+                let mut outcomes = vec![first];
+                outcomes.extend(std::iter::from_fn(|| running.next().now_or_never().flatten()));
+                let credit = Event::Credit(welcome.session, outcomes.len() as u32);
+                for event in [Event::Report(welcome.session, executor.clone(), outcomes), credit] {
                     if dispatcher.tell(partition, event).await.is_err() {
                         return;
                     }
                 }
             }
-            Outbound::Results(results) => results.iter().for_each(|result| told(partition, namespace, result)),
-            Outbound::GoAway { .. } => return,
-            Outbound::Assigned { .. } | Outbound::Extended(_) => {}
         }
     }
 }
 
-/// The payload is the command.
-fn command_of(value: &Bytes) -> Done {
-    match Trigger::decode(value.clone()) {
-        Ok(trigger) => Done::Success { business: trigger.payload },
+async fn outcome<F: Future<Output = Done>>(
+    delivery: Delivery,
+    work: &impl Fn(Arc<str>, String, Bytes) -> F,
+) -> Outcome {
+    let (row, namespace) = (delivery.row, delivery.topic.namespace.clone());
+    let result = match Trigger::decode(row.value.clone()) {
+        Ok(trigger) => work(namespace.clone(), row.id.to_string(), trigger.payload).await,
         Err(error) => Done::Fail { error: error.to_string() },
-    }
+    };
+    let generation = row.position.generation;
+    let lease = HeldLease { namespace, id: row.id, generation, token: delivery.token, attempt: row.attempt };
+    Outcome { sequence: generation.number(), result, lease }
 }
 
 /// A domain never refuses its own: what has nothing left to do is a success.
@@ -167,7 +191,7 @@ mod tests {
             }
         };
         tokio::select! {
-            () = for_each_namespace(quiet, topics, serve) => {}
+            () = for_each_namespace(quiet, domain::triggers::INTERNAL, topics, serve) => {}
             namespace = told.recv() => assert_eq!(namespace.as_deref(), Some("shop")),
             () = turns => panic!("nobody serves it"),
         }

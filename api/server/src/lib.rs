@@ -1,5 +1,6 @@
 //! The service: gRPC and HTTP/JSON in front, the composed state machine behind, and the clock.
 
+mod accept;
 pub mod admin;
 pub mod alarms;
 mod answers;
@@ -30,6 +31,7 @@ pub mod late;
 pub mod lateness;
 pub mod leader_clock;
 pub mod levels;
+mod limit;
 pub mod local_time;
 pub mod logs;
 pub mod machine;
@@ -44,6 +46,7 @@ pub mod product;
 pub mod proposer;
 pub mod records;
 pub mod recount;
+mod remote;
 pub mod routing;
 pub mod rows;
 mod sale;
@@ -56,3 +59,4 @@ pub mod time_rules;
 pub mod validate;
 pub mod vault;
 pub mod verify;
+mod wallet;

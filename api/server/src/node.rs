@@ -26,7 +26,7 @@ use crate::partition::Partition;
 use crate::peers::Drained;
 use crate::recount::Recounter;
 use crate::vault::Vault;
-use crate::{admin, alarms, canary, grpc, peers, routing, services};
+use crate::{admin, alarms, canary, grpc, peers, remote, routing, services};
 
 /// How often figures that nobody pushes are collected.
 const FIGURES_EVERY: Duration = Duration::from_secs(2);
@@ -329,8 +329,10 @@ impl Server {
                 }
             });
         };
+        let services = services::Services::new(node.clone());
         for partition in node.partitions() {
             until_closing(Box::pin(partition.clone().run()));
+            until_closing(Box::pin(remote::run(services.clone(), partition.clone())));
         }
         let (raft, clock) = (node.raft().clone(), node.clock().clone());
         until_closing(Box::pin(peers::ask(raft, clock, node.partitions().to_vec(), node.drained().clone())));
@@ -339,7 +341,7 @@ impl Server {
         until_closing(Box::pin(figures(node.clone())));
         until_closing(Box::pin(guard_disk(node.clone())));
         until_closing(Box::pin(services::topics::reconcile(node.clone())));
-        serving.0.spawn(grpc::serve(node.clone(), listeners.client, serving.1.clone()));
+        serving.0.spawn(grpc::serve(services, listeners.client, serving.1.clone()));
         serving.0.spawn(admin::serve(node.clone(), listeners.admin, metrics, serving.1.clone()));
 
         let server = Server { node: node.clone(), addresses, serving, working };
@@ -379,7 +381,8 @@ impl Server {
     pub async fn fatal(&self) -> String {
         let mut fatal = self.node.raft().fatal();
         loop {
-            if let Some(reason) = fatal.borrow_and_update().clone() {
+            let reason = fatal.borrow_and_update().clone();
+            if let Some(reason) = reason {
                 return reason;
             }
             if fatal.changed().await.is_err() {

@@ -163,6 +163,11 @@ impl Partition {
         self.0.dispatcher.borrow().clone()
     }
 
+    /// Follows the dispatcher from term to term.
+    pub(crate) fn dispatchers(&self) -> watch::Receiver<Option<dispatch::Handle>> {
+        self.0.dispatcher.subscribe()
+    }
+
     /// Waits for the dispatcher while this node leads.
     ///
     /// # Errors
@@ -172,7 +177,8 @@ impl Partition {
         let mut handle = self.0.dispatcher.subscribe();
         let mut leadership = self.0.group.leadership();
         loop {
-            if let Some(handle) = handle.borrow_and_update().clone() {
+            let current = handle.borrow_and_update().clone();
+            if let Some(handle) = current {
                 return Ok(handle);
             }
             if self.elsewhere(&leadership.borrow_and_update()).is_some() {

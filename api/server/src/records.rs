@@ -44,6 +44,11 @@ impl Records {
 }
 
 impl Waiting {
+    /// How many others wait for the same record.
+    pub fn others(&self) -> usize {
+        self.records.lock().get(&self.key).map_or(0, |told| told.receiver_count() - 1)
+    }
+
     /// Ends when the record has changed since this was called last, or since the waiting began.
     pub async fn changed(&mut self) {
         // The sender is kept as long as somebody waits.

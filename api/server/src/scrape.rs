@@ -14,7 +14,7 @@ use crate::canary;
 use crate::metrics as m;
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::sale;
+use crate::{remote, sale, wallet};
 
 /// The figures of a node, in the text format of Prometheus.
 pub async fn page(node: &Node) -> String {
@@ -27,6 +27,10 @@ pub async fn page(node: &Node) -> String {
     capacity(&mut page, &led).await;
     sale::figures(&mut page, &led);
     sale::attention(&mut page, &led);
+    sale::payments(&mut page, &led);
+    sale::readiness(&mut page, node).await;
+    wallet::figures(&mut page, &led);
+    remote::figures(&mut page, &led);
     page.text
 }
 

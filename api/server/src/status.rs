@@ -113,6 +113,14 @@ reasons! {
     LimitReached = "LIMIT_REACHED", FailedPrecondition;
     /// Fewer units are left than were asked for.
     SoldOut = "SOLD_OUT", FailedPrecondition;
+    /// The sale has a waiting line, and the user is not inside.
+    NotAdmitted = "NOT_ADMITTED", PermissionDenied;
+    /// As many users wait as the line takes.
+    LineFull = "LINE_FULL", FailedPrecondition;
+    /// Somebody else has a seat that was asked for; seats says which.
+    SeatTaken = "SEAT_TAKEN", FailedPrecondition;
+    /// The gift card has less than was asked for; balanceWon says how much.
+    InsufficientBalance = "INSUFFICIENT_BALANCE", FailedPrecondition;
 }
 
 impl Reason {
@@ -507,6 +515,10 @@ mod tests {
                 "CLOSED",
                 "LIMIT_REACHED",
                 "SOLD_OUT",
+                "NOT_ADMITTED",
+                "LINE_FULL",
+                "SEAT_TAKEN",
+                "INSUFFICIENT_BALANCE",
             ]
         );
         for (reason, text, code, meaning) in REASONS {

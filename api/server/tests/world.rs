@@ -265,7 +265,7 @@ async fn done(
                 payment::refund_outcome::Kind::Done
             };
             let (kind, error) = (kind.into(), refusal.unwrap_or_default());
-            let outcome = payment::RefundOutcome { payment: work.payment, kind, error };
+            let outcome = payment::RefundOutcome { payment: work.payment, kind, error, ..Default::default() };
             Ok(Some(any("bosingak.payment.v1.RefundOutcome", &outcome)))
         }
         "gift.send" => {

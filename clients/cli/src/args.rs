@@ -100,6 +100,12 @@ pub enum Command {
     /// What users show in shops to get what they ordered.
     #[command(subcommand, visible_alias = "vouchers")]
     Voucher(sale::voucher::Verb),
+    /// The waiting line of a sale.
+    #[command(subcommand)]
+    Line(sale::line::Verb),
+    /// Prepaid money of users.
+    #[command(subcommand, visible_alias = "wallets")]
+    Wallet(crate::wallet::Verb),
     /// The virtual clock of a development server.
     #[command(subcommand)]
     Clock(clock::Verb),
@@ -127,6 +133,11 @@ impl Command {
             Command::Order(_) => {
                 Some(("`bosingak sale list`, `bosingak order list --user ID`", "`bosingak order get SALE ID`"))
             }
+            Command::Line(_) => Some((
+                "`bosingak sale list`, `bosingak line join SALE --user ID`",
+                "`bosingak line get SALE --user ID`",
+            )),
+            Command::Wallet(_) => Some(("`bosingak wallet get USER`", "`bosingak wallet get USER`")),
             Command::Voucher(_) => Some(("the code as it was printed", "`bosingak voucher get`")),
             // The gift is new: what is not there is the product.
             Command::Gift(verb) if matches!(**verb, gift::Verb::Reserve(_)) => Some(("`bosingak product list`", shows)),

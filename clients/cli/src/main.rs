@@ -24,9 +24,11 @@ mod product;
 mod sale;
 mod shop;
 mod table;
+mod text_file;
 mod top;
 mod topic;
 mod trigger;
+mod wallet;
 mod when;
 
 use std::io::{IsTerminal, Write};
@@ -124,6 +126,8 @@ async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
         Command::Sale(verb) => sale::run(context, verb).await,
         Command::Order(verb) => sale::order::run(context, verb).await,
         Command::Voucher(verb) => sale::voucher::run(context, verb).await,
+        Command::Line(verb) => sale::line::run(context, verb).await,
+        Command::Wallet(verb) => wallet::run(context, verb).await,
         Command::Clock(verb) => clock::run(context, verb).await,
         Command::ApiKey(_) | Command::Completion { .. } | Command::Version | Command::Top(_) => Ok(0),
     }

@@ -176,17 +176,18 @@ fn moment_of(text: &str) -> Result<prost_types::Timestamp, Failure> {
 }
 
 fn table(report: &ReconcileResponse) -> Table {
-    let mut table = Table::new(&["DAY", "CAPTURED", "HELD", "IN TRANSIT", "DELIVERED", "REFUNDED"]);
+    let mut table = Table::new(&["DAY", "CAPTURED", "HELD", "IN TRANSIT", "DELIVERED", "REFUNDED", "IN WALLETS"]);
     let mut row = |label: String, balance: &Balance| {
-        let [captured, held, in_transit, delivered, refunded] = [
+        let [captured, held, in_transit, delivered, refunded, wallet] = [
             balance.captured_won,
             balance.held_won,
             balance.in_transit_won,
             balance.delivered_won,
             balance.refunded_won,
+            balance.wallet_won,
         ]
         .map(money::grouped);
-        table.row([label, captured, held, in_transit, delivered, refunded]);
+        table.row([label, captured, held, in_transit, delivered, refunded, wallet]);
     };
     for day in &report.days {
         row(day.date.clone(), &day.change.unwrap_or_default());
@@ -223,8 +224,8 @@ mod tests {
         let report = ReconcileResponse { total: Some(change), days, ..ReconcileResponse::default() };
         let text = table(&report).to_string();
         let lines: Vec<_> = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).collect();
-        assert_eq!(lines[1], ["2027-02-14", "4,500", "0", "0", "-4,500", "9,000"]);
-        assert_eq!(lines[2], ["in", "all", "4,500", "0", "0", "-4,500", "9,000"]);
+        assert_eq!(lines[1], ["2027-02-14", "4,500", "0", "0", "-4,500", "9,000", "0"]);
+        assert_eq!(lines[2], ["in", "all", "4,500", "0", "0", "-4,500", "9,000", "0"]);
     }
 
     #[test]

@@ -197,7 +197,8 @@ impl AsyncWrite for Gathered {
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        match self.outbox.lock().ended {
+        let ended = self.outbox.lock().ended;
+        match ended {
             Some(Err(kind)) => Poll::Ready(Err(kind.into())),
             _ => Poll::Ready(Ok(())),
         }

@@ -5,6 +5,7 @@
 //! | `payment.confirm` | `PayWork` | [`ConfirmPayment`] | `PaymentOutcome` |
 //! | `payment.query` | `PayWork` | [`QueryPayment`] | `PaymentOutcome` |
 //! | `payment.refund` | `RefundWork` | [`RefundPayment`] | `RefundOutcome` |
+//! | `payment.refund-part` | `RefundWork` | [`RefundPart`] | `RefundOutcome` |
 //! | `gift.send` | `SendWork` | [`SendGift`] | `Sent`, `SendLater`, `SendUnknown` |
 //! | `gift.find` | `SendWork` | [`FindGift`] | `SendFound` |
 //! | `notify.kakao`, `.sms`, `.email`, `.push`, `.operator` | `Notice` | [`Notify`] | `Told` |
@@ -24,6 +25,7 @@ mod payments;
 mod person;
 mod query;
 mod refund;
+mod refund_part;
 mod result;
 mod send;
 mod texts;
@@ -40,13 +42,14 @@ pub use notify::Notify;
 pub use payments::Payments;
 pub use query::QueryPayment;
 pub use refund::RefundPayment;
+pub use refund_part::RefundPart;
 pub use send::SendGift;
 pub use texts::{Subject, TEMPLATE_FIELDS, TemplateConfig, Templates};
 
 use crate::builder::Builder;
 use crate::providers::message::Language;
 
-/// Topics about money.
+/// Topics about money. [`Services::register`] adds `payment.refund-part` to `payment.refund`.
 pub const PAYMENT_TOPICS: [&str; 3] = ["payment.confirm", "payment.query", "payment.refund"];
 /// Topics about messages.
 pub const MESSAGE_TOPICS: [&str; 7] =
@@ -97,7 +100,9 @@ impl Services {
         match topic {
             "payment.confirm" => builder.handler(topic, ConfirmPayment::new(payments)),
             "payment.query" => builder.handler(topic, QueryPayment::new(payments)),
-            "payment.refund" => builder.handler(topic, RefundPayment::new(payments)),
+            "payment.refund" => builder
+                .handler(topic, RefundPayment::new(payments.clone()))
+                .handler("payment.refund-part", RefundPart::new(payments)),
             "gift.send" => builder.handler(topic, SendGift::new(client, messengers, templates, settle)),
             "gift.find" => builder.handler(topic, FindGift::new(client, messengers, settle)),
             topic if MESSAGE_TOPICS.contains(&topic) => {

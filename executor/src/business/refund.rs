@@ -75,9 +75,9 @@ async fn look(work: &RefundWork, provider: Arc<dyn PaymentProvider>, error: Stri
     }
 }
 
-/// Won that are still to be given back, or why nothing is to be done now.
-fn balance(work: &RefundWork, said: QueryOutcome) -> Result<u64, Outcome> {
-    let (captured, left) = match said {
+/// Won that were captured and won that the provider still holds, or why nothing is to be done now.
+pub(super) fn held(work: &RefundWork, said: QueryOutcome) -> Result<(u64, u64), Outcome> {
+    Ok(match said {
         QueryOutcome::Done(captured) => (captured.amount_won, captured.amount_won),
         QueryOutcome::Cancelled { captured, remaining_won, .. } => (captured.amount_won, remaining_won),
         // The books say that it was captured, and the provider that it was not.
@@ -88,7 +88,12 @@ fn balance(work: &RefundWork, said: QueryOutcome) -> Result<u64, Outcome> {
             return Err(payments::later(None, "the provider does not find the payment".to_owned()));
         }
         QueryOutcome::Unknown { error } => return Err(payments::later(None, error)),
-    };
+    })
+}
+
+/// Won that are still to be given back, or why nothing is to be done now.
+fn balance(work: &RefundWork, said: QueryOutcome) -> Result<u64, Outcome> {
+    let (captured, left) = held(work, said)?;
     match left {
         0 => Err(done(work)),
         left if left > work.amount_won => {
@@ -108,17 +113,18 @@ fn balance(work: &RefundWork, said: QueryOutcome) -> Result<u64, Outcome> {
     }
 }
 
-fn done(work: &RefundWork) -> Outcome {
-    RefundOutcome { payment: work.payment.clone(), kind: Kind::Done.into(), ..Default::default() }.report()
+pub(super) fn done(work: &RefundWork) -> Outcome {
+    RefundOutcome { payment: work.payment.clone(), kind: Kind::Done.into(), part: work.part, ..Default::default() }
+        .report()
 }
 
-fn refuse(work: &RefundWork, error: String) -> Outcome {
+pub(super) fn refuse(work: &RefundWork, error: String) -> Outcome {
     let error = payments::cut(error);
-    RefundOutcome { payment: work.payment.clone(), kind: Kind::Refused.into(), error }.report()
+    RefundOutcome { payment: work.payment.clone(), kind: Kind::Refused.into(), part: work.part, error }.report()
 }
 
 /// As providers take it: not empty, on one line, not too long.
-fn reason(text: &str) -> String {
+pub(super) fn reason(text: &str) -> String {
     let line = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(REASON_CHARS_MAX);
     let line = line.collect::<String>();
     if line.trim().is_empty() { "refund".to_owned() } else { line }

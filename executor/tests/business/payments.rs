@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use executor::business::{ConfirmPayment, QueryPayment, RefundPayment};
+use executor::business::{ConfirmPayment, QueryPayment, RefundPart, RefundPayment};
 use executor::providers::payment::{Cancel, CancelOutcome, PaymentProvider};
 use executor::providers::toss::{self, Toss};
 use executor::{Handler, Outcome};
@@ -53,6 +53,7 @@ impl World {
             amount_won: WON,
             reason: "the gift was cancelled".into(),
             idempotency_key: format!("default/{order}/1/refund"),
+            ..Default::default()
         }
     }
 
@@ -347,5 +348,39 @@ async fn what_was_given_back_by_hand_counts() {
     assert_eq!(outcome.kind(), refund_outcome::Kind::Refused);
     assert_eq!(outcome.error, "10000 of 10000 won are left at the provider, 9999 in the books");
     assert_eq!(world.ledger().3, WON);
+    world.close().await;
+}
+
+/// Red when a partial refund is made twice after a lost answer, or a balance that somebody else has changed is passed over.
+#[tokio::test]
+async fn a_part_goes_back_once_and_the_balance_decides() {
+    let world = World::open().await;
+    let whole = world.captured("order-1").await;
+    let refund = async |part: u32, balance_won: u64, attempt: u32| {
+        world.fakes.toss().clock().advance(SignedDuration::from_secs(1));
+        let work = RefundWork {
+            part,
+            balance_won,
+            amount_won: 2_000,
+            idempotency_key: format!("refund-{part}"),
+            ..whole.clone()
+        };
+        RefundPart::new(world.services.payments.clone()).handle(delivery("payment.refund-part", &work, attempt)).await
+    };
+    world.switch(Switch::new(NAME, Mode::ResetAfterAccept).call("cancel").reach(Reach::Next(1))).await;
+    for attempt in [1, 1, 2] {
+        let outcome = result::<RefundOutcome>(&refund(1, 10_000, attempt).await);
+        assert_eq!((outcome.kind(), outcome.part, world.ledger().3), (refund_outcome::Kind::Done, 1, 2_000));
+    }
+    let failing =
+        |status, code| Switch::new(NAME, Mode::Fail(Failure::new(status, code))).call("cancel").reach(Reach::Next(1));
+    world.switch(failing(500, "FAILED_INTERNAL_SYSTEM_PROCESSING")).await;
+    retry(refund(2, 8_000, 1).await);
+    assert_eq!(refunded(&refund(2, 8_000, 2).await), refund_outcome::Kind::Done);
+    world.switch(failing(403, "EXCEED_MAX_REFUND_DUE")).await;
+    assert_eq!(refunded(&refund(3, 6_000, 1).await), refund_outcome::Kind::Refused);
+    world.by_hand(&whole.payment_key, 500).await;
+    assert_eq!(refunded(&refund(3, 6_000, 2).await), refund_outcome::Kind::Refused);
+    assert_eq!(world.ledger(), (1, WON, 3, 4_500));
     world.close().await;
 }

@@ -75,7 +75,8 @@ impl Net {
     /// Cuts every connection of a node; new ones are refused.
     pub fn kill(&self, name: &str) {
         self.nodes.lock().unwrap().remove(name);
-        for wire in self.wires.lock().unwrap().remove(name).unwrap_or_default() {
+        let wires = self.wires.lock().unwrap().remove(name).unwrap_or_default();
+        for wire in wires {
             wire.abort();
         }
     }
@@ -190,7 +191,8 @@ impl ExecutorService for Node {
         &self,
         request: Request<Streaming<WorkRequest>>,
     ) -> Result<Response<Pin<Box<dyn Stream<Item = Result<WorkResponse, Status>> + Send>>>, Status> {
-        if let Some(status) = self.refusal.lock().unwrap().clone() {
+        let refusal = self.refusal.lock().unwrap().clone();
+        if let Some(status) = refusal {
             return Err(status);
         }
         let mut requests = request.into_inner();

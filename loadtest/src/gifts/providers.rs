@@ -158,7 +158,8 @@ fn listen(
                 Said::Payment { order, key } => answer(waiting, order, Ok(key.to_owned())),
                 Said::NoPayment { order, reason } => answer(waiting, order, Err(reason.to_owned())),
                 Said::Ledger(ledger) => {
-                    if let Some(told) = lock(waiting).ledgers.pop_front() {
+                    let told = lock(waiting).ledgers.pop_front();
+                    if let Some(told) = told {
                         // Whoever asked may have given up.
                         let _ = told.send(ledger);
                     }
@@ -170,7 +171,8 @@ fn listen(
 }
 
 fn answer(waiting: &Mutex<Waiting>, order: &str, answer: Result<String, String>) {
-    if let Some(told) = lock(waiting).payments.remove(order) {
+    let told = lock(waiting).payments.remove(order);
+    if let Some(told) = told {
         drop(told.send(answer));
     }
 }

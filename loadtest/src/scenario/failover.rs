@@ -94,7 +94,8 @@ pub async fn kill_leader(cluster: &mut Cluster, oracle: &SharedOracle) -> anyhow
 pub async fn new_leaders(oracle: &SharedOracle) -> anyhow::Result<Vec<i64>> {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        if let Some(took_us) = lock(oracle).probed_us() {
+        let probed = lock(oracle).probed_us();
+        if let Some(took_us) = probed {
             return Ok(took_us);
         }
         if Instant::now() > deadline {

@@ -48,7 +48,11 @@ pub async fn run(arguments: &Arguments) -> anyhow::Result<Report> {
         Scenario::Soak => soak::run(&run).await,
         Scenario::GiftMidnight => gift_midnight::run(&run).await,
         Scenario::Valentine => valentine::run(&run).await,
-        Scenario::FlashSale | Scenario::CouponRush => sale::run(&run).await,
+        Scenario::FlashSale
+        | Scenario::CouponRush
+        | Scenario::TicketOpening
+        | Scenario::SeatChurn
+        | Scenario::SaleFailover => sale::run(&run).await,
     }
 }
 

@@ -46,7 +46,8 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
         }
     })
     .await;
-    if let Some(error) = broken.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take() {
+    let broken = broken.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
+    if let Some(error) = broken {
         return Err(error.context("the providers"));
     }
     let end_ms = midnight_ms + i64::try_from(seconds).context("seconds")? * 1_000;

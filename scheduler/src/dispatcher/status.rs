@@ -52,7 +52,7 @@ pub struct SessionStatus {
     pub executor: Arc<str>,
     /// Tenant.
     pub namespace: Arc<str>,
-    /// Names of its topics, as far as they exist.
+    /// Names of its topics, also of those that have had no trigger yet.
     pub topics: Vec<Arc<str>>,
     /// Deliveries it works on.
     pub in_flight: u32,
@@ -114,7 +114,7 @@ impl Dispatcher {
             session,
             executor: open.executor.clone(),
             namespace: open.namespace.clone(),
-            topics: open.topics.iter().filter_map(|id| Some(self.topics.get(id)?.info.name.clone())).collect(),
+            topics: open.names.clone(),
             in_flight: open.in_flight,
             in_flight_max: open.in_flight_max,
             credit: open.credit,

@@ -18,6 +18,7 @@
 //! | [`replicas`] | replicas at one index are identical when read (for runs that see replicas) |
 //! | [`linearizable`], [`search`] | schedule, cancel, reschedule, run-now and get are linearizable per id |
 //! | [`gifts`] | what is promised about gifts: nothing lost, nothing twice, the books are the provider's (for runs with gifts) |
+//! | [`sales`] | what is promised about sales: no unit twice, a fair line, no money without a voucher (for runs with sales) |
 
 pub mod accounted;
 pub mod attempts;
@@ -35,6 +36,7 @@ pub mod lost;
 pub mod model;
 pub mod once;
 pub mod replicas;
+pub mod sales;
 pub mod search;
 mod verdict;
 

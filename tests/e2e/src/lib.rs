@@ -47,7 +47,8 @@ impl Scene {
     /// As [`Cluster::start`], and when the key cannot be written.
     pub async fn three_with_key(directory: &Path) -> Result<Self> {
         let key = gifts::write_key(directory).map_err(|error| harness::Error::new(error.to_string()))?;
-        let settings = vec![("gift.key_file".to_owned(), format!("{key:?}"))];
+        let settings =
+            vec![("gift.key_file".to_owned(), format!("{key:?}")), ("wallet.enabled".to_owned(), "true".to_owned())];
         Self::with(Options { settings, ..Options::default() }).await
     }
 

@@ -23,6 +23,7 @@ mod clock;
 mod midnight;
 mod nodes;
 mod record;
+mod sales;
 mod settings;
 mod texts;
 mod world;

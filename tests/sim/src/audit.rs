@@ -74,7 +74,7 @@ pub fn judge(world: &mut World) -> Vec<(String, String)> {
     all.extend(attempts::check(&world.counted));
     all.extend(effects::check(&world.history, &world.ledger));
     found.extend(all.into_iter().map(|one| (one.promise.to_owned(), format!("{}: {}", one.trigger, one.detail))));
-    found.extend(gifts::judge::judge(world, leader));
+    found.extend(if world.sales.is_some() { world.judge_sale(leader) } else { gifts::judge::judge(world, leader) });
     found.extend(world.held_back(leader).map(|why| (topics::STANDING.to_owned(), why)));
     let too_fast = world.topics.iter().flat_map(|topics| &topics.broken);
     found.extend(too_fast.map(|what| (topics::PACE.to_owned(), what.clone())));

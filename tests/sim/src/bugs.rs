@@ -1,5 +1,6 @@
 //! Planted mistakes, and how many seeds it takes to find each.
 
+use checkers::sales;
 use scheduler::planted::Bug;
 
 use crate::coverage::Agreement;
@@ -35,7 +36,7 @@ const MONEY: &str = checkers::gifts::PROMISES[4];
 const CORE: &str = "core";
 
 /// Every mistake there is, and where it is looked for; some in both simulations.
-pub const PLANTED: [Planted; 35] = [
+pub const PLANTED: [Planted; 41] = [
     ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 171),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 2),
     ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 9),
@@ -63,6 +64,12 @@ pub const PLANTED: [Planted; 35] = [
     ideal(Bug::SendsAgainUnseen, "sends-again-unseen", &[SENT], 8),
     ideal(Bug::ForgetsTimeOut, "forgets-time-out", &[SEARCH], 1_334),
     ideal(Bug::CountsForNextWheel, "counts-for-next-wheel", &[CORE], 310),
+    ideal(Bug::SellsHeldUnits, "sells-held-units", &[sales::STOCK], 15),
+    ideal(Bug::FreesSeatBeingPaid, "frees-seat-being-paid", &[sales::SEAT], 15),
+    ideal(Bug::ForgetsOffers, "forgets-offers", &[sales::ADMITTED], 15),
+    ideal(Bug::PriorityPushesBack, "priority-pushes-back", &[sales::POSITION], 15),
+    ideal(Bug::MovesMoneyEveryTime, "moves-money-every-time", &[sales::MONEY], 15),
+    ideal(Bug::OffersNeverEnd, "offers-never-end", &[sales::SETTLED], 15),
     openraft(Bug::LeaderRestore, "leader-restore", &[CORE, LOST, REPLICAS], 1),
     openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 1),
     openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 9),

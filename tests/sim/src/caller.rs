@@ -133,7 +133,7 @@ impl World {
         if self.change_setting(number) || self.quiet {
             return;
         }
-        if let Some((ask, about)) = self.invent_gift(number) {
+        if let Some((ask, about)) = self.invent_purchase().or_else(|| self.invent_gift(number)) {
             return self.begin_call(number, ask, about);
         }
         let (ask, recorded) = self.invent(number);
@@ -281,6 +281,9 @@ impl World {
         let mut next = self.now() + self.callers[number].rng.below(2 * self.swarm.pause);
         if let About::Work(asker) = current.about {
             return self.cluster_answered(asker, answer);
+        }
+        if matches!(current.about, About::Sale) {
+            self.sale_answered(&answer);
         }
         let info = matches!(outcome, Outcome::Info { .. });
         if let About::Gift(gift, request) = current.about {

@@ -167,6 +167,16 @@ counters! {
     gifts_withdrawn: "required",
     /// Gifts that waited for a human at the end.
     gifts_unknown: "required",
+    /// Users who came through a waiting line.
+    line_entered: "required",
+    /// Orders that were paid.
+    orders_paid: "required",
+    /// Of these, from a wallet.
+    orders_from_wallets: "required",
+    /// Orders that were not paid.
+    orders_failed: "required",
+    /// Orders for which money went back.
+    orders_refunded: "required",
     /// Turns to send that went on with one that had begun before.
     turns_resumed: "required",
     /// Providers that were not there.

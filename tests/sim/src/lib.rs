@@ -32,6 +32,7 @@ pub mod rng;
 #[path = "../../../api/server/src/rows.rs"]
 pub mod rows;
 pub mod run;
+pub mod sales;
 pub mod streams;
 pub mod swarm;
 pub mod sweep;

@@ -290,6 +290,7 @@ impl World {
         }
         if let Some((last, ..)) = part.last() {
             self.watch_pace(number, *last);
+            self.watch_sale(number, *last);
         }
         Ok(())
     }

@@ -32,6 +32,7 @@ use crate::openraft::setting::Setting;
 use crate::openraft::trouble::Trouble;
 use crate::openraft::types::node_of;
 use crate::rng::Rng;
+use crate::sales::Sales;
 use crate::swarm::{NODES, Swarm};
 use crate::topics::Topics;
 use crate::upgrade;
@@ -145,6 +146,8 @@ pub enum About {
     Trigger(Key, Request),
     /// A gift, and what its record calls it.
     Gift(Key, checkers::gifts::history::Request),
+    /// The sale.
+    Sale,
     /// A step of an executor's work.
     Work(Asker),
 }
@@ -237,6 +240,8 @@ pub struct World {
     pub upgrades: bool,
     /// What there is of gifts, in a run that has them.
     pub gifts: Option<Box<Gifts>>,
+    /// What there is of a sale, in a run that has one.
+    pub sales: Option<Box<Sales>>,
     /// Who changes the settings of topics, in a run that has somebody for it.
     pub topics: Option<Box<Topics>>,
     /// Executors.
@@ -306,6 +311,7 @@ impl World {
             nodes,
             upgrades,
             gifts: Gifts::of(seed, epoch / 1_000),
+            sales: Sales::of(seed),
             topics,
             cluster: setting.map(|setting| Box::new(Cluster::new(setting))),
             workers,

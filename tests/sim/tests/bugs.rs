@@ -61,6 +61,12 @@ found! {
     sends_again_unseen Ideal SendsAgainUnseen
     forgets_time_out Ideal ForgetsTimeOut
     counts_for_next_wheel Ideal CountsForNextWheel
+    sells_held_units Ideal SellsHeldUnits
+    frees_seat_being_paid Ideal FreesSeatBeingPaid
+    forgets_offers Ideal ForgetsOffers
+    priority_pushes_back Ideal PriorityPushesBack
+    moves_money_every_time Ideal MovesMoneyEveryTime
+    offers_never_end Ideal OffersNeverEnd
     leader_restore Openraft LeaderRestore
     flush_reported_early Openraft FlushReportedEarly
     vote_not_synced Openraft VoteNotSynced

@@ -22,12 +22,14 @@ pub enum Account {
     Delivered = 4,
     /// Back at the payer.
     Refunded = 5,
+    /// In the wallet of a user.
+    Wallet = 6,
 }
 
 impl Account {
     /// All of them.
-    pub const ALL: [Account; 5] =
-        [Account::Payer, Account::Held, Account::InTransit, Account::Delivered, Account::Refunded];
+    pub const ALL: [Account; 6] =
+        [Account::Payer, Account::Held, Account::InTransit, Account::Delivered, Account::Refunded, Account::Wallet];
 }
 
 /// A day of the ledger, counted from 1970-01-01, in Korea's time (UTC+9).

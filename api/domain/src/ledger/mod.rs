@@ -1,5 +1,5 @@
 //! Where the money is. Every movement is between two accounts, so what was captured is at every moment what is held, in
-//! transit, delivered and refunded together; a report says how much is where, as of a time, per day and in all.
+//! transit, delivered, refunded and in wallets together; a report says how much is where, as of a time, per day and in all.
 
 mod account;
 mod report;

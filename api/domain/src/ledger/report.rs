@@ -23,6 +23,8 @@ pub struct Report {
     pub delivered: i64,
     /// Of that: back at the payer.
     pub refunded: i64,
+    /// Of that: in the wallets of users.
+    pub wallet: i64,
     /// What each day changed, in order; days without a movement are left out.
     pub days: Vec<DayReport>,
 }
@@ -40,6 +42,8 @@ pub struct DayReport {
     pub in_transit: i64,
     /// What is delivered changed by this.
     pub delivered: i64,
+    /// What is in wallets changed by this.
+    pub wallet: i64,
     /// Refunded on it.
     pub refunded: i64,
 }
@@ -52,6 +56,7 @@ impl DayReport {
             Account::InTransit => Some(&mut self.in_transit),
             Account::Delivered => Some(&mut self.delivered),
             Account::Refunded => Some(&mut self.refunded),
+            Account::Wallet => Some(&mut self.wallet),
             Account::Unspecified => None,
         }
     }
@@ -68,7 +73,7 @@ impl DayReport {
 impl Report {
     /// What is missing: zero, unless money was made or lost.
     pub fn difference(&self) -> i64 {
-        self.captured - self.held - self.in_transit - self.delivered - self.refunded
+        self.captured - self.held - self.in_transit - self.delivered - self.refunded - self.wallet
     }
 
     /// Adds another partition's.
@@ -81,6 +86,7 @@ impl Report {
             day.in_transit += one.in_transit;
             day.delivered += one.delivered;
             day.refunded += one.refunded;
+            day.wallet += one.wallet;
         }
         *self = Report::of(days.into_values().collect());
     }
@@ -93,6 +99,7 @@ impl Report {
             in_transit: sum(|day| day.in_transit),
             delivered: sum(|day| day.delivered),
             refunded: sum(|day| day.refunded),
+            wallet: sum(|day| day.wallet),
             days,
         }
     }

@@ -3,7 +3,7 @@
 use scheduler::domain::DomainError;
 
 use super::refund::refund_given_up;
-use super::settle::fate_unknown;
+use super::settle::{ask_later, fate_unknown};
 use super::{Owner, Payment, RefundState};
 use crate::context::Context;
 use crate::triggers::Purpose;
@@ -14,7 +14,7 @@ pub(crate) fn given_up(
     owner: &dyn Owner,
     trigger: &str,
     purpose: Purpose,
-    payment: Payment,
+    mut payment: Payment,
 ) -> Result<(), DomainError> {
     let is_waited_for = payment.is_open() && payment.trigger == trigger;
     match purpose {
@@ -22,6 +22,7 @@ pub(crate) fn given_up(
         Purpose::Query if is_waited_for => {
             owner.needs_attention(cx, &payment.id, "the trigger that was to query was given up").map(drop)
         }
+        Purpose::Query if payment.doubted && payment.trigger == trigger => ask_later(cx, &mut payment).map(drop),
         Purpose::Refund if payment.refund() == RefundState::Requested => refund_given_up(cx, owner, payment),
         _ => Ok(()),
     }

@@ -13,9 +13,9 @@ mod settle;
 
 pub(crate) use given_up::given_up;
 pub(crate) use owner::Owner;
-pub use record::{Ask, PayWork, Payment, PaymentState, RefundState, RefundWork};
+pub use record::{Ask, PayWork, Payment, PaymentState, RefundState, RefundWork, WALLET};
 pub use refund::{RefundOutcome, SettleRefund};
-pub(crate) use refund::{refund, settle_refund};
+pub(crate) use refund::{refund, refund_part, settle_refund};
 pub use resolve::{NAME_CHARS_MAX, NOTE_CHARS_MAX, Resolve, ResolveRefund, RetryRefund};
 pub(crate) use resolve::{resolve, resolve_refund, retry_refund};
 pub(crate) use settle::settle;
@@ -46,7 +46,7 @@ pub(crate) fn begin(
         return Err(Refusal::invalid("payment.payment_key", "1..200 printable ASCII characters").into());
     }
     // A provider takes an order once: so one payment cannot pay for two of them, whichever partitions they are in.
-    if ask.order_id != crate::subject::order_id(subject) {
+    if ask.order_id != subject {
         return Err(Refusal::invalid("payment.order_id", "the id of the gift").into());
     }
     if !short(&ask.provider, 32) {
@@ -71,7 +71,7 @@ pub(crate) fn begin(
         Planned {
             subject,
             purpose: Purpose::Pay,
-            topic: triggers::PAYMENT_CONFIRM,
+            topic: payment.topic(triggers::PAYMENT_CONFIRM),
             due: cx.now(),
             local: None,
             payload,
@@ -93,6 +93,11 @@ fn work(namespace: &str, payment: &Payment) -> PayWork {
         amount_won: payment.amount_won,
         idempotency_key: format!("{namespace}/{}/{}/confirm", payment.id, payment.made),
     }
+}
+
+/// The part of an idempotency key that all work on one payment shares, and no other payment has.
+pub(crate) fn identity(idempotency_key: &str) -> &str {
+    idempotency_key.match_indices('/').nth(2).map_or(idempotency_key, |(end, _)| &idempotency_key[..end])
 }
 
 pub(crate) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Payment, DomainError> {

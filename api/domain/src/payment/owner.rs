@@ -27,7 +27,12 @@ pub(crate) trait Owner {
     /// The provider was never asked: it is as if there had been no record, and no payment.
     fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Reply, DomainError>;
 
-    /// All that was captured is back.
+    /// The provider was asked, and its answer is not known.
+    fn unknown(&self, _cx: &mut Context<'_, '_, '_, '_>, _payment: &Payment) -> Result<(), DomainError> {
+        Ok(())
+    }
+
+    /// A refund is done. The next partial one may have begun.
     fn refunded(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Reply, DomainError>;
 
     /// Programs cannot go on: a human has to see to it.

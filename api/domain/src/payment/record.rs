@@ -1,5 +1,11 @@
 //! What is known about a payment, and what executors are told.
 
+use crate::ledger::Account;
+use crate::{subject, triggers};
+
+/// The provider that takes money from a user's wallet. Its payment key is the user.
+pub const WALLET: &str = "wallet";
+
 /// What became of taking the money.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
@@ -109,9 +115,51 @@ pub struct Payment {
     /// An operator said that it was not captured, and the provider is still asked: money that it took after all goes back.
     #[prost(bool, tag = "17")]
     pub doubted: bool,
+    /// Number of the newest partial refund, from 1; 0: there was none.
+    #[prost(uint32, tag = "18")]
+    pub part: u32,
+    /// Its amount.
+    #[prost(uint64, tag = "19")]
+    pub part_won: u64,
+    /// What partial refunds have given back.
+    #[prost(uint64, tag = "20")]
+    pub parts_won: u64,
+    /// What became due while a partial refund was under way.
+    #[prost(uint64, tag = "21")]
+    pub next_part_won: u64,
 }
 
 impl Payment {
+    /// Whether it is paid from a wallet. Only orders can be.
+    pub fn is_from_wallet(&self) -> bool {
+        self.provider == WALLET && subject::order_of(&self.id).is_some()
+    }
+
+    /// Whether money is owed to the payer and not back yet.
+    pub fn is_refunding(&self) -> bool {
+        matches!(self.refund(), RefundState::Requested | RefundState::Failed)
+    }
+
+    /// What is back at the payer.
+    pub fn refunded_won(&self) -> u64 {
+        if self.part == 0 && self.refund() == RefundState::Done { self.captured_won } else { self.parts_won }
+    }
+
+    /// The amount of the newest refund.
+    pub(super) fn refund_won(&self) -> u64 {
+        if self.part == 0 { self.captured_won } else { self.part_won }
+    }
+
+    /// The topic of its work: nodes do that of wallets, executors all other.
+    pub(super) fn topic(&self, of_executors: &'static str) -> &'static str {
+        if self.is_from_wallet() { triggers::REMOTE } else { of_executors }
+    }
+
+    /// The payer's side in the ledger.
+    pub(super) fn account(&self, at_provider: Account) -> Account {
+        if self.is_from_wallet() { Account::Wallet } else { at_provider }
+    }
+
     /// Whether it is not known yet if it was captured.
     pub fn is_open(&self) -> bool {
         matches!(self.state(), PaymentState::InProgress | PaymentState::Unknown)
@@ -179,4 +227,10 @@ pub struct RefundWork {
     /// The same for every attempt.
     #[prost(string, tag = "6")]
     pub idempotency_key: String,
+    /// Number of a partial refund, from 1; 0: everything goes back.
+    #[prost(uint32, tag = "7")]
+    pub part: u32,
+    /// Of a partial refund: what the provider holds before it.
+    #[prost(uint64, tag = "8")]
+    pub balance_won: u64,
 }

@@ -18,7 +18,7 @@ use crate::triggers::{self, Planned, Purpose};
 pub enum RefundOutcome {
     /// Never sent.
     Unspecified = 0,
-    /// It is back, all of it.
+    /// What was asked for is back.
     Done = 1,
     /// It will not go back.
     Refused = 2,
@@ -36,11 +36,37 @@ pub struct SettleRefund {
     /// The provider's code and words, at most 256 characters.
     #[prost(string, tag = "3")]
     pub error: String,
+    /// Which partial refund; 0: the refund of everything.
+    #[prost(uint32, tag = "4")]
+    pub part: u32,
 }
 
 /// Asks for everything that was captured back. The money has to be in transit already.
 pub(crate) fn refund(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment, reason: &str) -> Result<(), DomainError> {
     payment.refund_reason = reason.to_owned();
+    let key = idempotency_key(cx, payment);
+    ask(cx, payment, key)
+}
+
+/// Asks for some of it back. One refund is under way at a time, because each names the balance that it expects; what becomes due meanwhile
+/// is added up for the next. The money has to be in transit already.
+pub(crate) fn refund_part(
+    cx: &mut Context<'_, '_, '_, '_>,
+    payment: &mut Payment,
+    won: u64,
+    reason: &str,
+) -> Result<(), DomainError> {
+    if won == payment.captured_won {
+        return refund(cx, payment, reason);
+    }
+    payment.refund_reason = reason.to_owned();
+    payment.next_part_won += won;
+    if payment.is_refunding() { save(cx, payment) } else { ask_next_part(cx, payment) }
+}
+
+fn ask_next_part(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Result<(), DomainError> {
+    payment.part += 1;
+    payment.part_won = std::mem::take(&mut payment.next_part_won);
     let key = idempotency_key(cx, payment);
     ask(cx, payment, key)
 }
@@ -52,16 +78,24 @@ pub(super) fn refund_again(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payme
 }
 
 fn idempotency_key(cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> String {
-    format!("{}/{}/{}/refund", cx.namespace(), payment.id, payment.made)
+    let whole = format!("{}/{}/{}/refund", cx.namespace(), payment.id, payment.made);
+    if payment.part == 0 { whole } else { format!("{whole}-{}", payment.part) }
 }
 
 fn ask(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment, idempotency_key: String) -> Result<(), DomainError> {
     payment.refund = RefundState::Requested.into();
+    // Executors that know only whole refunds must never get a partial one.
+    let (topic, balance_won) = match payment.part {
+        0 => (triggers::PAYMENT_REFUND, 0),
+        _ => (triggers::PAYMENT_REFUND_PART, payment.captured_won - payment.parts_won),
+    };
     let work = RefundWork {
         payment: payment.id.clone(),
         provider: payment.provider.clone(),
         payment_key: payment.payment_key.clone(),
-        amount_won: payment.captured_won,
+        amount_won: payment.refund_won(),
+        part: payment.part,
+        balance_won,
         reason: payment.refund_reason.clone(),
         idempotency_key,
     };
@@ -71,7 +105,7 @@ fn ask(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment, idempotency_key:
         Planned {
             subject: &payment.id,
             purpose: Purpose::Refund,
-            topic: triggers::PAYMENT_REFUND,
+            topic: payment.topic(topic),
             due: cx.now(),
             local: None,
             payload: work.encode_to_vec(),
@@ -89,15 +123,28 @@ pub(crate) fn settle_refund(
     command: SettleRefund,
 ) -> Result<Reply, DomainError> {
     let mut payment = find(cx, &command.payment)?;
-    let waits = matches!(payment.refund(), RefundState::Requested | RefundState::Failed);
+    if payment.part != 0 && !(1..=payment.part).contains(&command.part) {
+        return Err(Refusal::invalid("part", "the number in the work that was done").into());
+    }
+    let waits = payment.is_refunding() && (payment.part == 0 || command.part == payment.part);
     let reply = match (waits, command.outcome()) {
         (_, RefundOutcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
         (false, _) => Reply { replayed: true, ..Reply::default() },
         (true, RefundOutcome::Done) => {
             payment.refund = RefundState::Done.into();
             payment.refunded_at = cx.now().as_millis();
-            ledger::post(cx, &payment.id, Account::InTransit, Account::Refunded, payment.captured_won)?;
-            save(cx, &payment)?;
+            ledger::post(
+                cx,
+                &payment.id,
+                Account::InTransit,
+                payment.account(Account::Refunded),
+                payment.refund_won(),
+            )?;
+            payment.parts_won += payment.part_won;
+            match payment.next_part_won {
+                0 => save(cx, &payment)?,
+                _ => ask_next_part(cx, &mut payment)?,
+            }
             owner.refunded(cx, &payment)?
         }
         (true, RefundOutcome::Refused) => {

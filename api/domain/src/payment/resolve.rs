@@ -94,6 +94,9 @@ pub(crate) fn resolve(
         let expected = format!("{:?}, the provider's name for this payment", payment.payment_key);
         return Err(Refusal::invalid("payment_key", expected).into());
     }
+    if captured {
+        must_be_outside(&payment)?;
+    }
     let was = if captured { "was captured" } else { "was not captured" };
     let what = format!("{} says that the payment {was}", cut(by, NAME_CHARS_MAX));
     owner.decided_by(cx, &id, Asked::ResolvePayment, &request, &what)?;
@@ -129,9 +132,14 @@ pub(crate) fn resolve_refund(
         return Ok(Reply { payment: Some(payment), ..reply });
     }
     must_have_failed(&payment, RefundState::Done)?;
+    must_be_outside(&payment)?;
     let (by, note) = (cut(by, NAME_CHARS_MAX), cut(note, NOTE_CHARS_MAX));
     owner.decided_by(cx, &id, Asked::ResolveRefund, &request, &format!("{by} gave the money back: {note}"))?;
-    settle_refund(cx, owner, SettleRefund { payment: id, outcome: RefundOutcome::Done.into(), error: String::new() })
+    settle_refund(
+        cx,
+        owner,
+        SettleRefund { payment: id, outcome: RefundOutcome::Done.into(), error: String::new(), part: payment.part },
+    )
 }
 
 pub(crate) fn retry_refund(
@@ -157,4 +165,14 @@ fn must_have_failed(payment: &Payment, wanted: RefundState) -> Result<(), Refusa
         RefundState::Failed => Ok(()),
         found => Err(Refusal::no_human_needed("refund", found.name(), wanted.name())),
     }
+}
+
+/// An operator's word moves no money in a wallet: the ledger and the balance would differ.
+fn must_be_outside(payment: &Payment) -> Result<(), Refusal> {
+    if payment.is_from_wallet() {
+        let text =
+            "only the wallet can say that its money moved: retry the refund, or declare the payment not captured";
+        return Err(Refusal::named("WRONG_STATE", text, []));
+    }
+    Ok(())
 }

@@ -146,11 +146,14 @@ fn capture(
     payment.captured_won = won;
     payment.captured_at = cx.now().as_millis();
     payment.method = cut(method, 64);
-    ledger::post(cx, &payment.id, Account::Payer, to, won)
+    ledger::post(cx, &payment.id, payment.account(Account::Payer), to, won)
 }
 
 /// Asks what became of it, later; when that was done often enough, a human.
 fn ask_again(cx: &mut Context<'_, '_, '_, '_>, owner: &dyn Owner, payment: &mut Payment) -> Result<Reply, DomainError> {
+    if payment.state() != PaymentState::Unknown {
+        owner.unknown(cx, payment)?;
+    }
     payment.state = PaymentState::Unknown.into();
     match ask_later(cx, payment)? {
         true => Ok(Reply::default()),
@@ -176,7 +179,7 @@ pub(super) fn ask_later(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment)
         Planned {
             subject: &payment.id,
             purpose: Purpose::Query,
-            topic: triggers::PAYMENT_QUERY,
+            topic: payment.topic(triggers::PAYMENT_QUERY),
             due,
             local: None,
             payload,

@@ -2,15 +2,15 @@
 
 use scheduler::domain::DomainError;
 
-use super::news;
 use super::record::{Buyer, Counts, EVENTS_MAX, Event, Item, Order, OrderState};
+use super::{line, news, read, seats};
 use crate::context::Context;
 use crate::keys;
 use crate::refusal::{Detail, Refusal};
 
 /// The order, or a refusal.
 pub(super) fn find(cx: &Context<'_, '_, '_, '_>, sale: &str, id: &str) -> Result<Order, DomainError> {
-    let found = cx.get("order", &keys::order(cx.namespace(), sale, id))?;
+    let found = read::order(cx, cx.namespace(), sale, id)?;
     Ok(found.ok_or_else(|| Refusal::not_found("order"))?)
 }
 
@@ -42,7 +42,7 @@ pub(super) fn note(cx: &Context<'_, '_, '_, '_>, order: &mut Order, what: &str) 
     order.events.push(event);
 }
 
-/// The order goes into another state, and its units with it.
+/// The order goes into another state. Units that it loses were [released](release) before.
 pub(super) fn go(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &mut Order,
@@ -53,33 +53,66 @@ pub(super) fn go(
     if !from.leads_to(to) {
         return Err(wrong_state(from, format!("the order is {}, it cannot become {}", from.name(), to.name())).into());
     }
-    if to != OrderState::Refunded {
-        let key = keys::counts_of_sale(cx.namespace(), &order.sale, &order.item);
-        let mut counts: Counts = cx.get("counts", &key)?.unwrap_or_default();
-        match from {
-            OrderState::Pending => (counts.held, counts.pending) = (counts.held - order.units, counts.pending - 1),
-            _ => counts.sold -= order.units,
-        }
+    count(cx, order, |counts| {
+        counts.pending -= u64::from(from == OrderState::Pending);
         match to {
-            OrderState::Completed => counts.sold += order.units,
+            OrderState::Completed => {
+                (counts.held, counts.sold) = (counts.held - order.units, counts.sold + order.units)
+            }
             OrderState::Failed => counts.failed += 1,
-            _ => counts.cancelled += 1,
+            OrderState::Cancelled => counts.cancelled += 1,
+            OrderState::Unspecified | OrderState::Pending | OrderState::Refunded => {}
         }
-        cx.put(&key, &counts)?;
-    }
-    if matches!(to, OrderState::Failed | OrderState::Cancelled) {
-        let key = keys::buyer(cx.namespace(), &order.sale, &order.item, &order.user);
-        let buyer: Buyer = cx.get("buyer", &key)?.unwrap_or_default();
-        match buyer.units.saturating_sub(order.units) {
-            0 => cx.delete(&key)?,
-            units => cx.put(&key, &Buyer { units, ..buyer })?,
-        }
-    }
+    })?;
     order.state = to.into();
+    if to == OrderState::Completed {
+        seats::occupy(cx, order)?;
+        line::complete(cx, &order.sale, &order.user)?;
+    }
+    announce(cx, order, what)
+}
+
+/// Keeps what happened, and tells the business.
+pub(super) fn announce(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, what: &str) -> Result<(), DomainError> {
     order.version = cx.generation().number();
     note(cx, order, what);
     let topic = item(cx, order)?.topic;
     news::tell(cx, order, &topic)
+}
+
+/// Changes the counters of the order's item.
+pub(super) fn count(
+    cx: &mut Context<'_, '_, '_, '_>,
+    order: &Order,
+    change: impl FnOnce(&mut Counts),
+) -> Result<(), DomainError> {
+    let key = keys::counts_of_sale(cx.namespace(), &order.sale, &order.item);
+    let mut counts: Counts = cx.get("counts", &key)?.unwrap_or_default();
+    change(&mut counts);
+    cx.put(&key, &counts)
+}
+
+/// The user gives up these units, counted from 0. They are free again, except for seats that another order has taken over.
+pub(super) fn release(
+    cx: &mut Context<'_, '_, '_, '_>,
+    order: &Order,
+    units: impl IntoIterator<Item = usize>,
+) -> Result<(), DomainError> {
+    let (mut given_up, mut freed) = (0, 0);
+    for unit in units {
+        given_up += 1;
+        freed += order.seats.get(unit).map_or(Ok(true), |seat| seats::vacate(cx, order, seat)).map(u32::from)?;
+    }
+    count(cx, order, |counts| match order.state() {
+        OrderState::Pending => counts.held -= freed,
+        _ => counts.sold -= freed,
+    })?;
+    let key = keys::buyer(cx.namespace(), &order.sale, &order.item, &order.user);
+    let buyer: Buyer = cx.get("buyer", &key)?.unwrap_or_default();
+    match buyer.units.saturating_sub(given_up) {
+        0 => cx.delete(&key),
+        units => cx.put(&key, &Buyer { units, ..buyer }),
+    }
 }
 
 /// What an order in this state cannot do.

@@ -3,8 +3,10 @@
 use std::ops::RangeInclusive;
 
 use super::command::PlaceOrder;
+use super::queue::LineTerms;
 use super::record::{Item, Sale};
 use crate::refusal::Refusal;
+use crate::user::check_user;
 
 /// Items of a sale.
 const ITEMS_MAX: usize = 64;
@@ -18,6 +20,10 @@ const UNITS_MAX: u32 = 10;
 const PRICE_MAX: u64 = 10_000_000;
 /// Milliseconds that an order can be kept until it is paid.
 const PAY_WITHIN: RangeInclusive<u64> = 10_000..=86_400_000;
+/// Blocks of seats of an item.
+const BLOCKS_MAX: usize = 500;
+/// Seats of an item.
+const SEATS_MAX: u32 = 100_000;
 /// Days that a voucher is valid.
 const VALID_DAYS_MAX: u32 = 3_650;
 
@@ -40,6 +46,9 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     require(sale.opens_at != 0, "sale.opens_at", || "a moment, or opens_at_local".into())?;
     require(sale.closes_at != 0, "sale.closes_at", || "a moment, or closes_at_local".into())?;
     require(sale.closes_at > sale.opens_at, "sale.closes_at", || "a moment after opens_at".into())?;
+    let keep = sale.keep_days;
+    require(keep == 0 || (30..=36_500).contains(&keep), "sale.keep_days", || format!("30 to 36,500, got {keep}"))?;
+    sale.line.iter().try_for_each(check_line)?;
     let count = items.len();
     require((1..=ITEMS_MAX).contains(&count), "sale.items", || format!("1 to {ITEMS_MAX} items, got {count}"))?;
     for (place, item) in items.iter().enumerate() {
@@ -49,6 +58,8 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
         require(is_first, &field("id"), || format!("every id once, got {:?} again", item.id))?;
         let chars = item.name.chars().count();
         require(chars <= 100, &field("name"), || format!("at most 100 characters, got {chars}"))?;
+        check_seats(item, &field("seats"))?;
+        check_terms(item, &field(""))?;
         require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))?;
         let limit = item.user_limit;
         require((1..=USER_LIMIT_MAX).contains(&limit), &field("user_limit"), || format!("1 to 100, got {limit}"))?;
@@ -63,11 +74,66 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
         require(fits, &field("pay_within"), || "10 seconds to a day, and nothing without a price".into())?;
         if !item.topic.is_empty() {
             text(&field("topic"), &item.topic, 1, 64, b"_.-", "1 to 64 characters of [A-Za-z0-9_.-]")?;
-            let is_ours = ["bosingak.", "payment.", "gift."].iter().any(|ours| item.topic.starts_with(ours));
-            require(!is_ours, &field("topic"), || "one that does not begin with bosingak., payment. or gift.".into())?;
+            let is_ours = ["bosingak.", "payment.", "gift.", "notify."].iter().any(|ours| item.topic.starts_with(ours));
+            require(!is_ours, &field("topic"), || {
+                "one that does not begin with bosingak., payment., gift. or notify.".into()
+            })?;
         }
     }
     Ok(())
+}
+
+fn check_line(line: &LineTerms) -> Result<(), Refusal> {
+    within("sale.line.active_max", line.active_max, 1..=1_000_000)?;
+    within("sale.line.waiting_max", line.waiting_max, 1..=10_000_000)?;
+    require(PAY_WITHIN.contains(&line.active_for), "sale.line.active_for", || "10 seconds to a day".into())
+}
+
+fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
+    let blocks = &item.seats;
+    require(blocks.len() <= BLOCKS_MAX, field, || format!("at most {BLOCKS_MAX} blocks, got {}", blocks.len()))?;
+    for (place, block) in blocks.iter().enumerate() {
+        let field = |name: &str| format!("{field}[{place}].{name}");
+        // Not `is_alphanumeric`: its answers change with the version of Unicode, and replicas of two builds must agree.
+        let is_plain =
+            block.section.chars().all(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '가'..='힣'));
+        let fits = is_plain && block.section.chars().count() <= 16 && (block.rows == 0 || !block.section.is_empty());
+        require(fits, &field("section"), || {
+            "1 to 16 Latin or Korean letters, digits or _; it may be empty without rows".into()
+        })?;
+        within(&field("rows"), block.rows, 0..=SEATS_MAX)?;
+        within(&field("seats_per_row"), block.seats_per_row, 1..=SEATS_MAX)?;
+        within(&field("first_row"), block.first_row, if block.rows == 0 { 0..=0 } else { 1..=SEATS_MAX })?;
+        let is_new = blocks[..place].iter().all(|other| other.shared_rows(block) == 0);
+        require(is_new, &field("first_row"), || {
+            format!("rows that no other block of section {:?} has", block.section)
+        })?;
+    }
+    let count: u64 = blocks.iter().map(|block| block.count()).sum();
+    require(count <= SEATS_MAX.into(), field, || format!("at most 100,000 seats, got {count}"))?;
+    require(count == 0 || count == u64::from(item.stock), field, || format!("as many as the stock, got {count}"))
+}
+
+/// `prefix` is what the fields of the item begin with.
+fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
+    let (field, steps) = (|name: &str| format!("{prefix}{name}"), &item.refund_steps);
+    require(steps.is_empty() || item.starts_at != 0, &field("starts_at"), || {
+        "a moment: refund steps count back from it".into()
+    })?;
+    let lasts = item.valid_until == 0 || item.valid_until > item.starts_at;
+    require(lasts, &field("valid_until"), || "a moment after starts_at".into())?;
+    let is_ordered = steps.len() <= 16 && steps.is_sorted_by(|one, next| one.days_before > next.days_before);
+    require(is_ordered, &field("refund_steps"), || "at most 16 steps, each for another day".into())?;
+    for step in steps {
+        require(step.percent <= 100, &field("refund_steps"), || format!("0 to 100 percent, got {}", step.percent))?;
+    }
+    let Some(card) = &item.card else { return Ok(()) };
+    require(item.price_won > 0, &field("price_won"), || "a price: it is the balance of the gift card".into())?;
+    require(item.seats.is_empty() && item.starts_at == 0, &field("gift_card"), || {
+        "neither seats nor starts_at beside it".into()
+    })?;
+    within(&field("gift_card.spent_percent"), card.spent_percent, 0..=100)?;
+    within(&field("gift_card.expired_percent"), card.expired_percent, 0..=100)
 }
 
 /// Refuses an end of a sale after which vouchers would be issued that cannot be used.
@@ -86,19 +152,25 @@ pub fn check_order(order: &PlaceOrder) -> Result<(), Refusal> {
     text("id", &order.id, 6, 36, b"_-", "6 to 36 characters of [A-Za-z0-9_-]")?;
     text("item_id", &order.item, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
     check_user("user_id", &order.user)?;
-    let units = order.units;
+    let (units, seats) = (order.units, &order.seats);
+    require(order.given_by.chars().count() <= 64, "given_by", || "at most 64 characters".into())?;
+    require(seats.len() <= UNITS_MAX as usize, "seats", || format!("at most {UNITS_MAX}, got {}", seats.len()))?;
+    for (place, seat) in seats.iter().enumerate() {
+        require(seat.len() <= 64, "seats", || "names such as A-3-12".into())?;
+        require(!seats[..place].contains(seat), "seats", || format!("every seat once, got {seat:?} again"))?;
+    }
+    let fits = seats.is_empty() || seats.len() == units as usize;
+    require(fits, "units", || format!("{}, the number of seats, got {units}", seats.len()))?;
     require((1..=UNITS_MAX).contains(&units), "units", || format!("1 to {UNITS_MAX}, got {units}"))
-}
-
-/// Refuses what a user cannot be called.
-pub(crate) fn check_user(field: &str, user: &str) -> Result<(), Refusal> {
-    let fits = (1..=64).contains(&user.len()) && user.bytes().all(|byte| byte.is_ascii_graphic());
-    require(fits, field, || "1 to 64 printable ASCII characters without spaces".into())
 }
 
 fn text(field: &str, text: &str, min: usize, max: usize, others: &[u8], expected: &str) -> Result<(), Refusal> {
     let allowed = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || others.contains(&byte));
     require(allowed && (min..=max).contains(&text.len()), field, || expected.to_owned())
+}
+
+fn within(field: &str, number: u32, range: RangeInclusive<u32>) -> Result<(), Refusal> {
+    require(range.contains(&number), field, || format!("{} to {}, got {number}", range.start(), range.end()))
 }
 
 fn require(holds: bool, field: &str, expected: impl FnOnce() -> String) -> Result<(), Refusal> {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use scheduler::command::LocalTime;
 
+use super::queue::{Line, Place};
 use super::record::{Counts, Item, Order, Sale};
 use super::tally::Tally;
 use crate::payment::Ask;
@@ -12,7 +13,7 @@ use crate::secret::Secret;
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
     pub kind: Option<Kind>,
 }
 
@@ -49,6 +50,15 @@ pub enum Kind {
     /// Lets an order fail that was not paid in time.
     #[prost(message, tag = "10")]
     EndOrder(EndOrder),
+    /// Changes a user's place in the line.
+    #[prost(message, tag = "11")]
+    MoveInLine(MoveInLine),
+    /// Ends old offers to enter.
+    #[prost(message, tag = "12")]
+    EndOffers(EndOffers),
+    /// Does what time does to a sale.
+    #[prost(message, tag = "13")]
+    Tend(Tend),
 }
 
 /// Creates or changes a sale.
@@ -108,6 +118,12 @@ pub struct PlaceOrder {
     /// What was drawn for the vouchers, one for each unit. Of no use if there is a price.
     #[prost(message, repeated, tag = "6")]
     pub codes: Vec<Secret>,
+    /// One for each unit, if the item has named seats.
+    #[prost(string, repeated, tag = "7")]
+    pub seats: Vec<String>,
+    /// Who gives it by hand: free of charge, whatever the times, the line and the limit say.
+    #[prost(string, tag = "8")]
+    pub given_by: String,
 }
 
 /// Pays an order.
@@ -136,6 +152,21 @@ pub struct CancelOrder {
     /// Which.
     #[prost(string, tag = "2")]
     pub order: String,
+    /// So many unused units, the last ones first. Without this, `seats` and `vouchers`: all that are left.
+    #[prost(uint32, tag = "3")]
+    pub units: u32,
+    /// These seats.
+    #[prost(string, repeated, tag = "4")]
+    pub seats: Vec<String>,
+    /// These vouchers, counted from 1.
+    #[prost(uint32, repeated, tag = "5")]
+    pub vouchers: Vec<u32>,
+    /// The whole price goes back, whatever the terms say and whether they were used or not.
+    #[prost(bool, tag = "6")]
+    pub in_full: bool,
+    /// Tells a repeated request; 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub request: Bytes,
 }
 
 /// Lets an order fail that was not paid in time.
@@ -147,6 +178,67 @@ pub struct EndOrder {
     /// Which.
     #[prost(string, tag = "2")]
     pub order: String,
+}
+
+/// What happens to a place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
+#[repr(i32)]
+pub enum Move {
+    /// Never sent.
+    Unspecified = 0,
+    /// The user wants one.
+    Join = 1,
+    /// The user takes the offer to enter.
+    Enter = 2,
+    /// The user gives it up.
+    Leave = 3,
+    /// Its time is up.
+    End = 4,
+}
+
+/// Changes a user's place in the line.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct MoveInLine {
+    /// Of which sale.
+    #[prost(string, tag = "1")]
+    pub sale: String,
+    /// Whose.
+    #[prost(string, tag = "2")]
+    pub user: String,
+    /// What happens.
+    #[prost(enumeration = "Move", tag = "3")]
+    pub what: i32,
+    /// Only the place that this command made; 0: the user's newest.
+    #[prost(uint64, tag = "4")]
+    pub made: u64,
+    /// Which queue the user joins.
+    #[prost(bool, tag = "5")]
+    pub priority: bool,
+}
+
+/// Ends old offers to enter.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct EndOffers {
+    /// Of which sale.
+    #[prost(string, tag = "1")]
+    pub sale: String,
+}
+
+/// Does what time does to a sale.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Tend {
+    /// Which.
+    #[prost(string, tag = "1")]
+    pub sale: String,
+    /// Its version when this was scheduled.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// Places up to this user's are deleted.
+    #[prost(string, tag = "3")]
+    pub after_user: String,
+    /// Orders up to this one were looked at.
+    #[prost(string, tag = "4")]
+    pub after_order: String,
 }
 
 /// Uses a voucher.
@@ -161,6 +253,9 @@ pub struct UseVoucher {
     /// Where, at most 64 characters.
     #[prost(string, tag = "3")]
     pub shop: String,
+    /// What is spent of a gift card.
+    #[prost(uint64, tag = "4")]
+    pub amount_won: u64,
 }
 
 /// Undoes the use of a voucher.
@@ -192,6 +287,12 @@ pub struct Answer {
     /// What the voucher is for.
     #[prost(message, optional, tag = "5")]
     pub item: Option<Item>,
+    /// The counters of the sale's line.
+    #[prost(message, optional, tag = "6")]
+    pub line: Option<Line>,
+    /// The user's place in it.
+    #[prost(message, optional, tag = "7")]
+    pub place: Option<Place>,
 }
 
 /// An item and what became of it.

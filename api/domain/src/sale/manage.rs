@@ -4,8 +4,8 @@ use scheduler::domain::DomainError;
 
 use super::check::{check_end, check_sale};
 use super::command::{Answer, CloseSale, OpenSale, PutSale};
-use super::read;
-use super::record::{Counts, Sale, State};
+use super::record::{Counts, Item, Sale, State};
+use super::{read, tend};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
@@ -21,6 +21,8 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
     let found = before.as_ref().and_then(|before| before.sale.as_ref()).map_or(0, |sale| sale.version);
     let stocked = before.as_ref().map(|before| before.items.as_slice()).unwrap_or_default();
     sale.version = found;
+    sale.timer =
+        before.as_ref().and_then(|before| before.sale.as_ref()).map(|sale| sale.timer.clone()).unwrap_or_default();
     let is_same = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
         && stocked.iter().filter_map(|one| one.item.as_ref()).eq(items.iter());
     if is_same {
@@ -34,6 +36,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
         let (item, counts) = (old.item.clone().unwrap_or_default(), old.counts.clone().unwrap_or_default());
         match items.iter().find(|new| new.id == item.id) {
             Some(new) if new.stock < counts.taken() => return Err(too_few(&item.id, &counts).into()),
+            Some(new) if counts.orders > 0 && !keeps_seats(&item, new) => return Err(seats_lost(&item.id).into()),
             Some(_) => {}
             None if counts.orders > 0 => return Err(has_orders(&item.id, &counts).into()),
             None => {
@@ -43,11 +46,20 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
         }
     }
     sale.version = found + 1;
-    cx.put(&keys::sale(namespace, &sale.id), &sale)?;
+    tend::save(cx, sale.clone())?;
     for item in &items {
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
     }
     whole(cx, &sale.id)
+}
+
+fn keeps_seats(old: &Item, new: &Item) -> bool {
+    old.seats.is_empty() == new.seats.is_empty() && old.seats.iter().all(|block| block.is_within(&new.seats))
+}
+
+fn seats_lost(item: &str) -> Refusal {
+    let text = format!("{item:?} has orders: seats can be added to those it has, but none removed or renamed");
+    Refusal::named("WRONG_STATE", text, [Detail::text("item", item)])
 }
 
 fn too_few(item: &str, counts: &Counts) -> Refusal {
@@ -92,6 +104,10 @@ pub(super) fn close(cx: &mut Context<'_, '_, '_, '_>, command: &CloseSale) -> Re
     let mut sale = before.clone();
     if before.state(cx.now()) != State::Closed {
         (sale.closes_at, sale.closes_local) = (cx.now().as_millis(), None);
+        if sale.opens_at >= sale.closes_at {
+            // What is read can be put again only if it opens before it closes.
+            (sale.opens_at, sale.opens_local) = (sale.closes_at.saturating_sub(1), None);
+        }
     }
     change(cx, &before, sale)
 }
@@ -100,12 +116,12 @@ fn change(cx: &mut Context<'_, '_, '_, '_>, before: &Sale, mut sale: Sale) -> Re
     let is_same = *before == sale;
     if !is_same {
         sale.version += 1;
-        cx.put(&keys::sale(cx.namespace(), &sale.id), &sale)?;
+        tend::save(cx, sale.clone())?;
     }
     Ok(Answered { replayed: is_same, ..whole(cx, &sale.id)? })
 }
 
-fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Sale, DomainError> {
+pub(super) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Sale, DomainError> {
     let found: Option<Sale> = stored::read(cx, "sale", &keys::sale(cx.namespace(), id))?;
     Ok(found.ok_or_else(|| Refusal::not_found("sale"))?)
 }

@@ -4,33 +4,50 @@
 //! may have is checked in the step that takes it. Whether a sale is open depends on its times and the time of the log only: no
 //! trigger opens or closes it.
 
+mod cancel;
 mod change;
 mod check;
 mod command;
+mod hall;
+mod line;
 mod manage;
 mod news;
 mod order;
 mod owner;
 mod pay;
+mod payments;
+mod queue;
 mod read;
 mod record;
+mod seats;
 mod tally;
+mod tend;
+mod terms;
+mod timer;
 mod unpaid;
 mod voucher;
 
 pub use change::watched;
 pub use check::{check_id, check_order, check_sale};
 pub use command::{
-    Answer, CancelOrder, CloseSale, Command, EndOrder, Kind, OpenSale, PayOrder, PlaceOrder, PutSale, ReturnVoucher,
-    Stocked, UseVoucher,
+    Answer, CancelOrder, CloseSale, Command, EndOffers, EndOrder, Kind, Move, MoveInLine, OpenSale, PayOrder,
+    PlaceOrder, PutSale, ReturnVoucher, Stocked, Tend, UseVoucher,
 };
+pub use hall::Block;
+pub use line::{Standing, standing, watched_place};
 pub use order::{Weighed, weigh};
 pub(crate) use owner::{Orders, given_up};
+pub use payments::{Unknown, payment_outcomes, unknown_payments};
+pub use queue::{Line, LineTerms, Place, PlaceState, Queue};
 pub use read::{
     Voucher as FoundVoucher, attention, count_attention, everywhere, get, list, of_user, order, orders, voucher,
 };
 pub use record::{Counts, Event, Item, Order, OrderState, Refused, Sale, State, Use, Voucher, VoucherState};
+pub use seats::{Plan, Seat, plan};
 pub use tally::{Tally, TallyOfItem};
+pub use tend::KEEP_DAYS;
+pub(crate) use tend::timer_given_up;
+pub use terms::{CardTerms, RefundStep, Terms};
 pub use unpaid::earliest_return;
 
 use scheduler::domain::DomainError;
@@ -38,6 +55,7 @@ use scheduler::upgrade::LEVEL_CORRECTED;
 
 use crate::business::{Answered, Business};
 use crate::context::Context;
+use crate::keys;
 
 /// The business of sales.
 #[derive(Clone, Copy, Debug)]
@@ -59,16 +77,25 @@ impl Business for Sales {
             Some(Kind::UseVoucher(command)) => voucher::take(cx, command),
             Some(Kind::ReturnVoucher(command)) => voucher::give_back(cx, &command),
             Some(Kind::PayOrder(command)) => pay::pay(cx, command),
-            Some(Kind::CancelOrder(command)) => pay::cancel(cx, &command),
+            Some(Kind::CancelOrder(command)) => cancel::cancel(cx, &command),
             Some(Kind::EndOrder(command)) => unpaid::end(cx, &command),
+            Some(Kind::MoveInLine(command)) => line::apply(cx, &command),
+            Some(Kind::EndOffers(command)) => {
+                line::end_offers(cx, &manage::find(cx, &command.sale)?).map(|()| Answered::default())
+            }
+            Some(Kind::Tend(command)) => {
+                tend::tend(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
+            }
             None => Err(DomainError::Halt("a command about sales that this build does not know".to_owned())),
         }
     }
 
     fn reads(command: &Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-        // Only orders come by the hundred thousand.
-        if let Some(Kind::PlaceOrder(command)) = &command.kind {
-            order::reads(command, namespace, call);
+        // Only these come by the hundred thousand.
+        match &command.kind {
+            Some(Kind::PlaceOrder(command)) => order::reads(command, namespace, call),
+            Some(Kind::MoveInLine(command)) => call(keys::place(namespace, &command.sale, &command.user)),
+            _ => {}
         }
     }
 }

@@ -16,7 +16,11 @@ struct News<'a> {
     item_id: &'a str,
     user_id: &'a str,
     units: u32,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    seats: &'a [String],
+    cancelled_units: u32,
     price_won: u64,
+    refund_won: u64,
     state: String,
     placed: String,
     /// As text, as ProtoJSON has 64 bits.
@@ -36,7 +40,10 @@ pub(super) fn tell(cx: &mut Context<'_, '_, '_, '_>, order: &Order, topic: &str)
         item_id: &order.item,
         user_id: &order.user,
         units: order.units,
+        seats: &order.seats,
+        cancelled_units: order.cancelled_units(),
         price_won: order.price_won,
+        refund_won: order.refund_won,
         state: format!("ORDER_STATE_{}", order.state().name()),
         placed: rfc3339(order.placed),
         number: order.number.to_string(),

@@ -2,13 +2,15 @@
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
+use scheduler::planted::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
 use super::check::check_order;
 use super::command::{Answer, PlaceOrder};
-use super::record::{Buyer, Counts, Item, Order, OrderPlace, OrderState, Sale, State};
-use super::{news, unpaid, voucher};
+use super::queue::{Place, PlaceState};
+use super::record::{Buyer, Counts, Item, Order, OrderPlace, OrderState, Sale};
+use super::{line, news, read, seats, unpaid, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
@@ -31,6 +33,10 @@ pub struct Fit {
     item: Item,
     counts: Counts,
     buyer: Buyer,
+    /// Of a user who came through the line.
+    place: Option<Place>,
+    /// Seats that are still counted as held for orders that have ended.
+    taken_over: u32,
 }
 
 /// Says what an order would come to at this moment. Who may answer for the log can refuse with it, and repeat an answer, without a
@@ -41,8 +47,11 @@ pub struct Fit {
 /// The rows cannot be read.
 pub fn weigh(rows: &dyn Read, namespace: &str, now: Timestamp, order: &PlaceOrder) -> Result<Weighed, StoreError> {
     let refused = |refusal: Refusal| Ok(Weighed::Refused(Box::new(refusal)));
-    if let Some(found) = stored::read::<Order>(rows, "order", &keys::order(namespace, &order.sale, &order.id))? {
-        let is_same = (&found.item, &found.user, found.units) == (&order.item, &order.user, order.units);
+    if let Some(found) = read::order(rows, namespace, &order.sale, &order.id)? {
+        let is_same = (&found.item, &found.user, found.units) == (&order.item, &order.user, order.units)
+            && found.given_by == order.given_by
+            && found.seats.len() == order.seats.len()
+            && order.seats.iter().all(|seat| found.seats.contains(seat));
         let taken = || Refusal::already_exists("order");
         return if is_same { Ok(Weighed::Repeated(Box::new(found))) } else { refused(taken()) };
     }
@@ -51,30 +60,33 @@ pub fn weigh(rows: &dyn Read, namespace: &str, now: Timestamp, order: &PlaceOrde
     };
     let item = stored::read::<Item>(rows, "item", &keys::item_of_sale(namespace, &order.sale, &order.item))?;
     let Some(item) = item else { return refused(Refusal::not_found("item")) };
-    match sale.state(now) {
-        State::Open if item.on_sale => {}
-        State::Open => {
-            return refused(Refusal::named("CLOSED", "the item is off sale", [Detail::text("item", item.id)]));
-        }
-        State::Scheduled => {
-            let opens = Detail::at("opensAt", sale.opens_at);
-            return refused(Refusal::named("NOT_OPEN", "the sale is not open yet", [opens]));
-        }
-        State::Closed => {
-            let closed = Detail::at("closedAt", sale.closes_at);
-            return refused(Refusal::named("CLOSED", "the sale is closed", [closed]));
+    let is_given = !order.given_by.is_empty();
+    let on_sale = if is_given { Ok(()) } else { check_on_sale(&sale, &item, now) };
+    if let Err(refusal) = on_sale.and_then(|()| seats::check(&item, &order.seats)) {
+        return refused(refusal);
+    }
+    let mut place = None;
+    if sale.line.is_some() && !is_given {
+        place = stored::read::<Place>(rows, "place", &keys::place(namespace, &order.sale, &order.user))?;
+        let state = place.as_ref().map_or(PlaceState::Unspecified, |place| place.state_at(now));
+        if state != PlaceState::Active {
+            return refused(line::not_admitted(state));
         }
     }
     let buyer = keys::buyer(namespace, &order.sale, &order.item, &order.user);
     let buyer: Buyer = stored::read(rows, "buyer", &buyer)?.unwrap_or_default();
     let has = buyer.units - ended_units(rows, namespace, now, &order.sale, &buyer)?;
-    if has + order.units > item.user_limit {
+    if !is_given && has + order.units > item.user_limit {
         let text = format!("a user can have {} of {:?}, and this one has {}", item.user_limit, item.id, has);
         return refused(Refusal::named("LIMIT_REACHED", text, [Detail::text("order", buyer.order)]));
     }
     let counts = keys::counts_of_sale(namespace, &order.sale, &order.item);
     let counts: Counts = stored::read(rows, "counts", &counts)?.unwrap_or_default();
-    let free = counts.free(item.stock);
+    let taken_over = match seats::weigh(rows, namespace, now, order)? {
+        Ok(taken_over) => taken_over,
+        Err(refusal) => return refused(refusal),
+    };
+    let free = counts.free(item.stock) + if planted::is(Bug::SellsHeldUnits) { counts.held } else { taken_over };
     if free < order.units {
         let held = match counts.held {
             0 => String::new(),
@@ -84,7 +96,19 @@ pub fn weigh(rows: &dyn Read, namespace: &str, now: Timestamp, order: &PlaceOrde
         let details = [Detail::text("free", free), Detail::text("held", counts.held)];
         return refused(Refusal::named("SOLD_OUT", text, details));
     }
-    Ok(Weighed::Fits(Box::new(Fit { item, counts, buyer })))
+    Ok(Weighed::Fits(Box::new(Fit { item, counts, buyer, place, taken_over })))
+}
+
+fn check_on_sale(sale: &Sale, item: &Item, now: Timestamp) -> Result<(), Refusal> {
+    sale.check_open(now)?;
+    if !item.on_sale {
+        return Err(Refusal::named("CLOSED", "the item is off sale", [Detail::text("item", &item.id)]));
+    }
+    if item.has_begun(now) {
+        let details = [Detail::text("item", &item.id), Detail::at("startsAt", item.starts_at)];
+        return Err(Refusal::named("CLOSED", "the show has begun", details));
+    }
+    Ok(())
 }
 
 /// Units of the newest order of a user that has ended, where the log has not got to it yet.
@@ -101,29 +125,30 @@ fn ended_units(rows: &dyn Read, namespace: &str, now: Timestamp, sale: &str, buy
 pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Result<Answered<Answer>, DomainError> {
     check_order(&command)?;
     let (namespace, now) = (cx.namespace(), cx.now());
-    let Fit { item, mut counts, buyer } = match weigh(cx, namespace, now, &command)? {
+    let Fit { item, mut counts, buyer, place, taken_over } = match weigh(cx, namespace, now, &command)? {
         Weighed::Fits(fit) => *fit,
         Weighed::Repeated(order) => return Ok(again(*order)),
         Weighed::Refused(refusal) => return Err((*refusal).into()),
     };
-    let PlaceOrder { sale, id, item: item_id, user, units, codes } = command;
-    let has_price = item.price_won > 0;
-    let mut vouchers = Vec::new();
+    let PlaceOrder { sale, id, item: item_id, user, units, codes, seats, given_by } = command;
+    let has_price = item.price_won > 0 && given_by.is_empty();
+    counts.held -= taken_over;
     if has_price {
         counts.held += units;
         counts.pending += 1;
     } else {
         counts.sold += units;
-        vouchers = voucher::drawn(cx, (&sale, &id), units, codes, item.voucher_ends(now))?;
     }
     counts.orders += 1;
     cx.put(&keys::counts_of_sale(namespace, &sale, &item_id), &counts)?;
     let bought = Buyer { units: buyer.units + units, order: id.clone(), has_unpaid: has_price };
     cx.put(&keys::buyer(namespace, &sale, &item_id, &user), &bought)?;
     let mut order = Order {
-        vouchers,
+        seats,
+        given_by,
+        terms: item.terms(),
         state: if has_price { OrderState::Pending } else { OrderState::Completed }.into(),
-        price_won: item.price_won * u64::from(units),
+        price_won: if has_price { item.price_won * u64::from(units) } else { 0 },
         expires_at: if has_price { now.after(Delay::from_millis(item.pay_within)).as_millis() } else { 0 },
         placed: now.as_millis(),
         log_index: cx.index(),
@@ -136,9 +161,21 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
         units,
         ..Order::default()
     };
-    match has_price {
-        true => unpaid::wait(cx, &mut order, &item)?,
-        false => news::tell(cx, &order, &item.topic)?,
+    if has_price {
+        if item.starts_at != 0 {
+            order.expires_at = order.expires_at.min(item.starts_at);
+        }
+        if let Some(place) = place {
+            order.expires_at = line::fit_order(cx, &order.sale, place, order.expires_at)?;
+        }
+        unpaid::wait(cx, &mut order, &item)?;
+    } else {
+        order.vouchers = voucher::drawn(cx, &order, codes, item.voucher_ends(now))?;
+        seats::occupy(cx, &order)?;
+        news::tell(cx, &order, &item.topic)?;
+        if place.is_some() {
+            line::complete(cx, &order.sale, &order.user)?;
+        }
     }
     cx.put(&keys::order(namespace, &order.sale, &order.id), &order)?;
     let place = OrderPlace { sale: order.sale.clone(), order: order.id.clone() };
@@ -153,7 +190,8 @@ fn again(order: Order) -> Answered<Answer> {
 }
 
 pub(super) fn reads(command: &PlaceOrder, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-    let PlaceOrder { sale, id, item, user, codes, .. } = command;
+    let PlaceOrder { sale, id, item, user, codes, seats, .. } = command;
+    seats.iter().for_each(|seat| call(keys::seat(namespace, sale, item, seat)));
     call(keys::order(namespace, sale, id));
     call(keys::sale(namespace, sale));
     call(keys::item_of_sale(namespace, sale, item));

@@ -7,10 +7,10 @@ use scheduler::time::{Delay, Timestamp};
 use super::change::{self, go, note, save, wrong_state};
 use super::command::EndOrder;
 use super::record::{Order, OrderState};
-use super::unpaid;
+use super::{payments, unpaid};
 use crate::context::Context;
 use crate::ledger::{self, Account};
-use crate::payment::{self, Payment, PaymentState};
+use crate::payment::{self, Outcome, Payment, PaymentState};
 use crate::refusal::Refusal;
 use crate::repeat::{self, Asked, remember};
 use crate::reply::Reply;
@@ -33,9 +33,11 @@ impl payment::Owner for Orders {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         unpaid::settled(cx, &order)?;
-        let ends = change::item(cx, &order)?.voucher_ends(cx.now());
-        if ends <= cx.now().as_millis() {
-            unpaid::give_up(cx, &mut order, OrderState::Failed, "paid when its vouchers would have expired")?;
+        payments::count(cx, &order, payment, Outcome::Captured)?;
+        let item = change::item(cx, &order)?;
+        let ends = item.voucher_ends(cx.now());
+        if ends <= cx.now().as_millis() || item.has_begun(cx.now()) {
+            unpaid::give_up(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
             ledger::post(cx, &payment.id, Account::Held, Account::InTransit, payment.captured_won)?;
             payment::refund(cx, payment, "the payment was confirmed too late")?;
         } else {
@@ -56,6 +58,7 @@ impl payment::Owner for Orders {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         if order.state() == OrderState::Pending {
+            payments::count(cx, &order, payment, Outcome::Declined)?;
             unpaid::settled(cx, &order)?;
             unpaid::give_up(cx, &mut order, OrderState::Failed, &format!("not paid: {}", payment.error))?;
         } else if captured {
@@ -71,6 +74,7 @@ impl payment::Owner for Orders {
         if order.state() != OrderState::Pending {
             return Err(wrong_state(order.state(), "the order does not wait for its payment").into());
         }
+        payments::count(cx, &order, &payment::find(cx, id)?, Outcome::NotReached)?;
         cx.delete(&keys::payment(cx.namespace(), id))?;
         order.paying_since = 0;
         note(cx, &mut order, "the provider was not reached");
@@ -82,10 +86,18 @@ impl payment::Owner for Orders {
         Ok(Reply::default())
     }
 
+    fn unknown(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<(), DomainError> {
+        let mut order = find(cx, &payment.id)?;
+        payments::count(cx, &order, payment, Outcome::Unknown)?;
+        note(cx, &mut order, "the provider's answer is not known: it is asked again");
+        save(cx, &mut order)
+    }
+
     fn refunded(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Reply, DomainError> {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         match order.state() {
+            _ if payment.is_refunding() => note(cx, &mut order, "a part of the money is back"),
             OrderState::Cancelled => go(cx, &mut order, OrderState::Refunded, "the money is back")?,
             _ => note(cx, &mut order, "the money is back"),
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
 
 use super::command::{Answer, Stocked};
 use super::record::{Counts, Item, Order, OrderPlace, Sale, VoucherPlace};
@@ -21,7 +22,8 @@ pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>,
         let counts: Option<Counts> = stored::read(rows, "counts", &keys::counts_of_sale(namespace, id, &item.id))?;
         stocked.push(Stocked { item: Some(item), counts: Some(counts.unwrap_or_default()) });
     }
-    Ok(Some(Answer { sale: Some(sale), items: stocked, ..Answer::default() }))
+    let line = stored::read(rows, "line", &keys::line(namespace, id))?;
+    Ok(Some(Answer { sale: Some(sale), items: stocked, line, ..Answer::default() }))
 }
 
 /// The items of a sale, in the order of their ids.
@@ -75,7 +77,21 @@ pub fn everywhere(
 ///
 /// The rows cannot be read.
 pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Order>, StoreError> {
-    stored::read(rows, "order", &keys::order(namespace, sale, id))
+    let found = stored::read(rows, "order", &keys::order(namespace, sale, id))?;
+    found.map(|order| follow_show(rows, namespace, order)).transpose()
+}
+
+/// Tickets follow a show that was moved: refunds count back from its new date, and they are valid then. This is done on reading, because
+/// one command cannot rewrite all orders of an item.
+fn follow_show(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
+    let Some(terms) = order.terms.as_mut().filter(|terms| terms.starts_at != 0) else { return Ok(order) };
+    let item: Option<Item> = stored::read(rows, "item", &keys::item_of_sale(namespace, &order.sale, &order.item))?;
+    if let Some(item) = item.filter(|item| item.starts_at != 0 && item.starts_at != terms.starts_at) {
+        terms.starts_at = item.starts_at;
+        let ends = item.voucher_ends(Timestamp::from_millis(order.placed));
+        order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = voucher.expires_at.max(ends));
+    }
+    Ok(order)
 }
 
 /// Orders of a sale in the order of their ids, behind `after`: at most `max`.
@@ -89,7 +105,7 @@ pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: us
         from = keys::order(namespace, sale, after);
         from.push(0);
     }
-    stored::scan(rows, "order", &from, &to, max)
+    stored::scan(rows, "order", &from, &to, max)?.into_iter().map(|order| follow_show(rows, namespace, order)).collect()
 }
 
 /// How many orders wait for a human, by namespace: at most `max` are counted.
@@ -121,7 +137,7 @@ pub fn attention(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> R
     let (mut found, mut places) = (Vec::new(), Vec::new());
     if max > 0 {
         rows.scan(&from, &to, &mut |key, _| {
-            places.push(keys::order_needing_attention(key));
+            places.push(keys::pair_of(key));
             if places.len() >= max { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
     }

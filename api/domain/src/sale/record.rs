@@ -4,7 +4,11 @@ use bytes::Bytes;
 use scheduler::command::LocalTime;
 use scheduler::time::Timestamp;
 
+use super::hall::Block;
+use super::queue::LineTerms;
+use super::terms::{CardTerms, RefundStep, Terms};
 use crate::ledger::Day;
+use crate::refusal::{Detail, Refusal};
 use crate::secret::Secret;
 use crate::subject;
 
@@ -34,6 +38,15 @@ pub struct Sale {
     /// Grows with every change.
     #[prost(uint64, tag = "6")]
     pub version: u64,
+    /// Its waiting line, if it has one.
+    #[prost(message, optional, tag = "7")]
+    pub line: Option<LineTerms>,
+    /// Days that orders are kept after the sale has closed and their vouchers have expired; 0: five years.
+    #[prost(uint32, tag = "8")]
+    pub keep_days: u32,
+    /// The trigger that looks after it next.
+    #[prost(string, tag = "9")]
+    pub timer: String,
 }
 
 /// Whether orders are taken.
@@ -48,6 +61,21 @@ pub enum State {
 }
 
 impl Sale {
+    /// Refuses unless orders are taken.
+    pub(super) fn check_open(&self, now: Timestamp) -> Result<(), Refusal> {
+        match self.state(now) {
+            State::Open => Ok(()),
+            State::Scheduled => {
+                Err(Refusal::named("NOT_OPEN", "the sale is not open yet", [Detail::at("opensAt", self.opens_at)]))
+            }
+            State::Closed => Err(self.closed()),
+        }
+    }
+
+    pub(super) fn closed(&self) -> Refusal {
+        Refusal::named("CLOSED", "the sale is closed", [Detail::at("closedAt", self.closes_at)])
+    }
+
     /// As it is at a moment.
     pub fn state(&self, now: Timestamp) -> State {
         match now.as_millis() {
@@ -94,13 +122,44 @@ pub struct Item {
     /// Topic of the triggers that tell the business of its orders; empty: nobody is told.
     #[prost(string, tag = "11")]
     pub topic: String,
+    /// Its named seats; none: units are only counted.
+    #[prost(message, repeated, tag = "12")]
+    pub seats: Vec<Block>,
+    /// When the show begins; 0: it is none.
+    #[prost(uint64, tag = "13")]
+    pub starts_at: u64,
+    /// That time as it was given, where it was a local one.
+    #[prost(message, optional, tag = "14")]
+    pub starts_local: Option<LocalTime>,
+    /// What a cancellation gives back, the earliest step first; none: everything.
+    #[prost(message, repeated, tag = "15")]
+    pub refund_steps: Vec<RefundStep>,
+    /// Present if its vouchers are gift cards.
+    #[prost(message, optional, tag = "16")]
+    pub card: Option<CardTerms>,
 }
 
 impl Item {
+    /// Whether it is a show that has begun.
+    pub fn has_begun(&self, now: Timestamp) -> bool {
+        (1..=now.as_millis()).contains(&self.starts_at)
+    }
+
+    /// What an order keeps of it for cancellations.
+    pub(super) fn terms(&self) -> Option<Terms> {
+        let card_won = if self.card.is_some() { self.price_won } else { 0 };
+        let terms =
+            Terms { starts_at: self.starts_at, steps: self.refund_steps.clone(), card: self.card.clone(), card_won };
+        (terms != Terms::default()).then_some(terms)
+    }
+
     /// The end of a voucher that is issued now: with the midnight of Korea after its last day, or when the item says.
     pub(super) fn voucher_ends(&self, now: Timestamp) -> u64 {
         match self.valid_until {
-            0 => Day(Day::of(now).0 + self.valid_days + 1).start().as_millis(),
+            // A ticket that is bought early must last until its show.
+            0 => Day(Day::of(now.max(Timestamp::from_millis(self.starts_at))).0 + self.valid_days + 1)
+                .start()
+                .as_millis(),
             until => until,
         }
     }
@@ -133,6 +192,12 @@ pub struct Counts {
     /// Orders that were cancelled.
     #[prost(uint64, tag = "8")]
     pub cancelled: u64,
+    /// Orders whose payment has begun and has no result yet.
+    #[prost(uint64, tag = "9")]
+    pub paying: u64,
+    /// Orders that failed because of their payment.
+    #[prost(uint64, tag = "10")]
+    pub declined: u64,
 }
 
 impl Counts {
@@ -255,9 +320,21 @@ pub struct Order {
     /// It waits for a human.
     #[prost(bool, tag = "17")]
     pub attention: bool,
-    /// Requests of operators that changed it ([`repeat`](crate::repeat)).
+    /// Requests that changed it ([`repeat`](crate::repeat)).
     #[prost(bytes = "bytes", repeated, tag = "18")]
     pub requests: Vec<Bytes>,
+    /// Its seats, in the order of its vouchers.
+    #[prost(string, repeated, tag = "19")]
+    pub seats: Vec<String>,
+    /// Who gave it by hand; empty: the user ordered it.
+    #[prost(string, tag = "20")]
+    pub given_by: String,
+    /// The item's terms when it was placed; none: a cancellation gives everything back.
+    #[prost(message, optional, tag = "21")]
+    pub terms: Option<Terms>,
+    /// What cancellations have given back, or will.
+    #[prost(uint64, tag = "22")]
+    pub refund_won: u64,
 }
 
 /// Something that happened to an order.
@@ -278,6 +355,11 @@ pub struct Event {
 }
 
 impl Order {
+    /// Units whose vouchers were revoked.
+    pub fn cancelled_units(&self) -> u32 {
+        self.vouchers.iter().map(|voucher| u32::from(voucher.revoked != 0)).sum()
+    }
+
     /// The id of its payment, and what its triggers are named after.
     pub fn subject(&self) -> String {
         subject::of_order(&self.sale, &self.id)
@@ -311,6 +393,12 @@ pub struct Voucher {
     /// When its order was cancelled; 0: it was not.
     #[prost(uint64, tag = "4")]
     pub revoked: u64,
+    /// What a gift card was worth when it was issued; 0: it is none.
+    #[prost(uint64, tag = "5")]
+    pub value_won: u64,
+    /// What was spent of that.
+    #[prost(uint64, tag = "6")]
+    pub spent_won: u64,
 }
 
 /// What a voucher can be used for.
@@ -327,18 +415,23 @@ pub enum VoucherState {
 }
 
 impl Voucher {
-    /// The use that has not been undone.
+    /// What is left on a gift card.
+    pub fn balance_won(&self) -> u64 {
+        self.value_won - self.spent_won
+    }
+
+    /// The newest use that has not been undone.
     pub fn used(&self) -> Option<&Use> {
-        self.uses.last().filter(|last| last.returned == 0)
+        self.uses.iter().rfind(|one| one.returned == 0)
     }
 
     /// As it is at a moment.
     pub fn state(&self, now: Timestamp) -> VoucherState {
         match self.used() {
             _ if self.revoked != 0 => VoucherState::Revoked,
-            Some(_) => VoucherState::Used,
-            None if now.as_millis() >= self.expires_at => VoucherState::Expired,
-            None => VoucherState::Issued,
+            Some(_) if self.balance_won() == 0 => VoucherState::Used,
+            _ if now.as_millis() >= self.expires_at => VoucherState::Expired,
+            _ => VoucherState::Issued,
         }
     }
 }
@@ -361,6 +454,9 @@ pub struct Use {
     /// When it was undone; 0: it was not.
     #[prost(uint64, tag = "5")]
     pub returned: u64,
+    /// What was spent of a gift card.
+    #[prost(uint64, tag = "6")]
+    pub amount_won: u64,
 }
 
 /// What a user has of an item.

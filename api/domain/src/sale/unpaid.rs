@@ -2,33 +2,31 @@
 
 use std::ops::ControlFlow;
 
-use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::change::{self, go, note, save};
-use super::command::{Answer, Command, EndOrder, Kind};
+use super::command::{Answer, EndOrder, Kind};
 use super::record::{Item, Order, OrderState};
-use super::{Sales, news, voucher};
-use crate::business::{Answered, Own};
+use super::{news, seats, timer, voucher};
+use crate::business::Answered;
 use crate::context::Context;
+use crate::keys;
 use crate::triggers::{self, Purpose};
-use crate::{command, keys};
 
 /// Holds the units of a new order until it ends.
 pub(super) fn wait(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, item: &Item) -> Result<(), DomainError> {
     note(cx, order, "placed, to be paid");
     hold(cx, order)?;
-    let (sale, id, end) = (order.sale.clone(), order.id.clone(), Timestamp::from_millis(order.expires_at));
-    let own = Own::of::<Sales>(&Command { kind: Some(Kind::EndOrder(EndOrder { sale, order: id })) });
-    let payload = command::Command { kind: Some(command::Kind::Own(own)) }.encode_to_vec();
-    triggers::plan_internal(cx, &order.subject(), Purpose::End, end, payload)?;
+    let end = Kind::EndOrder(EndOrder { sale: order.sale.clone(), order: order.id.clone() });
+    timer::set(cx, &order.subject(), Purpose::End, order.expires_at, end)?;
     news::tell(cx, order, &item.topic)
 }
 
 /// The order is one of those that end at their time.
 pub(super) fn hold(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
+    seats::occupy(cx, order)?;
     cx.put_raw(&key(cx.namespace(), order), &[])
 }
 
@@ -48,7 +46,8 @@ pub(super) fn settled(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result
 
 /// The time of an order is up. It ends unless it was paid, or is being paid: then what becomes of that decides. Never refused.
 pub(super) fn end(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> Result<Answered<Answer>, DomainError> {
-    let mut order = change::find(cx, &command.sale, &command.order)?;
+    let found: Option<Order> = cx.get("order", &keys::order(cx.namespace(), &command.sale, &command.order))?;
+    let mut order = found.unwrap_or_default();
     if order.state() != OrderState::Pending || order.state_at(cx.now()) != OrderState::Failed {
         return Ok(Answered::again(Answer::default()));
     }
@@ -65,6 +64,7 @@ pub(super) fn give_up(
     to: OrderState,
     what: &str,
 ) -> Result<(), DomainError> {
+    change::release(cx, order, 0..order.units as usize)?;
     go(cx, order, to, what)?;
     // Of a payment that came to nothing.
     voucher::forget(cx, order)

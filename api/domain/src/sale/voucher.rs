@@ -1,11 +1,11 @@
-//! Vouchers are used, once each, and uses are undone.
+//! Vouchers are used, once each or a gift card in parts, and uses are undone.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, ReturnVoucher, UseVoucher};
-use super::read;
 use super::record::{Order, USES_MAX, Use, Voucher, VoucherPlace, VoucherState};
+use super::{change, read};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
@@ -19,12 +19,11 @@ const SHOP_CHARS_MAX: usize = 64;
 /// The vouchers of an order, with these codes.
 pub(super) fn drawn(
     cx: &mut Context<'_, '_, '_, '_>,
-    (sale, order): (&str, &str),
-    units: u32,
+    order: &Order,
     codes: Vec<Secret>,
     expires_at: u64,
 ) -> Result<Vec<Voucher>, DomainError> {
-    if codes.len() != units as usize {
+    if codes.len() != order.units as usize {
         // The item had a price when the order was looked at.
         return Err(Refusal::collision("code").into());
     }
@@ -33,9 +32,10 @@ pub(super) fn drawn(
         if code.hash.is_empty() || cx.raw(&key)?.is_some() {
             return Err(Refusal::collision("code").into());
         }
-        cx.put(&key, &VoucherPlace { sale: sale.to_owned(), order: order.to_owned(), place })?;
+        cx.put(&key, &VoucherPlace { sale: order.sale.clone(), order: order.id.clone(), place })?;
     }
-    let voucher = |code| Voucher { code: Some(code), expires_at, ..Voucher::default() };
+    let value_won = order.terms.as_ref().map_or(0, |terms| terms.card_won);
+    let voucher = |code| Voucher { code: Some(code), expires_at, value_won, ..Voucher::default() };
     Ok(codes.into_iter().map(voucher).collect())
 }
 
@@ -48,12 +48,19 @@ pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Res
 }
 
 pub(super) fn take(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Result<Answered<Answer>, DomainError> {
-    let UseVoucher { code, request, shop } = command;
+    let UseVoucher { code, request, shop, amount_won } = command;
     check_request(&request)?;
     let mut found = find(cx, &code)?;
     let now = cx.now();
     let voucher = found.voucher_mut();
     if let Some(known) = voucher.uses.iter().find(|one| !request.is_empty() && one.request == request) {
+        if known.amount_won != amount_won {
+            return Err(Refusal::invalid(
+                "request_id",
+                format!("another one: this one has spent {} won", known.amount_won),
+            )
+            .into());
+        }
         let (log_index, time) = (known.log_index, known.at);
         return Ok(Answered { log_index, time, ..Answered::again(found.answer()) });
     }
@@ -64,21 +71,20 @@ pub(super) fn take(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Res
             let details = [Detail::text("state", "USED"), used];
             return Err(Refusal::named("WRONG_STATE", "the voucher was used before", details).into());
         }
-        VoucherState::Revoked => {
-            let details = [Detail::text("state", "REVOKED"), Detail::at("revokedAt", voucher.revoked)];
-            return Err(Refusal::named("WRONG_STATE", "the order of the voucher was cancelled", details).into());
-        }
+        VoucherState::Revoked => return Err(revoked(voucher.revoked).into()),
         VoucherState::Expired => {
             let details = [Detail::text("state", "EXPIRED"), Detail::at("expiredAt", voucher.expires_at)];
             return Err(Refusal::named("TOO_LATE", "the voucher has expired", details).into());
         }
     }
+    check_amount(voucher, amount_won)?;
+    voucher.spent_won += amount_won;
     if voucher.uses.len() >= USES_MAX {
         voucher.uses.remove(0);
     }
     let shop = cut(shop, SHOP_CHARS_MAX);
-    voucher.uses.push(Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0 });
-    cx.put(&keys::order(cx.namespace(), &found.order.sale, &found.order.id), &found.order)?;
+    voucher.uses.push(Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won });
+    change::save(cx, &mut found.order)?;
     Ok(Answered::now(found.answer()))
 }
 
@@ -90,6 +96,10 @@ pub(super) fn give_back(
     let mut found = find(cx, &command.code)?;
     let now = cx.now().as_millis();
     let voucher = found.voucher_mut();
+    if voucher.value_won > 0 && command.request.is_empty() {
+        // A repeat could undo a use that was made meanwhile.
+        return Err(Refusal::invalid("use_id", "the id of the use: a gift card has several").into());
+    }
     let uses = &mut voucher.uses;
     let wanted = match command.request.is_empty() {
         true => uses.last_mut(),
@@ -102,9 +112,31 @@ pub(super) fn give_back(
     if wanted.returned != 0 {
         return Ok(Answered::again(found.answer()));
     }
+    if voucher.revoked != 0 {
+        return Err(revoked(voucher.revoked).into());
+    }
     wanted.returned = now;
-    cx.put(&keys::order(cx.namespace(), &found.order.sale, &found.order.id), &found.order)?;
+    voucher.spent_won -= wanted.amount_won;
+    change::save(cx, &mut found.order)?;
     Ok(Answered::now(found.answer()))
+}
+
+fn revoked(at: u64) -> Refusal {
+    let details = [Detail::text("state", "REVOKED"), Detail::at("revokedAt", at)];
+    Refusal::named("WRONG_STATE", "the order of the voucher was cancelled", details)
+}
+
+fn check_amount(voucher: &Voucher, won: u64) -> Result<(), Refusal> {
+    let balance = voucher.balance_won();
+    match (voucher.value_won, won) {
+        (0, 1..) => Err(Refusal::invalid("amount_won", "nothing: the voucher is no gift card")),
+        (1.., 0) => Err(Refusal::invalid("amount_won", format!("what is spent of this gift card: 1 to {balance}"))),
+        _ if won > balance => {
+            let text = format!("the gift card has {balance} won, {won} were asked for");
+            Err(Refusal::named("INSUFFICIENT_BALANCE", text, [Detail::text("balanceWon", balance)]))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn check_request(request: &Bytes) -> Result<(), Refusal> {

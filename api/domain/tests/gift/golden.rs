@@ -103,6 +103,7 @@ fn payment() -> Payment {
         // Later fields: what was kept before has none.
         refund_reason: String::new(),
         doubted: false,
+        ..Default::default()
     }
 }
 
@@ -270,7 +271,15 @@ fn what_was_written_is_read_and_written_the_same() {
     };
     message(&mut golden, "pay-work", work);
     let reason = "not used".to_owned();
-    let work = RefundWork { payment: id.clone(), provider, payment_key, amount_won: 4_500, reason, idempotency_key };
+    let work = RefundWork {
+        payment: id.clone(),
+        provider,
+        payment_key,
+        amount_won: 4_500,
+        reason,
+        idempotency_key,
+        ..Default::default()
+    };
     message(&mut golden, "refund-work", work);
     let notice = Notice {
         gift: id,

@@ -201,7 +201,12 @@ fn work(world: &mut World, step: &Step) {
                 }
                 Purpose::Notify if luck == 3 => None,
                 Purpose::Notify => Some(told(&work, luck as i32, fine)),
-                Purpose::Remind | Purpose::Expire | Purpose::End => unreachable!("internal"),
+                Purpose::Remind
+                | Purpose::Expire
+                | Purpose::End
+                | Purpose::Tend
+                | Purpose::Offer
+                | Purpose::EndPlace => unreachable!("internal"),
             };
             world.done(&work, report);
         }
@@ -344,7 +349,7 @@ proptest! {
                 13 => Kind::ResolvePayment(Resolve { payment: gift, captured: short % 3 == 0, payment_key: text.clone(), captured_won: number, by: text.repeat(20), request: bytes }),
                 14 => Kind::ResolveRefund(ResolveRefund { payment: gift, note: text.repeat(40), by: text, request: bytes }),
                 15 => Kind::RetryRefund(RetryRefund { payment: gift, by: text, request: bytes }),
-                _ => Kind::SettleRefund(domain::payment::SettleRefund { payment: gift, outcome: choice, error: text }),
+                _ => Kind::SettleRefund(domain::payment::SettleRefund { payment: gift, outcome: choice, error: text, ..Default::default() }),
             };
             let answer = world.entry(vec![business(asked)]).remove(0);
             let fine = matches!(answer, Answer::Business(_) | Answer::Refused(Refused::Business(_)));
@@ -379,7 +384,7 @@ fn random_runs_come_everywhere() {
 fn finish(world: &mut World, work: &Work, dice: u64) {
     let gift = domain::triggers::parse(&work.id).expect("a trigger of a gift").subject;
     let report = match work.purpose() {
-        Purpose::Remind | Purpose::Expire | Purpose::End => {
+        Purpose::Remind | Purpose::Expire | Purpose::End | Purpose::Tend | Purpose::Offer | Purpose::EndPlace => {
             world.run_internal(work);
             return;
         }

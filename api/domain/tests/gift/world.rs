@@ -404,7 +404,12 @@ pub fn told(work: &Work, channel: i32, told: bool) -> Kind {
 }
 
 pub fn settle_refund(id: &str, outcome: RefundOutcome) -> Kind {
-    Kind::SettleRefund(SettleRefund { payment: id.into(), outcome: outcome.into(), error: "said the provider".into() })
+    Kind::SettleRefund(SettleRefund {
+        payment: id.into(),
+        outcome: outcome.into(),
+        error: "said the provider".into(),
+        ..Default::default()
+    })
 }
 
 /// An operator found out what became of a payment; `won` of 0 is the price.

@@ -2,22 +2,30 @@
 
 use std::collections::BTreeSet;
 
-use domain::sale::OrderState;
+use domain::sale::{OrderState, PlaceState};
 
-/// Red when an order can go another way than the diagram shows.
+/// The arrows of the n-th diagram, without those from its start.
+fn drawn(number: usize) -> BTreeSet<(&'static str, &'static str)> {
+    let text = include_str!("../../../../docs/sales.md");
+    let diagram = text.split("```mermaid").nth(number).and_then(|rest| rest.split("```").next()).expect("a diagram");
+    let arrows = diagram.lines().filter_map(|line| line.split_once("-->"));
+    arrows
+        .map(|(from, to)| (from.trim(), to.split(':').next().unwrap_or_default().trim()))
+        .filter(|(from, _)| *from != "[*]")
+        .collect()
+}
+
+fn coded<S: TryFrom<i32> + Copy>(
+    name: fn(S) -> &'static str,
+    leads_to: fn(S, S) -> bool,
+) -> BTreeSet<(&'static str, &'static str)> {
+    let all = || (1..).map_while(|number| S::try_from(number).ok());
+    all().flat_map(|from| all().filter(move |to| leads_to(from, *to)).map(move |to| (name(from), name(to)))).collect()
+}
+
+/// Red when an order or a place can go another way than its diagram shows.
 #[test]
-fn the_diagram_shows_every_way_and_no_other() {
-    let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/sales.md")).expect("there");
-    let diagram = text.split("```mermaid").nth(1).and_then(|rest| rest.split("```").next()).expect("a diagram");
-    let drawn: BTreeSet<(String, String)> = diagram
-        .lines()
-        .filter_map(|line| line.split_once("-->"))
-        .map(|(from, to)| (from.trim().to_owned(), to.split(':').next().unwrap_or_default().trim().to_owned()))
-        .filter(|(from, _)| from != "[*]")
-        .collect();
-    let all = (1..).map_while(|number| OrderState::try_from(number).ok()).collect::<Vec<_>>();
-    let ways =
-        all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to))).filter(|(from, to)| from.leads_to(*to));
-    let coded = ways.map(|(from, to)| (from.name().to_owned(), to.name().to_owned())).collect();
-    assert_eq!(drawn, coded);
+fn the_diagrams_show_every_way_and_no_other() {
+    assert_eq!(drawn(1), coded(OrderState::name, OrderState::leads_to));
+    assert_eq!(drawn(2), coded(PlaceState::name, PlaceState::leads_to));
 }

@@ -27,7 +27,15 @@ fn secret() -> Secret {
 
 fn sale() -> Sale {
     let id = "spring".into();
-    Sale { id, opens_at: 1, opens_local: local(), closes_at: 2, closes_local: local(), version: 3 }
+    Sale {
+        id,
+        opens_at: 1,
+        opens_local: local(),
+        closes_at: 2,
+        closes_local: local(),
+        version: 3,
+        ..Default::default()
+    }
 }
 
 fn item() -> Item {
@@ -56,7 +64,14 @@ fn counts() -> Counts {
 }
 
 fn order() -> Order {
-    let used = Use { request: Bytes::from(vec![3; 16]), at: 6, log_index: 7, shop: "종로점".into(), returned: 8 };
+    let used = Use {
+        request: Bytes::from(vec![3; 16]),
+        at: 6,
+        log_index: 7,
+        shop: "종로점".into(),
+        returned: 8,
+        ..Default::default()
+    };
     Order {
         id: "order-1".into(),
         sale: "spring".into(),
@@ -67,7 +82,13 @@ fn order() -> Order {
         placed: 2,
         log_index: 3,
         number: 4,
-        vouchers: vec![Voucher { code: Some(secret()), expires_at: 5, uses: vec![used], revoked: 0 }],
+        vouchers: vec![Voucher {
+            code: Some(secret()),
+            expires_at: 5,
+            uses: vec![used],
+            revoked: 0,
+            ..Default::default()
+        }],
         made: 9,
         ..Order::default()
     }
@@ -127,6 +148,7 @@ fn what_was_written_is_read_and_written_the_same() {
         user: "kim".into(),
         units: 1,
         codes: vec![secret()],
+        ..Default::default()
     };
     let refused = vec![Refused { reason: "SOLD_OUT".into(), count: 4 }];
     let tally = TallyOfItem { item: "coupon".into(), repeated: 3, refused };
@@ -149,12 +171,20 @@ fn what_was_written_is_read_and_written_the_same() {
                 codes: vec![secret()],
             }),
         ),
-        ("cancel-order", Kind::CancelOrder(CancelOrder { sale: spring.clone(), order: "order-1".into() })),
+        (
+            "cancel-order",
+            Kind::CancelOrder(CancelOrder { sale: spring.clone(), order: "order-1".into(), ..Default::default() }),
+        ),
         ("end-order", Kind::EndOrder(EndOrder { sale: spring.clone(), order: "order-1".into() })),
         ("tally", Kind::Tally(Tally { sale: spring, term: 5, number: 6, items: vec![tally] })),
         (
             "use-voucher",
-            Kind::UseVoucher(UseVoucher { code: code.clone(), request: request.clone(), shop: "s".into() }),
+            Kind::UseVoucher(UseVoucher {
+                code: code.clone(),
+                request: request.clone(),
+                shop: "s".into(),
+                ..Default::default()
+            }),
         ),
         ("return-voucher", Kind::ReturnVoucher(ReturnVoucher { code, request })),
     ] {
@@ -163,10 +193,130 @@ fn what_was_written_is_read_and_written_the_same() {
         message(&mut golden, &format!("command-{name}"), domain::Command { kind: Some(Asked::Own(own)) });
     }
     let items = vec![Stocked { item: Some(item()), counts: Some(counts()) }];
-    let answer = Answer { sale: Some(sale()), items, order: Some(order()), voucher: 1, item: Some(item()) };
+    let answer = Answer {
+        sale: Some(sale()),
+        items,
+        order: Some(order()),
+        voucher: 1,
+        item: Some(item()),
+        ..Default::default()
+    };
     message(&mut golden, "answer", answer.clone());
     message(&mut golden, "reply", Reply { own: answer.encode_to_vec().into(), ..Reply::default() });
     let details = [Detail::text("free", 0), Detail::at("opensAt", 9)];
     message(&mut golden, "refusal", Refusal::named("SOLD_OUT", "none is left", details));
+    tickets(&mut golden);
+    money(&mut golden);
     golden.done();
+}
+
+fn tickets(golden: &mut Golden) {
+    use domain::sale::{
+        Block, CardTerms, EndOffers, Line, LineTerms, MoveInLine, Place, Queue, RefundStep, Seat, Tend, Terms,
+    };
+    golden.bytes("key-seat", &keys::seat("shop", "spring", "show", "A-1-2"));
+    golden.bytes("key-line", &keys::line("shop", "spring"));
+    golden.bytes("key-place", &keys::place("shop", "spring", "kim"));
+    let line = Some(LineTerms { opens_at: 1, opens_local: local(), active_max: 2, active_for: 3, waiting_max: 4 });
+    record(golden, "sale-with-line", Sale { line, keep_days: 5, timer: "t".into(), ..sale() });
+    let (steps, card) = (
+        vec![RefundStep { days_before: 1, percent: 2 }],
+        Some(CardTerms { full_within_days: 3, spent_percent: 4, expired_percent: 5 }),
+    );
+    let terms = Some(Terms { starts_at: 6, steps: steps.clone(), card: card.clone(), card_won: 7 });
+    let seats = vec![Block { section: "A".into(), rows: 1, seats_per_row: 2, first_row: 3 }];
+    record(
+        golden,
+        "item-with-seats",
+        Item { seats, starts_at: 6, starts_local: local(), refund_steps: steps, card, ..item() },
+    );
+    let vouchers = vec![Voucher {
+        value_won: 1,
+        spent_won: 2,
+        uses: vec![Use { amount_won: 3, ..Use::default() }],
+        ..Voucher::default()
+    }];
+    let seats = || vec!["A-1-2".to_owned()];
+    record(
+        golden,
+        "order-with-seats",
+        Order { seats: seats(), given_by: "park".into(), terms, refund_won: 8, vouchers, ..order() },
+    );
+    record(golden, "seat", Seat { order: "order-1".into(), free_at: 1, sold: true });
+    let queue = |issued| Queue { issued, admitted: 3, marked: 4, lapsed: 5, old_offers: 6, new_offers: 7 };
+    let line = Line {
+        priority: queue(1),
+        normal: queue(2),
+        active: 3,
+        entered: 4,
+        step_at: 5,
+        minute: 6,
+        ended: 7,
+        ended_before: 8,
+    };
+    let place = Place {
+        user: "kim".into(),
+        state: 2,
+        priority: true,
+        number: 3,
+        made: 4,
+        ends_at: 5,
+        has_ordered: true,
+        timer: "t".into(),
+    };
+    message(golden, "answer-with-place", Answer { line: Some(line), place: Some(place), ..Answer::default() });
+    let cancel = CancelOrder {
+        units: 2,
+        seats: seats(),
+        vouchers: vec![3],
+        in_full: true,
+        request: Bytes::from(vec![4; 16]),
+        ..Default::default()
+    };
+    for (name, kind) in [
+        (
+            "move",
+            Kind::MoveInLine(MoveInLine { sale: "s".into(), user: "kim".into(), what: 2, made: 3, priority: true }),
+        ),
+        ("end-offers", Kind::EndOffers(EndOffers { sale: "s".into() })),
+        ("tend", Kind::Tend(Tend { sale: "s".into(), version: 1, after_user: "u".into(), after_order: "o".into() })),
+        ("place-seats", Kind::PlaceOrder(PlaceOrder { seats: seats(), given_by: "park".into(), ..Default::default() })),
+        ("cancel-part", Kind::CancelOrder(cancel)),
+        ("spend", Kind::UseVoucher(UseVoucher { amount_won: 1, ..Default::default() })),
+    ] {
+        message(golden, &format!("command-{name}"), Command { kind: Some(kind) });
+    }
+}
+
+fn money(golden: &mut Golden) {
+    use domain::payment::{Payment, RefundWork, SettleRefund};
+    use domain::wallet::{self, Movement, Wallet, Wallets};
+    golden.bytes("key-order-unknown", &keys::order_unknown("shop", "spring", "order-1"));
+    golden.bytes("key-payment-outcomes", &keys::payment_outcomes("shop", "toss", "captured"));
+    golden.bytes("key-wallet", &keys::wallet("shop", "kim"));
+    golden.bytes("key-wallet-movement", &keys::wallet_movement("shop", "kim", "1 0 a"));
+    golden.bytes("key-wallet-total", &keys::wallet_total("shop"));
+    record(golden, "counts-with-payments", Counts { paying: 1, declined: 2, ..counts() });
+    record(
+        golden,
+        "payment-in-parts",
+        Payment { part: 1, part_won: 2, parts_won: 3, next_part_won: 4, ..Default::default() },
+    );
+    message(golden, "refund-part", RefundWork { part: 1, balance_won: 2, ..Default::default() });
+    message(golden, "settle-part", SettleRefund { part: 1, ..Default::default() });
+    let movement = Movement {
+        kind: 2,
+        reference: "r".into(),
+        won: 3,
+        refused: true,
+        balance_won: 4,
+        at: 5,
+        log_index: 6,
+        refunded_won: 7,
+    };
+    let wallet = Wallet { user: "kim".into(), balance_won: 1, movements: vec![movement.clone()] };
+    message(golden, "answer-with-wallet", wallet::Answer { wallet, movement });
+    let command =
+        wallet::Command { kind: 3, user: "kim".into(), id: "a".into(), part: 1, reference: "r".into(), won: 2 };
+    message(golden, "command-wallet", Own::of::<Wallets>(&command));
 }

@@ -2,8 +2,13 @@
 
 mod docs;
 mod golden;
+mod line;
 mod orders;
 mod paid;
 mod random;
+mod refunds;
+mod seats;
+mod sweep;
 mod vouchers;
+mod wallet;
 mod world;

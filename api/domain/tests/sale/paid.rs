@@ -19,18 +19,25 @@ pub fn product(stock: u32) -> Item {
 
 pub fn pay(world: &mut World, id: &str, key: &str, won: u64) -> Result<Answered<sale::Answer>, Refusal> {
     let payment =
-        Ask { provider: "toss".into(), payment_key: key.into(), order_id: format!("spring-{id}-6"), amount_won: won };
+        Ask { provider: "toss".into(), payment_key: key.into(), order_id: format!("spring={id}"), amount_won: won };
     let units = world.order(id).units;
     let codes = (0..units).map(|_| world.draw()).collect();
     world.ask(Kind::PayOrder(PayOrder { sale: "spring".into(), order: id.into(), payment: Some(payment), codes }))
 }
 
+/// Pays an order, and the provider takes its price.
+pub fn capture(world: &mut World, id: &str) {
+    let won = world.order(id).price_won;
+    pay(world, id, id, won).expect("asked for");
+    provider(world, Purpose::Pay, Outcome::Captured, won);
+}
+
 pub fn cancel(world: &mut World, id: &str) -> Result<Answered<sale::Answer>, Refusal> {
-    world.ask(Kind::CancelOrder(CancelOrder { sale: "spring".into(), order: id.into() }))
+    world.ask(Kind::CancelOrder(CancelOrder { sale: "spring".into(), order: id.into(), ..Default::default() }))
 }
 
 /// The provider says something about the payment that an executor asks for, or after.
-fn provider(world: &mut World, purpose: Purpose, outcome: Outcome, captured_won: u64) {
+pub fn provider(world: &mut World, purpose: Purpose, outcome: Outcome, captured_won: u64) {
     let work = world.due(purpose).remove(0);
     let payment = PayWork::decode(work.payload.clone()).expect("work").payment;
     let settle = Settle { payment, outcome: outcome.into(), captured_won, error: "REJECT".into(), ..Settle::default() };
@@ -68,7 +75,7 @@ fn paid(stock: u32) -> World {
     world
 }
 
-fn units(world: &World) -> (u32, u32) {
+pub fn units(world: &World) -> (u32, u32) {
     (world.counts().held, world.counts().sold)
 }
 
@@ -215,6 +222,9 @@ fn money_that_shows_up_after_an_operator_gave_it_up_goes_back() {
     assert_eq!((world.order("order-1").state(), units(&world)), (OrderState::Failed, (0, 0)));
     assert!(world.place(order("order-2", "lee")).is_ok());
     // The provider is asked on, whatever it says.
+    world.now += 60 * MINUTE;
+    let query = world.due(Purpose::Query).remove(0);
+    world.fail(&query);
     for (outcome, money) in [(Outcome::Unknown, [0; 4]), (Outcome::Captured, [0, WON, 0, 0])] {
         world.now += 60 * MINUTE;
         provider(&mut world, Purpose::Query, outcome, PRICE);
@@ -232,7 +242,7 @@ fn an_order_keeps_the_price_it_was_placed_at() {
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "amount_won"));
     pay(&mut world, "order-1", "key", PRICE).expect("asked for");
     let work = PayWork::decode(world.due(Purpose::Pay).remove(0).payload).expect("work");
-    assert_eq!((work.amount_won, work.order_id.as_str()), (PRICE, "spring-order-1-6"));
+    assert_eq!((work.amount_won, work.order_id.as_str()), (PRICE, "spring=order-1"));
 }
 
 #[test]

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use domain::Kind as Asked;
-use domain::payment::{Outcome, PayWork, RefundOutcome, Settle, SettleRefund};
-use domain::sale::{self, CloseSale, Item, Kind, OpenSale, OrderState, PlaceOrder};
+use domain::payment::{Outcome, PayWork, RefundOutcome, RefundWork, Settle, SettleRefund};
+use domain::sale::{self, CancelOrder, CloseSale, Item, Kind, OpenSale, OrderState, PlaceOrder};
 use domain::triggers::Purpose;
 use proptest::prelude::*;
 use prost::Message;
 use scheduler::time::Timestamp;
 
-use crate::paid::{cancel, pay, product};
+use crate::paid::{pay, product};
 use crate::world::*;
 
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ enum Step {
     Use { id: u8, request: u8 },
     Pay { id: u8, key: u8 },
     Provider { purpose: Purpose, outcome: Outcome },
-    Cancel { id: u8 },
+    Cancel { id: u8, units: u32 },
     Open,
     Close,
     Pass { ms: u64 },
@@ -41,7 +41,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         3 => (0_u8..12, 0_u8..3).prop_map(|(id, request)| Step::Use { id, request }),
         6 => (0_u8..12, 0_u8..2).prop_map(|(id, key)| Step::Pay { id, key }),
         6 => (purpose, outcome).prop_map(|(purpose, outcome)| Step::Provider { purpose, outcome }),
-        2 => (0_u8..12).prop_map(|id| Step::Cancel { id }),
+        2 => (0_u8..12, 0_u32..2).prop_map(|(id, units)| Step::Cancel { id, units }),
         1 => Just(Step::Open),
         1 => Just(Step::Close),
         3 => prop_oneof![0_u64..2 * DAY, 0_u64..20_000].prop_map(|ms| Step::Pass { ms }),
@@ -53,12 +53,16 @@ fn id(number: u8) -> String {
     format!("order-{number}")
 }
 
-fn apply(world: &mut World, step: &Step) {
+fn seats(stock: u32, has_seats: bool) -> Vec<sale::Block> {
+    has_seats.then(|| crate::seats::block("", 0, 0, stock)).into_iter().collect()
+}
+
+fn apply(world: &mut World, step: &Step, has_seats: bool) {
     let spring = "spring".to_owned();
     match *step {
         Step::Put { stock, limit, on_sale, price } => {
             let priced = if price == 0 { coupon(stock) } else { Item { price_won: price, ..product(stock) } };
-            let _ = world.put(vec![Item { user_limit: limit, on_sale, ..priced }]);
+            let _ = world.put(vec![Item { user_limit: limit, on_sale, seats: seats(stock, has_seats), ..priced }]);
         }
         Step::Pay { id: number, key } => {
             if let Some(order) = sale::order(&world.store, SHOP, "spring", &id(number)).expect("read") {
@@ -66,9 +70,16 @@ fn apply(world: &mut World, step: &Step) {
             }
         }
         Step::Provider { purpose, outcome } => act(world, purpose, outcome),
-        Step::Cancel { id: number } => drop(cancel(world, &id(number))),
+        Step::Cancel { id: number, units } => drop(world.ask(Kind::CancelOrder(CancelOrder {
+            sale: spring,
+            order: id(number),
+            units,
+            ..Default::default()
+        }))),
         Step::Place { id: number, user, units } => {
-            let _ = world.place(PlaceOrder { units, ..order(&id(number), &format!("user-{user}")) });
+            let seats =
+                (1..=units).filter(|_| has_seats).map(|seat| (seat + u32::from(number % 5)).to_string()).collect();
+            let _ = world.place(PlaceOrder { units, seats, ..order(&id(number), &format!("user-{user}")) });
         }
         Step::Use { id: number, request } => {
             let order = sale::order(&world.store, SHOP, "spring", &id(number)).expect("read");
@@ -90,7 +101,8 @@ fn act(world: &mut World, purpose: Purpose, outcome: Outcome) {
         Purpose::End => return world.run_internal(),
         Purpose::Refund => {
             let outcome = if outcome == Outcome::Captured { RefundOutcome::Done } else { RefundOutcome::Refused };
-            Asked::SettleRefund(SettleRefund { payment, outcome: outcome.into(), ..SettleRefund::default() })
+            let part = RefundWork::decode(work.payload.clone()).expect("work").part;
+            Asked::SettleRefund(SettleRefund { payment, part, outcome: outcome.into(), ..SettleRefund::default() })
         }
         _ => {
             let asked = PayWork::decode(work.payload.clone()).expect("work").amount_won;
@@ -105,14 +117,19 @@ fn check(world: &World) {
     let stocked = &world.stocked()[0];
     let (item, counts) = (stocked.item.clone().expect("one"), stocked.counts.clone().expect("counted"));
     let of = |state: OrderState| orders.iter().filter(move |order| order.state() == state);
-    let units = |state| of(state).map(|order| order.units).sum::<u32>();
-    assert_eq!((counts.sold, counts.held), (units(OrderState::Completed), units(OrderState::Pending)));
+    let units = |state| of(state).map(|order| order.units - order.cancelled_units()).sum::<u32>();
+    assert_eq!(counts.sold, units(OrderState::Completed));
+    if item.seats.is_empty() || counts.pending == 0 {
+        assert_eq!(counts.held, units(OrderState::Pending));
+    }
+    assert_eq!(counts.paying, of(OrderState::Pending).filter(|order| order.paying_since != 0).count() as u64);
+    check_seats(world, &orders);
     assert!(counts.taken() <= item.stock, "{counts:?} of {}", item.stock);
     let cancelled = of(OrderState::Cancelled).count() + of(OrderState::Refunded).count();
     let found = [of(OrderState::Pending).count(), of(OrderState::Failed).count(), cancelled].map(|count| count as u64);
     assert_eq!([counts.pending, counts.failed, counts.cancelled], found);
     let [held, _, delivered, _] = world.money();
-    let bought: u64 = of(OrderState::Completed).map(|order| order.price_won).sum();
+    let bought: u64 = of(OrderState::Completed).map(|order| order.price_won - order.refund_won).sum();
     assert_eq!((held, delivered), (0, bought as i64), "the money of completed orders, and no other, is the business's");
     let mut numbers: Vec<u64> = orders.iter().map(|order| order.number).collect();
     numbers.sort_unstable();
@@ -125,7 +142,7 @@ fn check(world: &World) {
         // One whose time is up counts until the log has got to it, but not for its user.
         let is_live =
             matches!(order.state_at(Timestamp::from_millis(world.now)), OrderState::Pending | OrderState::Completed);
-        *of_users.entry(&order.user).or_default() += if is_live { order.units } else { 0 };
+        *of_users.entry(&order.user).or_default() += if is_live { order.units - order.cancelled_units() } else { 0 };
         // No limit that there ever was is larger.
         assert!(of_users[order.user.as_str()] <= 3, "{order:?}");
     }
@@ -136,15 +153,40 @@ fn check(world: &World) {
     }
 }
 
+/// The plan shows the seats of live orders and no others, and no two of them have one.
+fn check_seats(world: &World, orders: &[sale::Order]) {
+    let mut plan = crate::seats::plan(world).into_bytes();
+    for order in orders {
+        let mark = match order.state_at(Timestamp::from_millis(world.now)) {
+            OrderState::Pending => b'h',
+            OrderState::Completed => b's',
+            _ => continue,
+        };
+        for (_, seat) in order
+            .seats
+            .iter()
+            .enumerate()
+            .filter(|(unit, _)| order.vouchers.get(*unit).is_none_or(|one| one.revoked == 0))
+        {
+            assert_eq!(
+                std::mem::replace(&mut plan[seat.parse::<usize>().expect("a number") - 1], b'.'),
+                mark,
+                "{order:?}"
+            );
+        }
+    }
+    assert!(plan.iter().all(|seat| *seat == b'.'));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
     /// Red when a unit is given out twice, or a user gets more than one user can have.
     #[test]
-    fn the_books_agree_whatever_is_asked(steps in steps()) {
-        let mut world = World::open(coupon(8));
+    fn the_books_agree_whatever_is_asked(steps in steps(), has_seats: bool) {
+        let mut world = World::open(Item { seats: seats(8, has_seats), user_limit: 3, ..product(8) });
         for step in &steps {
-            apply(&mut world, step);
+            apply(&mut world, step, has_seats);
             check(&world);
         }
     }

@@ -47,7 +47,7 @@ pub fn spring() -> Sale {
 
 pub fn order(id: &str, user: &str) -> PlaceOrder {
     let (sale, item) = ("spring".to_owned(), "coupon".to_owned());
-    PlaceOrder { sale, id: id.into(), item, user: user.into(), units: 1, codes: Vec::new() }
+    PlaceOrder { sale, id: id.into(), item, user: user.into(), units: 1, codes: Vec::new(), ..Default::default() }
 }
 
 impl World {
@@ -159,13 +159,27 @@ impl World {
         self.apply(vec![Proposed::Fail(fail)]).expect("no entry of these tests halts");
     }
 
-    /// The node runs what time does to orders.
+    /// The node runs what time does to sales.
     pub fn run_internal(&mut self) {
-        for work in self.due(Purpose::End) {
+        for work in
+            [Purpose::Tend, Purpose::End, Purpose::EndPlace, Purpose::Offer].map(|purpose| self.due(purpose)).concat()
+        {
             assert_eq!(work.topic, triggers::INTERNAL);
             let command = domain::Command::decode(work.payload.clone()).expect("a command");
             self.done(&work, command.kind);
         }
+    }
+
+    /// Time passes, second by second, until so long after the opening.
+    pub fn until(&mut self, seconds: u64) {
+        while self.now < OPENS + seconds * 1_000 {
+            self.now = (self.now + 1_000).max(OPENS);
+            self.run_internal();
+        }
+    }
+
+    pub fn put_sale(&mut self, sale: Sale, item: Item) -> Result<Answered<Answer>, Refusal> {
+        self.ask(Kind::Put(PutSale { sale: Some(sale), items: vec![item], expected_version: 0 }))
     }
 
     /// What became of the only item.
@@ -226,7 +240,7 @@ pub fn placed(answered: &Answered<Answer>) -> &Order {
 pub fn using(order: &Order, request: u8) -> Kind {
     let code = order.vouchers[0].code.as_ref().expect("a code").hash.clone();
     let request = if request == 0 { Bytes::new() } else { Bytes::from(vec![request; 16]) };
-    Kind::UseVoucher(UseVoucher { code, request, shop: "종로점".into() })
+    Kind::UseVoucher(UseVoucher { code, request, shop: "종로점".into(), ..Default::default() })
 }
 
 /// The public reason of a refusal, and the value of a detail of it.
@@ -234,4 +248,10 @@ pub fn reason<'a>(refusal: &'a Refusal, detail: &str) -> (&'a str, String) {
     let detail = refusal.details.iter().find(|one| one.name == detail);
     let value = detail.map(|one| if one.at == 0 { one.text.clone() } else { one.at.to_string() });
     (&refusal.name, value.unwrap_or_default())
+}
+
+/// The public reason of a refusal, or the field that is wrong.
+pub fn refused<T: std::fmt::Debug>(answer: Result<T, Refusal>) -> String {
+    let refusal = answer.expect_err("refused");
+    if refusal.name.is_empty() { refusal.field } else { refusal.name }
 }

@@ -114,6 +114,12 @@ pub struct Config {
     pub connection_age_max: Option<Duration>,
     /// `api.keys_file`; `None`: nobody is asked.
     pub api_keys_file: Option<PathBuf>,
+    /// `api.allowed_origins`, as browsers send them.
+    pub allowed_origins: Vec<String>,
+    /// `wallet.enabled`.
+    pub wallet_enabled: bool,
+    /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
+    pub trial_page: bool,
     /// `gift.key_file`; `None`: no gifts here.
     pub gift_key_file: Option<PathBuf>,
     /// `gift.link_base`.
@@ -265,6 +271,9 @@ impl Config {
             message_bytes_max: values.size("limits.message_bytes_max")? as usize,
             connection_age_max: Some(connection_age_max).filter(|age| !age.is_zero()),
             api_keys_file: path(values, "api.keys_file")?,
+            allowed_origins: allowed_origins(values)?,
+            wallet_enabled: values.text("wallet.enabled")? == "true",
+            trial_page: false,
             gift_key_file: path(values, "gift.key_file")?,
             gift_link_base: link_base(values)?,
             gift_kakao_directory: path(values, "gift.kakao_directory")?,
@@ -310,6 +319,23 @@ fn link_base(values: &Values) -> Result<String, Error> {
         return Err(values.refuse("gift.link_base", expected.into()));
     }
     Ok(base)
+}
+
+/// People copy them from the address bar, with a slash at the end. Browsers send none, and no default port.
+fn allowed_origins(values: &Values) -> Result<Vec<String>, Error> {
+    let origin = |given: &String| {
+        let text = given.trim().trim_end_matches('/').to_ascii_lowercase();
+        let is_host = |host: &str| host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte));
+        match text.split_once("://").filter(|(_, host)| is_host(host)) {
+            Some(("https", _)) => Ok(text.trim_end_matches(":443").to_owned()),
+            Some(("http", _)) => Ok(text.trim_end_matches(":80").to_owned()),
+            _ => Err(values.refuse(
+                "api.allowed_origins",
+                format!("sites such as \"https://tickets.example.com\", not {given:?}"),
+            )),
+        }
+    };
+    values.list("api.allowed_origins")?.iter().map(origin).collect()
 }
 
 fn trusted_proxies(values: &Values) -> Result<Networks, Error> {
@@ -418,6 +444,12 @@ mod tests {
         let error =
             config("[listen]\ntrusted_proxies = [\"10.0.0.1\", \"10.0.0.0/33\"]\n").expect_err("refused").to_string();
         assert!(error.contains("listen.trusted_proxies") && error.contains("not \"10.0.0.0/33\""), "{error}");
+        let origins =
+            |text: &str| config(&format!("[api]\nallowed_origins = [{text:?}]\n")).map(|config| config.allowed_origins);
+        assert_eq!(origins(" https://Shop.example:443/").expect("allowed"), ["https://shop.example"]);
+        assert!(
+            ["*", "shop.example", "https://shop.example/a", "https://"].into_iter().all(|text| origins(text).is_err())
+        );
         assert_eq!(config("[gift]\npage_rate = 0\n").expect("allowed").gift_page_rate, None);
         assert_eq!(config("[canary]\ninterval = \"0ms\"\n").expect("allowed").canary_interval, None);
         let error = config("[clock]\nkind = \"virtual\"\nbehind = \"1h\"\n").expect_err("refused").to_string();

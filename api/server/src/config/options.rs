@@ -244,6 +244,18 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "api.allowed_origins",
+        meaning: "web sites whose pages may call the API and open its WebSockets (CORS), such as \"https://tickets.example.com\"",
+        kind: Kind::List,
+        default: "",
+    },
+    Opt {
+        key: "wallet.enabled",
+        meaning: "whether users can have prepaid wallets and pay orders from them; the same on all nodes; `bosingakd dev` turns it on",
+        kind: Kind::OneOf(&["false", "true"]),
+        default: "false",
+    },
+    Opt {
         key: "gift.key_file",
         meaning: "file with the key that seals codes and links of gifts, and codes of vouchers, 64 hexadecimal digits, the same on all nodes; empty: no gifts \
                   here",

@@ -188,6 +188,11 @@ impl Values {
         parse(&self.raw(key).0, kind).ok_or_else(|| self.refuse(key, kind.expectation()))
     }
 
+    /// Whether nobody has set an option.
+    pub(crate) fn is_default(&self, key: &str) -> bool {
+        matches!(self.raw(key).1, Origin::Default)
+    }
+
     fn raw(&self, key: &str) -> &(String, Origin) {
         self.0.get(key).unwrap_or_else(|| panic!("no option {key}"))
     }

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::sse::Event;
 use axum::response::{IntoResponse, Response};
 use futures::StreamExt;
 use futures::stream;
@@ -87,9 +87,7 @@ async fn watch(
             Err(error) => failed(Problem::from(error).about(&path, "")),
         })
     });
-    let heartbeat = KeepAlive::new().interval(api.services.node.config().event_heartbeat).text("");
-    let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
-    Ok((headers, Sse::new(events).keep_alive(heartbeat)).into_response())
+    Ok(api.events(events))
 }
 
 /// The id of the gift is what the path calls the id.

@@ -13,16 +13,24 @@ mod exchange;
 mod gift_watch;
 mod idempotency;
 mod json;
+mod line_token;
+mod origins;
 mod page;
 mod problem;
+mod sale_watch;
+mod trial;
 mod triggers;
 mod watch;
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, Response, StatusCode};
+use axum::response::IntoResponse;
+use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::{Json, Router};
+use futures::Stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 use utoipa::OpenApi;
@@ -31,6 +39,8 @@ use utoipa_axum::routes;
 use utoipa_swagger_ui::SwaggerUi;
 
 pub use json::BODY_BYTES_MAX;
+pub(crate) use line_token::LineToken;
+pub(crate) use origins::allow_origins;
 pub use problem::{FieldError, Problem};
 
 use crate::error::Error;
@@ -60,11 +70,22 @@ impl Api {
         self.services.answer_call(method, message, call, handle).await.map_err(Problem::from)
     }
 
+    /// Answers with server-sent events, and with a comment when none has come for a while.
+    fn events(
+        &self,
+        events: impl Stream<Item = Result<Event, Infallible>> + Send + 'static,
+    ) -> axum::response::Response {
+        let heartbeat = KeepAlive::new().interval(self.services.node.config().event_heartbeat).text("");
+        let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
+        (headers, Sse::new(events).keep_alive(heartbeat)).into_response()
+    }
+
     /// One of the [`WATCHES_MAX`] places, given back when dropped.
     fn place_to_watch(&self) -> Result<OwnedSemaphorePermit, Problem> {
         self.watches.clone().try_acquire_owned().map_err(|_| {
             let retry_after = std::time::Duration::from_secs(1);
-            tracing::warn!(max = WATCHES_MAX, "a watch over HTTP was refused");
+            // Users of a line ask by the thousand, and poll when they are refused.
+            tracing::debug!(max = WATCHES_MAX, "a watch over HTTP was refused");
             Error::Overloaded { what: "the number of watches over HTTP", retry_after }.into()
         })
     }
@@ -92,6 +113,7 @@ fn calls() -> OpenApiRouter<Api> {
         .merge(triggers::routes())
         .merge(watch::routes())
         .merge(gift_watch::routes())
+        .merge(sale_watch::routes())
         .merge(declared::routes())
         .routes(routes!(list_problems))
         .routes(routes!(get_problem))
@@ -107,6 +129,7 @@ pub(crate) fn document() -> utoipa::openapi::OpenApi {
 /// routes alone.
 pub fn router(services: Services) -> Router {
     let pages = page::router(services.clone());
+    let pages = if services.node.config().trial_page { pages.merge(trial::router()) } else { pages };
     let api = Api { services, watches: Arc::new(Semaphore::new(WATCHES_MAX)) };
     let (router, document) = calls().with_state(api).split_for_parts();
     let browser: Router = SwaggerUi::new("/docs").url("/openapi.json", document).into();
@@ -133,7 +156,7 @@ pub async fn fallback(request: Request) -> axum::response::Response {
         return response.map(axum::body::Body::new);
     }
     let what = format!("{} {path}", request.method());
-    let response = axum::response::IntoResponse::into_response(StatusCode::NOT_FOUND);
+    let response = StatusCode::NOT_FOUND.into_response();
     exchange::finish(response, &what, path, exchange::request_id(request.headers()))
 }
 

@@ -4,8 +4,8 @@ use std::convert::Infallible;
 
 use axum::extract::State;
 use axum::http::HeaderMap;
-use axum::response::sse::{Event, KeepAlive, Sse};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
+use axum::response::sse::Event;
 use futures::StreamExt;
 use proto::v1;
 use serde::{Deserialize, Serialize};
@@ -91,9 +91,7 @@ async fn watch(
             Err(status) => failed(Problem::from(status).about(&path, "")),
         })
     });
-    let heartbeat = KeepAlive::new().interval(api.services.node.config().event_heartbeat).text("");
-    let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
-    Ok((headers, Sse::new(events).keep_alive(heartbeat)).into_response())
+    Ok(api.events(events))
 }
 
 fn told(event: v1::WatchResponse) -> Event {

@@ -7,13 +7,23 @@ use proto::calls::CALLS;
 const OPEN: &[&str] =
     &["/problems", "/problems/{reason}", "/openapi.json", "/docs", "/docs/", "/docs/{*rest}", "/g/{*rest}"];
 
+const WATCH_PLACE: &str = "/bosingak.sale.v1.SaleService/WatchPlace";
+
 /// Verb, path with its gaps, and the path of the method. Of declared calls their .proto file says it.
 #[rustfmt::skip]
 const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/namespaces/{namespace}/triggers", "/bosingak.v1.SchedulerService/List"),
     ("GET", "/v1/namespaces/{namespace}/watch", "/bosingak.v1.SchedulerService/Watch"),
     ("GET", "/v1/namespaces/{namespace}/gifts/{id}/watch", "/bosingak.gift.v1.GiftService/WatchGift"),
+    ("GET", "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch", "/bosingak.sale.v1.SaleService/WatchOrder"),
+    ("GET", "/v1/namespaces/{namespace}/sales/{id}/line/watch", WATCH_PLACE),
+    ("GET", "/v1/namespaces/{namespace}/sales/{id}/line/socket", WATCH_PLACE),
 ];
+
+/// Whether a line token stands for an API key in calls of this method.
+pub(super) fn takes_line_token(method: &str) -> bool {
+    method == WATCH_PLACE || CALLS.iter().any(|call| call.line_token && call.path == method)
+}
 
 /// Whether anybody may read it.
 pub(super) fn is_open(path: &str) -> bool {

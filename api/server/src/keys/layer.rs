@@ -25,10 +25,17 @@ fn check(keys: &Keys, request: &Request) -> Result<(), Error> {
     if path.starts_with(HEALTH) || http_routes::is_open(path) {
         return Ok(());
     }
+    let over_http = http_routes::method_of(request.method(), path);
+    // Whoever answers the call checks the token.
+    if over_http.is_some_and(http_routes::takes_line_token)
+        && http::LineToken::of(request.headers(), request.uri()).0.is_some()
+    {
+        return Ok(());
+    }
     let shown = request.headers().get("authorization").map(|value| value.as_bytes());
     let Some(caller) = keys.caller(shown)? else { return Ok(()) };
     // What is neither in the one table nor in the other is for nobody but operators, who are told that it is not there.
-    let method = http_routes::method_of(request.method(), path).unwrap_or(path);
+    let method = over_http.unwrap_or(path);
     if caller.role.may_call(method) {
         return Ok(());
     }

@@ -68,6 +68,7 @@ const METHODS: &[Rows] = &[
         ("AdvanceClock", OPERATORS_ONLY),
     ]),
     ("bosingak.gift.v1.GiftService", &[("WatchGift", SERVICE)]),
+    ("bosingak.sale.v1.SaleService", &[("WatchOrder", SERVICE), ("WatchPlace", SERVICE)]),
 ];
 
 /// The roles that may call a method; `None`: it is not known.

@@ -27,6 +27,7 @@ pub(crate) fn shown(payment: Payment) -> v1::Payment {
         refund: refund.into(),
         captured_at: at(payment.captured_at),
         refunded_at: at(payment.refunded_at),
+        refunded_won: payment.refunded_won(),
         id: payment.id,
         provider: payment.provider,
         payment_key: payment.payment_key,
@@ -70,7 +71,7 @@ pub(crate) fn settle_refund(outcome: v1::RefundOutcome) -> SettleRefund {
         Kind::Done => RefundOutcome::Done,
         Kind::Refused => RefundOutcome::Refused,
     };
-    SettleRefund { payment: outcome.payment, outcome: kind.into(), error: outcome.error }
+    SettleRefund { payment: outcome.payment, outcome: kind.into(), error: outcome.error, part: outcome.part }
 }
 
 /// A report as the protocol shows it.
@@ -83,6 +84,7 @@ pub(crate) fn reconciled(as_of: prost_types::Timestamp, report: Report) -> v1::R
             in_transit_won: day.in_transit,
             delivered_won: day.delivered,
             refunded_won: day.refunded,
+            wallet_won: day.wallet,
         }),
     };
     v1::ReconcileResponse {
@@ -94,6 +96,7 @@ pub(crate) fn reconciled(as_of: prost_types::Timestamp, report: Report) -> v1::R
             in_transit_won: report.in_transit,
             delivered_won: report.delivered,
             refunded_won: report.refunded,
+            wallet_won: report.wallet,
         }),
         days: report.days.iter().map(day).collect(),
     }

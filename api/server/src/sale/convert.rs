@@ -1,142 +1,14 @@
-//! Sales in the public protocol and as they are stored.
+//! Orders and vouchers in the public protocol and as they are stored.
 
-use domain::sale::{Answer, Counts, Event, Item, Order, Sale, State, Stocked, Voucher, VoucherState};
-use domain::{Answered, sale, subject};
+use domain::sale::{Event, Order, VoucherState};
+use domain::{Answered, sale};
 use proto::sale::v1;
-use scheduler::command::LocalTime;
-use scheduler::time::{Delay, Timestamp};
+use scheduler::time::Timestamp;
+use unicode_normalization::UnicodeNormalization;
 
-use crate::convert::{Range, delay, delay_of, local_time, moment, moment_of};
+use crate::convert::moment;
 use crate::error::Error;
-use crate::local_time::Zones;
-use crate::validate::Violations;
 use crate::vault::Vault;
-
-/// How long the units of an order can be held, in milliseconds.
-const PAY_WITHIN: Range = Range(10_000, 86_400_000);
-/// How long they are when nobody says.
-const PAY_WITHIN_USUALLY: Delay = Delay::from_secs(300);
-/// Days that vouchers are valid when nobody says.
-const VALID_DAYS: u32 = 30;
-
-/// As it is stored, with what was left out filled in.
-pub(super) fn stored(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sale, Vec<Item>) {
-    let opens = (given.opens_at, given.opens_at_local);
-    let (opens_at, opens_local) = moment_of_sale(v, "sale.opens_at", opens, zones);
-    let closes = (given.closes_at, given.closes_at_local);
-    let (closes_at, closes_local) = moment_of_sale(v, "sale.closes_at", closes, zones);
-    let items = given.items.into_iter().enumerate().map(|(place, item)| {
-        let valid = (item.valid_until, item.valid_until_local);
-        let field = format!("sale.items[{place}].valid_until");
-        let (valid_until, valid_local) = moment_of_sale(v, &field, valid, zones);
-        let pay_within = match &item.pay_within {
-            Some(given) => delay_of(v, &format!("sale.items[{place}].pay_within"), given, PAY_WITHIN).as_millis(),
-            None if item.price_won > 0 => PAY_WITHIN_USUALLY.as_millis(),
-            None => 0,
-        };
-        let valid_days = if item.valid_days == 0 && valid_until == 0 { VALID_DAYS } else { item.valid_days };
-        Item {
-            id: item.id,
-            name: item.name,
-            stock: item.stock,
-            user_limit: item.user_limit.max(1),
-            on_sale: item.on_sale.unwrap_or(true),
-            valid_days,
-            valid_until,
-            valid_local,
-            price_won: item.price_won,
-            pay_within,
-            topic: item.topic,
-        }
-    });
-    let items = items.collect();
-    (Sale { id: given.id, opens_at, opens_local, closes_at, closes_local, version: 0 }, items)
-}
-
-/// A moment that may be given as a local time, or as both when they mean the same; 0 when it is not given.
-pub(super) fn moment_of_sale(
-    v: &mut Violations,
-    field: &str,
-    (at, local): (Option<prost_types::Timestamp>, Option<proto::v1::LocalTime>),
-    zones: &Zones,
-) -> (u64, Option<LocalTime>) {
-    let at = at.map(|at| moment_of(v, field, &at).as_millis());
-    let Some(local) = local else { return (at.unwrap_or_default(), None) };
-    match zones.resolve(&local.date_time, &local.time_zone, local.policy) {
-        Ok(found) => {
-            let meant = found.moment.as_millis();
-            v.require(at.is_none_or(|at| at == meant), field, || {
-                let shown = moment(found.moment);
-                format!("expected {shown}, which {field}_local means, or one of the two alone")
-            });
-            let policy = found.policy as u32;
-            (meant, Some(LocalTime { date_time: found.date_time, zone: found.zone, policy, tzdb: found.tzdb }))
-        }
-        Err(error) => {
-            v.push(&format!("{field}_local.{}", error.field()), error.to_string());
-            (0, None)
-        }
-    }
-}
-
-/// A sale and its items at this moment.
-pub(super) fn shown(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
-    let items = answer.items.into_iter().map(item).collect();
-    answer.sale.map(|sale| v1::Sale { items, ..without_items(sale, now) })
-}
-
-/// As lists have it.
-pub(super) fn without_items(sale: Sale, now: Timestamp) -> v1::Sale {
-    let state = match sale.state(now) {
-        State::Scheduled => v1::SaleState::Scheduled,
-        State::Open => v1::SaleState::Open,
-        State::Closed => v1::SaleState::Closed,
-    };
-    v1::Sale {
-        id: sale.id,
-        state: state.into(),
-        opens_at: Some(at(sale.opens_at)),
-        opens_at_local: sale.opens_local.map(local_time),
-        closes_at: Some(at(sale.closes_at)),
-        closes_at_local: sale.closes_local.map(local_time),
-        items: Vec::new(),
-        version: sale.version,
-    }
-}
-
-fn item(stocked: Stocked) -> v1::Item {
-    let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
-    v1::Item {
-        free: counts.free(item.stock),
-        sold: counts.sold,
-        held: counts.held,
-        results: Some(results(counts)),
-        id: item.id,
-        name: item.name,
-        stock: item.stock,
-        user_limit: item.user_limit,
-        on_sale: Some(item.on_sale),
-        valid_days: item.valid_days,
-        valid_until: (item.valid_until != 0).then(|| at(item.valid_until)),
-        valid_until_local: item.valid_local.map(local_time),
-        price_won: item.price_won,
-        pay_within: (item.price_won != 0).then(|| delay(Delay::from_millis(item.pay_within))),
-        topic: item.topic,
-    }
-}
-
-fn results(counts: Counts) -> v1::Results {
-    let refusals: u64 = counts.refused.iter().map(|refused| refused.count).sum();
-    v1::Results {
-        requests: counts.orders + counts.repeated + refusals,
-        completed: counts.completed(),
-        pending: counts.pending,
-        failed: counts.failed,
-        cancelled: counts.cancelled,
-        repeated: counts.repeated,
-        refused: counts.refused.into_iter().map(|refused| (refused.reason, refused.count)).collect(),
-    }
-}
 
 /// As lists have it.
 pub(super) fn order_without_codes(order: Order, now: Timestamp) -> v1::Order {
@@ -147,20 +19,24 @@ pub(super) fn order_without_codes(order: Order, now: Timestamp) -> v1::Order {
 /// An order at this moment. With a vault the codes of its vouchers are shown.
 pub(super) fn order(order: Order, now: Timestamp, namespace: &str, vault: Option<&Vault>) -> Result<v1::Order, Error> {
     // Those of an order that is being paid are drawn, and come to something only with the money.
-    let vouchers = order.vouchers.iter().filter(|_| order.has_vouchers());
+    let vouchers = (0..order.vouchers.len()).filter(|_| order.has_vouchers());
     let vouchers = vouchers.map(|one| voucher(&order, one, now, namespace, vault));
     Ok(v1::Order {
         vouchers: vouchers.collect::<Result<_, _>>()?,
         state: order_state(order.state_at(now)).into(),
         price_won: order.price_won,
-        payment_order_id: if order.price_won == 0 { String::new() } else { subject::order_id(&order.subject()) },
-        expires_at: (order.expires_at != 0).then(|| at(order.expires_at)),
+        payment_order_id: if order.price_won == 0 { String::new() } else { order.subject() },
+        expires_at: maybe_at(order.expires_at),
         events: order.events.iter().map(event).collect(),
         attention: order.attention,
         version: order.version,
         placed: Some(at(order.placed)),
         number: order.number,
         units: order.units,
+        cancelled_units: order.cancelled_units(),
+        refund_won: order.refund_won,
+        seats: order.seats,
+        given_by: order.given_by,
         id: order.id,
         sale_id: order.sale,
         item_id: order.item,
@@ -186,11 +62,15 @@ fn event(event: &Event) -> v1::OrderEvent {
 /// One of the vouchers of an order.
 pub(super) fn voucher(
     order: &Order,
-    voucher: &Voucher,
+    place: usize,
     now: Timestamp,
     namespace: &str,
     vault: Option<&Vault>,
 ) -> Result<v1::Voucher, Error> {
+    let voucher = order
+        .vouchers
+        .get(place)
+        .ok_or_else(|| Error::Internal(format!("order {} has no voucher {place}", order.id)))?;
     let state = match voucher.state(now) {
         VoucherState::Issued => v1::VoucherState::Issued,
         VoucherState::Used => v1::VoucherState::Used,
@@ -204,6 +84,9 @@ pub(super) fn voucher(
         code: code.map_err(|error| Error::Internal(format!("order {}: {error}", order.id)))?.unwrap_or_default(),
         state: state.into(),
         expires_at: Some(at(voucher.expires_at)),
+        seat: order.seats.get(place).cloned().unwrap_or_default(),
+        value_won: voucher.value_won,
+        balance_won: if voucher.revoked == 0 { voucher.balance_won() } else { 0 },
         used_at: voucher.used().map(|used| at(used.at)),
         shop: voucher.used().map(|used| used.shop.clone()).unwrap_or_default(),
     })
@@ -219,6 +102,43 @@ pub(super) fn receipt<A>(partition: u32, answered: &Answered<A>) -> v1::Receipt 
     v1::Receipt { partition, log_index: answered.log_index, decided: Some(at(answered.time)) }
 }
 
-fn at(ms: u64) -> prost_types::Timestamp {
+pub(super) fn at(ms: u64) -> prost_types::Timestamp {
     moment(Timestamp::from_millis(ms))
+}
+
+/// 0 is no moment.
+pub(super) fn maybe_at(ms: u64) -> Option<prost_types::Timestamp> {
+    (ms != 0).then(|| at(ms))
+}
+
+/// A count that the limits of a sale keep far below 32 bits.
+pub(super) fn count(count: u64) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+/// The name of a seat as it is stored. People write `A-03-12`, with blanks, in full width, or on a Mac.
+pub(super) fn seat(given: String) -> String {
+    let given: String = given.nfkc().collect();
+    let parts: Vec<&str> = given.split(['-', '‐', '–', '−']).map(str::trim).collect();
+    let (section, numbers) = parts.split_at(usize::from(parts.len() > 1));
+    let numbers =
+        numbers.iter().map(|text| text.parse::<u32>().map_or_else(|_| (*text).to_owned(), |number| number.to_string()));
+    section.iter().map(|text| (*text).to_owned()).chain(numbers).collect::<Vec<_>>().join("-")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_seat_is_taken_as_people_write_it() {
+        for (given, stored) in [
+            (" A - 03 - 12\r", "A-3-12"),
+            ("007", "7"),
+            ("01-02", "01-2"),
+            ("Ａ－３–１", "A-3-1"),
+            ("\u{1100}\u{1161}-1", "가-1"),
+            ("", ""),
+        ] {
+            assert_eq!(super::seat(given.to_owned()), stored);
+        }
+    }
 }

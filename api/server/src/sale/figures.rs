@@ -17,21 +17,37 @@ const UNITS: &str = "bosingak_sale_units";
 const ORDERS: &str = "bosingak_sale_orders";
 /// Orders that wait for a human, by `namespace`.
 const ATTENTION: &str = "bosingak_orders_attention";
+/// Users in lines, by `namespace`, `sale` and `state`: waiting, offered or active.
+const PLACES: &str = "bosingak_line_places";
+/// Users who entered, by `namespace` and `sale`.
+const ENTERED: &str = "bosingak_line_entered_total";
+/// `active_max` of lines, by `namespace` and `sale`.
+const ACTIVE_MAX: &str = "bosingak_line_active_max";
+/// Seconds until a sale opens and closes, by `namespace`, `sale`, `partition` and `event`.
+const COUNTDOWN: &str = "bosingak_sale_countdown_seconds";
+/// Payments of orders, by `namespace`, `partition`, `provider` and `outcome`.
+const PAYMENTS: &str = "bosingak_payments_total";
+/// Payments of orders that are UNKNOWN, by `partition`.
+const UNKNOWN: &str = "bosingak_payments_unknown";
+/// The age of the oldest of them.
+const UNKNOWN_AGE: &str = "bosingak_payment_unknown_age_seconds";
 
 /// Orders that are counted for it.
 const ATTENTION_MAX: usize = 10_000;
 /// Sales of a node that have figures: the first in the order of partitions, namespaces and ids.
-const SALES_MAX: usize = 100;
-/// How long before a sale opens and after it has closed.
+pub(super) const SALES_MAX: usize = 100;
+/// How long before a sale or its line opens, and after it has closed.
 const AROUND: Delay = Delay::from_secs(3_600);
 
 /// Writes the figures of the sales that are open, or nearly.
 pub(crate) fn figures(page: &mut Page, led: &[&Partition]) {
     let mut found = Vec::new();
+    page.gauge(COUNTDOWN, "Seconds until a sale opens and until it closes; below 0 when it has");
     for partition in led {
         let now = partition.present();
         let is_near = |sale: &sale::Sale| {
-            let (opens, closes) = (Timestamp::from_millis(sale.opens_at), Timestamp::from_millis(sale.closes_at));
+            let opens = sale.line.as_ref().map_or(sale.opens_at, |line| line.opens_at.min(sale.opens_at));
+            let (opens, closes) = (Timestamp::from_millis(opens), Timestamp::from_millis(sale.closes_at));
             now.after(AROUND) >= opens && now < closes.after(AROUND)
         };
         let look = |rows: &dyn Read| -> Result<Vec<(String, Answer)>, StoreError> {
@@ -42,8 +58,11 @@ pub(crate) fn figures(page: &mut Page, led: &[&Partition]) {
             Ok(whole.collect::<Result<Vec<_>, StoreError>>()?.into_iter().flatten().collect())
         };
         // One that is being opened has nothing to say.
-        found.extend(partition.read_local(look).unwrap_or_default());
+        let near = partition.read_local(look).unwrap_or_default();
+        countdowns(page, partition, &near);
+        found.extend(near);
     }
+    lines(page, &found);
     page.counter(REQUESTS, "Requests to place orders, by what became of them");
     each(&found, |labels, item| {
         let counts = item.counts.clone().unwrap_or_default();
@@ -64,7 +83,8 @@ pub(crate) fn figures(page: &mut Page, led: &[&Partition]) {
     each(&found, |labels, item| {
         let counts = item.counts.clone().unwrap_or_default();
         for (state, count) in [
-            ("pending", counts.pending),
+            ("pending", counts.pending.saturating_sub(counts.paying)),
+            ("paying", counts.paying),
             ("completed", counts.completed()),
             ("failed", counts.failed),
             ("cancelled", counts.cancelled),
@@ -72,6 +92,62 @@ pub(crate) fn figures(page: &mut Page, led: &[&Partition]) {
             page.value(&with(labels, "state", state), count as f64);
         }
     });
+}
+
+fn countdowns(page: &mut Page, partition: &Partition, found: &[(String, Answer)]) {
+    for (namespace, sale) in found.iter().filter_map(|(namespace, answer)| Some((namespace, answer.sale.as_ref()?))) {
+        let labels = [
+            ("namespace", namespace.clone()),
+            ("sale", sale.id.clone()),
+            ("partition", partition.number().to_string()),
+        ];
+        for (event, at) in [("opens", sale.opens_at), ("closes", sale.closes_at)] {
+            page.value(&with(&labels, "event", event), (at as f64 - partition.present().as_millis() as f64) / 1_000.0);
+        }
+    }
+}
+
+fn lines(page: &mut Page, found: &[(String, Answer)]) {
+    let line_of = |(namespace, answer): &(String, Answer)| {
+        let sale = answer.sale.as_ref()?;
+        let labels = [("namespace", namespace.clone()), ("sale", sale.id.clone())];
+        Some((labels, sale.line.as_ref()?.active_max, answer.line.clone().unwrap_or_default()))
+    };
+    let lines: Vec<_> = found.iter().filter_map(line_of).collect();
+    page.gauge(PLACES, "Users in a line: waiting, offered to enter, and active");
+    for (labels, _, line) in &lines {
+        for (state, count) in [("waiting", line.waiting()), ("offered", line.offers()), ("active", line.active)] {
+            page.value(&with(labels, "state", state), count as f64);
+        }
+    }
+    page.gauge(ACTIVE_MAX, "Users that a line lets in at a time");
+    lines.iter().for_each(|(labels, active_max, _)| page.value(labels, f64::from(*active_max)));
+    page.counter(ENTERED, "Users who came through a line");
+    lines.iter().for_each(|(labels, _, line)| page.value(labels, line.entered as f64));
+}
+
+/// Writes what became of the payments of orders, of whichever sale.
+pub(crate) fn payments(page: &mut Page, led: &[&Partition]) {
+    page.counter(PAYMENTS, "Payments of orders by outcome; one that was unknown is counted again when it is known");
+    let mut unknown = Vec::new();
+    for partition in led {
+        let label = ("partition", partition.number().to_string());
+        for ([namespace, provider, outcome], count) in partition.read_local(sale::payment_outcomes).unwrap_or_default()
+        {
+            page.value(
+                &[("namespace", namespace), label.clone(), ("provider", provider), ("outcome", outcome)],
+                count as f64,
+            );
+        }
+        if let Ok(found) = partition.read_local(|rows| sale::unknown_payments(rows, None)) {
+            let age_ms = found.since.map_or(0, |since| partition.present().as_millis().saturating_sub(since));
+            unknown.push(([label], found.count, age_ms));
+        }
+    }
+    page.gauge(UNKNOWN, "Payments of orders whose result is not known");
+    unknown.iter().for_each(|(labels, count, _)| page.value(labels, *count as f64));
+    page.gauge(UNKNOWN_AGE, "Seconds since the oldest payment of an order began whose result is not known");
+    unknown.iter().for_each(|(labels, _, age_ms)| page.value(labels, *age_ms as f64 / 1_000.0));
 }
 
 /// Writes how many orders wait for a human, of whichever sale.
@@ -102,6 +178,6 @@ fn each(found: &[(String, Answer)], mut write: impl FnMut(&Labels, &sale::Stocke
     }
 }
 
-fn with(labels: &Labels, name: &'static str, value: &str) -> Vec<(&'static str, String)> {
+fn with(labels: &[(&'static str, String)], name: &'static str, value: &str) -> Vec<(&'static str, String)> {
     labels.iter().cloned().chain([(name, value.to_owned())]).collect()
 }

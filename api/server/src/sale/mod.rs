@@ -1,29 +1,50 @@
-//! Sales: made, opened, closed and read here; orders are in `order` and `pay`, vouchers in `voucher`.
+//! Sales: made, opened, closed and read here; orders are in `order` and `pay`, vouchers in `voucher`, the waiting line in `line`.
 
 mod codes;
 mod convert;
 mod figures;
+mod line;
 mod order;
 mod pay;
-mod returns;
+mod readiness;
+mod recent;
+mod settings;
+mod stock;
 mod tally;
+mod token;
 mod voucher;
+mod watch;
 
 use domain::Answered;
 use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use proto::sale::v1;
+use scheduler::time::Timestamp;
 
-pub(crate) use figures::{attention, figures};
-pub(crate) use returns::Returns;
-pub(crate) use tally::Tallies;
+pub(crate) use figures::{attention, figures, payments};
+pub(crate) use readiness::readiness;
+pub(crate) use watch::Watched;
 
 use crate::calls::{Anywhere, At, Lead};
 use crate::error::{Error, invalid};
+use crate::partition::Partition;
 use crate::product::not_found;
 use crate::services::{Call, Services};
 use crate::validate::Violations;
 
+/// What a node keeps about sales beside its rows.
+#[derive(Default)]
+pub(crate) struct Memory {
+    tallies: tally::Tallies,
+    stock: stock::Stock,
+    polls: line::Polls,
+}
+
 impl Services {
+    /// The present for reads of this node's replica. A follower has no log time but that of its newest entry, which may be old.
+    fn now_of(&self, partition: &Partition) -> Timestamp {
+        if partition.leads() { partition.present() } else { self.node.clock().wall().max(partition.present()) }
+    }
+
     async fn sale(&self, at: At<'_>, kind: Kind) -> Result<Answered<sale::Answer>, Error> {
         self.own::<Sales>(at.partition, at.namespace, Command { kind: Some(kind) }).await
     }
@@ -32,12 +53,12 @@ impl Services {
 impl Lead<v1::PutSaleRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::PutSaleRequest) -> Result<v1::PutSaleResponse, Error> {
         let mut v = Violations::new();
-        let (sale, items) = convert::stored(&mut v, message.sale.unwrap_or_default(), self.node.zones());
+        let (sale, items) = settings::stored(&mut v, message.sale.unwrap_or_default(), self.node.zones());
         v.finish(())?;
         sale::check_sale(&sale, &items).map_err(invalid)?;
         let command = PutSale { sale: Some(sale), items, expected_version: message.expected_version };
         let answered = self.sale(at, Kind::Put(command)).await?;
-        Ok(v1::PutSaleResponse { sale: convert::shown(answered.answer, at.partition.present()) })
+        Ok(v1::PutSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
     }
 }
 
@@ -45,18 +66,18 @@ impl Lead<v1::OpenSaleRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::OpenSaleRequest) -> Result<v1::OpenSaleResponse, Error> {
         let mut v = Violations::new();
         let closes = (message.closes_at, message.closes_at_local);
-        let (closes_at, closes_local) = convert::moment_of_sale(&mut v, "closes_at", closes, self.node.zones());
+        let (closes_at, closes_local) = settings::moment_of_sale(&mut v, "closes_at", closes, self.node.zones());
         v.finish(())?;
         let command = OpenSale { sale: message.sale_id, closes_at, closes_local };
         let answered = self.sale(at, Kind::Open(command)).await?;
-        Ok(v1::OpenSaleResponse { sale: convert::shown(answered.answer, at.partition.present()) })
+        Ok(v1::OpenSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
     }
 }
 
 impl Lead<v1::CloseSaleRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::CloseSaleRequest) -> Result<v1::CloseSaleResponse, Error> {
         let answered = self.sale(at, Kind::Close(CloseSale { sale: message.sale_id })).await?;
-        Ok(v1::CloseSaleResponse { sale: convert::shown(answered.answer, at.partition.present()) })
+        Ok(v1::CloseSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
     }
 }
 
@@ -65,7 +86,15 @@ impl Lead<v1::GetSaleRequest> for Services {
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let found = at.partition.read(|rows| sale::get(rows, at.namespace, &message.sale_id)).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "sale"))?;
-        Ok(v1::GetSaleResponse { sale: convert::shown(found, at.partition.present()) })
+        let unknown =
+            at.partition.read_local(|rows| sale::unknown_payments(rows, Some((at.namespace, &message.sale_id))))?;
+        let (unknown_payments, unknown_since) = (convert::count(unknown.count), unknown.since.map(convert::at));
+        let sale = settings::shown(found, at.partition.present()).map(|sale| v1::Sale {
+            unknown_payments,
+            unknown_since,
+            ..sale
+        });
+        Ok(v1::GetSaleResponse { sale })
     }
 }
 
@@ -79,7 +108,7 @@ impl Anywhere<v1::ListSalesRequest> for Services {
         let now = self.node.present();
         let (sales, next_page_token) = self.page(message.page_size, &message.page_token, |rows, after, most| {
             let found = sale::list(rows, namespace, after, most)?.into_iter();
-            Ok(found.map(|sale| (sale.id.clone(), convert::without_items(sale, now))).collect())
+            Ok(found.map(|sale| (sale.id.clone(), settings::without_items(sale, now))).collect())
         })?;
         Ok(v1::ListSalesResponse { sales, next_page_token })
     }

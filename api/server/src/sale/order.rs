@@ -23,7 +23,9 @@ impl Lead<v1::PlaceOrderRequest> for Services {
             id: message.id,
             item: message.item_id,
             user: message.user_id,
-            units: message.units.max(1),
+            units: if message.units == 0 { convert::count(message.seats.len().max(1) as u64) } else { message.units },
+            seats: message.seats.into_iter().map(convert::seat).collect(),
+            given_by: message.given_by,
             codes: Vec::new(),
         };
         sale::check_order(&order).map_err(invalid)?;
@@ -40,9 +42,12 @@ impl Lead<v1::PlaceOrderRequest> for Services {
             _ => None,
         };
         if let Some(result) = counted {
-            self.tallies.count(self, at, &sale, &item, result);
+            self.sales.tallies.count(self, at, &sale, &item, result);
         }
-        let answered = answered.map_err(|error| self.returns.tell(at, &sale, &item, error))?;
+        let answered = match answered {
+            Ok(answered) => answered,
+            Err(error) => return Err(self.sales.stock.tell_return(at, &sale, &item, error).await),
+        };
         let order = answered.answer.clone();
         Ok(v1::PlaceOrderResponse {
             receipt: Some(convert::receipt(at.partition.number(), &answered)),

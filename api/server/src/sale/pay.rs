@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use domain::payment::{self, Payment, PaymentState};
+use domain::payment::{self, Payment, PaymentState, WALLET};
 use domain::sale::{self, CancelOrder, Kind, Order, OrderState, PayOrder};
 use domain::{Answered, subject};
 use proto::sale::v1;
@@ -25,21 +25,20 @@ impl Lead<v1::PayOrderRequest> for Services {
         let vault = &self.gifts()?.vault;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let mut v = Violations::new();
-        v.require(!message.payment_key.is_empty(), "payment_key", || "expected what the provider answered".into());
-        v.require(message.provider.is_empty() || message.provider == PROVIDER, "provider", || {
-            format!("expected {PROVIDER}, or none")
-        });
+        let provider = if message.provider.is_empty() { PROVIDER } else { &message.provider }.to_owned();
+        let has_key = !message.payment_key.is_empty();
+        match provider.as_str() {
+            PROVIDER => v.require(has_key, "payment_key", || "expected what the provider answered".into()),
+            WALLET => self.require_wallets()?,
+            _ => v.push("provider", format!("expected {PROVIDER} or {WALLET}")),
+        }
         v.finish(())?;
         let v1::PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won, .. } = message;
         let found = at.partition.find(|rows| sale::order(rows, at.namespace, &sale, &id)).await?;
         let order = found.ok_or_else(|| not_found(at.partition.number(), "order"))?;
         let subject = subject::of_order(&sale, &id);
-        let payment = payment::Ask {
-            provider: PROVIDER.to_owned(),
-            payment_key,
-            order_id: subject::order_id(&subject),
-            amount_won,
-        };
+        let payment_key = if has_key { payment_key } else { order.user.clone() };
+        let payment = payment::Ask { provider, payment_key, order_id: subject.clone(), amount_won };
         // Before it is proposed, so that no change is missed.
         let waiting = at.partition.feed().records().wait_for(at.namespace, &sale::watched(&subject));
         let pay = |codes| {
@@ -90,7 +89,22 @@ impl Lead<v1::CancelOrderRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::CancelOrderRequest) -> Result<v1::CancelOrderResponse, Error> {
         let vault = &self.gifts()?.vault;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
-        let command = Kind::CancelOrder(CancelOrder { sale: message.sale_id, order: message.order_id });
+        let v1::CancelOrderRequest {
+            sale_id: sale, order_id: order, units, seats, vouchers, in_full, request_id, ..
+        } = message;
+        let mut v = Violations::new();
+        let request = v.request_id("request_id", &request_id);
+        v.require(units == 0 || !request_id.is_empty(), "request_id", || {
+            "expected one with units: a repeat would cancel more".into()
+        });
+        v.require(seats.len() <= 10 && seats.iter().all(|seat| seat.len() <= 256), "seats", || {
+            "expected at most 10, such as A-3-12".into()
+        });
+        v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
+        v.id("order_id", &order);
+        v.finish(())?;
+        let seats = seats.into_iter().map(convert::seat).collect();
+        let command = Kind::CancelOrder(CancelOrder { sale, order, units, seats, vouchers, in_full, request });
         let Answered { answer, .. } = self.sale(at, command).await?;
         let order = answer.order.unwrap_or_default();
         Ok(v1::CancelOrderResponse {

@@ -39,6 +39,16 @@ impl Tallies {
         }
     }
 
+    /// What was counted since the last time. If that is nothing, the sale is forgotten, and whoever counts next is the first again.
+    fn take(&self, name: &Name) -> Option<Counts> {
+        let mut waiting = self.lock();
+        let counted = waiting.get_mut(name).map(std::mem::take).filter(|counted| !counted.is_empty());
+        if counted.is_none() {
+            waiting.remove(name);
+        }
+        counted
+    }
+
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Name, Counts>> {
         self.0.lock().expect("never held over a panic")
     }
@@ -48,13 +58,7 @@ impl Tallies {
 async fn tell(tallies: Tallies, services: Services, partition: Partition, name: Name) {
     loop {
         tokio::time::sleep(TELL_EVERY).await;
-        let counted = match tallies.lock().get_mut(&name) {
-            Some(counts) if !counts.is_empty() => std::mem::take(counts),
-            _ => {
-                tallies.lock().remove(&name);
-                return;
-            }
-        };
+        let Some(counted) = tallies.take(&name) else { return };
         let term = partition.group().leadership().borrow().term;
         // The milliseconds of a term are as good as a count of its tallies: there is one a second.
         let number = partition.present().as_millis();
@@ -91,6 +95,16 @@ fn by_item(counted: Counts) -> Vec<TallyOfItem> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Red when a quiet second after a refusal blocks everybody who counts later.
+    #[test]
+    fn a_sale_is_forgotten_after_a_quiet_second() {
+        let (tallies, name) = (Tallies::default(), ("shop".to_owned(), "spring".to_owned()));
+        let counts = Counts::from([(("a".to_owned(), "SOLD_OUT".to_owned()), 3)]);
+        tallies.lock().insert(name.clone(), counts.clone());
+        assert_eq!([tallies.take(&name), tallies.take(&name)], [Some(counts), None]);
+        assert!(tallies.lock().is_empty());
+    }
 
     #[test]
     fn what_was_answered_is_told_by_item() {

@@ -26,9 +26,9 @@ impl Services {
     /// What a voucher is for, and itself.
     fn shown_voucher(&self, at: At<'_>, answer: Answer) -> Result<v1::GetVoucherResponse, Error> {
         let (order, item) = (answer.order.unwrap_or_default(), answer.item.unwrap_or_default());
-        let voucher = order.vouchers.get(answer.voucher as usize).cloned().unwrap_or_default();
         let vault = &self.gifts()?.vault;
-        let voucher = convert::voucher(&order, &voucher, at.partition.present(), at.namespace, Some(vault))?;
+        let voucher =
+            convert::voucher(&order, answer.voucher as usize, at.partition.present(), at.namespace, Some(vault))?;
         Ok(v1::GetVoucherResponse {
             voucher: Some(voucher),
             sale_id: order.sale,
@@ -61,11 +61,15 @@ impl Lead<v1::UseVoucherRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::UseVoucherRequest) -> Result<v1::UseVoucherResponse, Error> {
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
+        v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
+            "expected one with an amount: a repeat would spend more".into()
+        });
         let chars = message.shop.chars().count();
         v.require(chars <= SHOP_CHARS_MAX, "shop", || format!("expected at most 64 characters, got {chars}"));
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
-        let command = Kind::UseVoucher(UseVoucher { code, request, shop: message.shop });
+        let command =
+            Kind::UseVoucher(UseVoucher { code, request, shop: message.shop, amount_won: message.amount_won });
         let (shown, receipt, replayed) = self.change_voucher(at, command).await?;
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name } = shown;
         Ok(v1::UseVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })

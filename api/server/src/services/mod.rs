@@ -14,6 +14,7 @@ pub mod scheduler;
 pub mod topics;
 pub mod watch;
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tonic::metadata::MetadataMap;
@@ -22,14 +23,13 @@ use tonic::{Request, Response, Status};
 use crate::error::Error;
 use crate::forward;
 use crate::node::Node;
-use crate::sale::{Returns, Tallies};
+use crate::sale;
 
 /// Every service of a node; cheap to clone.
 #[derive(Clone)]
 pub struct Services {
     pub(crate) node: Node,
-    pub(crate) tallies: Tallies,
-    pub(crate) returns: Returns,
+    pub(crate) sales: Arc<sale::Memory>,
 }
 
 /// A stream of answers.
@@ -38,7 +38,7 @@ pub type Answers<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Sta
 impl Services {
     /// The services of this node.
     pub fn new(node: Node) -> Services {
-        Services { node, tallies: Tallies::default(), returns: Returns::default() }
+        Services { node, sales: Arc::default() }
     }
 
     /// Answers a unary gRPC call.

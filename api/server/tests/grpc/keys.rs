@@ -15,7 +15,7 @@ use crate::support::{after, channel, until, within};
 const NODE_SECRET: &str = "of-the-nodes-0123456789abcdef-0123456789";
 
 /// A file with a key for each role, whose secret is the role with an exclamation mark.
-fn write_keys(path: &Path, roles: &[&str]) {
+pub fn write_keys(path: &Path, roles: &[&str]) {
     let mut text = format!("node_secrets = [\"{NODE_SECRET}\"]\n");
     for role in roles {
         let hash: String = Sha256::digest(format!("{role}!")).iter().map(|byte| format!("{byte:02x}")).collect();

@@ -2,7 +2,7 @@
 
 mod canary;
 mod clock;
-mod keys;
+pub mod keys;
 mod late;
 mod metrics;
 mod single_node;

@@ -15,5 +15,5 @@ mod released;
 pub mod support;
 mod three_nodes;
 #[path = "../../../pages/tests/tools/mod.rs"]
-mod tools;
+pub mod tools;
 mod watch;

@@ -2,44 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use client::{Client, Error, Reason};
 use futures::future::join_all;
 use proto::sale::v1;
 use server::clock::Clock;
-use server::config::{Origin, Values};
-use server::dev::{Cluster, Options};
 
-use super::{client, open, order, start};
+use super::{Three, client, open, order, refused, start};
 use crate::http::support::Http;
 use crate::support::{One, until, within};
-
-/// The reason for which a call was refused.
-fn refused<T: std::fmt::Debug>(answer: Result<T, Error>) -> String {
-    answer.expect_err("refused").reason().map_or_else(String::new, |reason| Reason::as_str(reason).to_owned())
-}
 
 /// Red when one order takes two units, one voucher is used twice, or an answer to a repeat differs, whichever nodes are asked.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_asked_at_once_at_three_nodes_happens_once() {
-    let dir = tempfile::tempdir().expect("a directory");
-    let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
-    let mut values = Values::defaults();
-    values.set("storage.free_space_min", "0B".into(), Origin::Flag);
-    let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
-    within(cluster.ready()).await;
-    let addresses: Vec<String> = cluster.servers().iter().map(|one| one.addresses().client.to_string()).collect();
-    let clients = join_all(addresses.iter().map(|address| async move { Client::connect(address).await })).await;
-    let clients: Vec<Client> = clients.into_iter().collect::<Result<_, _>>().expect("connected");
-    let at = |number: usize| clients[number % 3].clone();
-
-    let http = Http::at(&addresses[0]).await;
-    // Until the leader knows what the builds of the others know.
-    let put = until(async || {
-        let put = http.put("/v1/namespaces/default/sales/spring", open(10)).await;
-        (put.status != 503).then_some(put)
-    })
-    .await;
-    assert_eq!((put.status, put.json["state"].as_str()), (200, Some("SALE_STATE_OPEN")), "{put:?}");
+    let three = Three::selling(open(10)).await;
+    let at = |number: usize| three.at(number).clone();
 
     let same = join_all((0..50).map(|number| async move { at(number).send(order("order-1", "kim")).await })).await;
     let same: Vec<v1::PlaceOrderResponse> = same.into_iter().collect::<Result<_, _>>().expect("one order");
@@ -85,7 +60,7 @@ async fn what_is_asked_at_once_at_three_nodes_happens_once() {
     let reasons: BTreeSet<(&str, u64)> =
         results.refused.iter().map(|(reason, count)| (reason.as_str(), *count)).collect();
     assert_eq!(reasons, [("ALREADY_EXISTS", 1), ("LIMIT_REACHED", 1), ("SOLD_OUT", 31)].into());
-    within(cluster.shutdown()).await;
+    within(three.cluster.shutdown()).await;
 }
 
 /// Red when the end of a voucher costs a trigger or an entry of the log, or comes a millisecond early or late.
@@ -111,7 +86,7 @@ async fn a_thousand_vouchers_end_together_without_a_word() {
     let indexes = |one: &One| -> Vec<u64> {
         one.server.node().partitions().iter().map(|partition| partition.group().status().last_index).collect()
     };
-    assert_eq!(pending(&one), 0);
+    assert_eq!(pending(&one), 1, "only the sale has a trigger, a day after it has closed");
     let before = indexes(&one);
     // 2027-01-16T00:00:00Z.
     let end = 1_800_057_600_000;

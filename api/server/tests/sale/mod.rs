@@ -1,15 +1,21 @@
 //! Sales as businesses see them: over HTTP and with the Rust client.
 
 mod campaign;
+mod concert;
+mod line;
 mod over_http;
 mod paid;
 
-use client::Client;
+use client::{Client, Error};
+use futures::future::try_join_all;
 use proto::sale::v1;
 use serde_json::{Value, json};
 use server::clock::Clock;
+use server::config::{Origin, Values};
+use server::dev::{Cluster, Options};
 
-use crate::support::One;
+use crate::http::support::Http;
+use crate::support::{One, until, within};
 
 pub const SALES: &str = "/v1/namespaces/default/sales";
 
@@ -40,4 +46,45 @@ pub fn open(stock: u32) -> Value {
 pub fn order(id: &str, user: &str) -> v1::PlaceOrderRequest {
     let (sale_id, item_id) = ("spring".into(), "coupon".into());
     v1::PlaceOrderRequest { sale_id, id: id.into(), item_id, user_id: user.into(), ..Default::default() }
+}
+
+/// The reason for which a call was refused.
+pub fn refused<T: std::fmt::Debug>(answer: Result<T, Error>) -> String {
+    answer.expect_err("refused").reason().map_or_else(String::new, |reason| reason.as_str().to_owned())
+}
+
+/// The nodes of `bosingakd dev` without canaries, and a client of each that asks no other.
+pub struct Three {
+    pub cluster: Cluster,
+    pub http: Http,
+    clients: Vec<Client>,
+    _dir: tempfile::TempDir,
+}
+
+impl Three {
+    /// With this as the sale `spring`.
+    pub async fn selling(sale: Value) -> Three {
+        let dir = tempfile::tempdir().expect("a directory");
+        let options = Options { nodes: 3, virtual_clock: false, data: dir.path().into(), port: 0 };
+        let mut values = Values::defaults();
+        values.set("storage.free_space_min", "0B".into(), Origin::Flag);
+        values.set("canary.interval", "0ms".into(), Origin::Flag);
+        let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
+        within(cluster.ready()).await;
+        let addresses: Vec<String> = cluster.servers().iter().map(|one| one.addresses().client.to_string()).collect();
+        let clients = addresses.iter().map(|address| Client::builder().endpoints([address]).routing(false).connect());
+        let (clients, http) = (try_join_all(clients).await.expect("connected"), Http::at(&addresses[0]).await);
+        // Until the leader knows what the builds of the others know.
+        let put = until(async || {
+            Some(http.put(&format!("{SALES}/spring"), sale.clone()).await).filter(|put| put.status != 503)
+        })
+        .await;
+        assert_eq!(put.status, 200, "{put:?}");
+        Three { cluster, http, clients, _dir: dir }
+    }
+
+    /// The nodes in turn.
+    pub fn at(&self, number: usize) -> &Client {
+        &self.clients[number % 3]
+    }
 }

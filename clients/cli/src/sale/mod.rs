@@ -1,29 +1,34 @@
 //! `bosingak sale`: what is on sale, from when to when, and what became of it.
 
+mod export;
+pub mod line;
 pub mod order;
+mod put;
+mod refund_all;
+mod seats;
+mod top;
 pub mod voucher;
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use clap::{Args, Subcommand};
+use clap::Subcommand;
+use futures::Stream;
 use prost_types::Timestamp;
 use proto::sale::v1::{
-    CloseSaleRequest, GetSaleRequest, Item, ListSalesRequest, OpenSaleRequest, PutSaleRequest, Sale,
+    CloseSaleRequest, GetSaleRequest, Item, ListOrdersRequest, ListSalesRequest, OpenSaleRequest, Order,
+    PutSaleRequest, Sale,
 };
-use proto::v1::{LocalTime, when::When};
+use proto::v1::LocalTime;
 
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Format, remark};
 use crate::table::{Table, clean, cut};
-use crate::{duration, json, moment, money, when};
+use crate::{json, moment, money};
 
 /// What can be done with sales.
 #[derive(Subcommand)]
 pub enum Verb {
     /// Creates a sale or changes it, also while it is open. Orders stay as they are.
-    Put(Box<PutOptions>),
+    Put(Box<put::PutOptions>),
     /// Shows one sale with its stock and results.
     Get {
         /// Which.
@@ -35,6 +40,18 @@ pub enum Verb {
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
+    /// Shows which seats of an item are free.
+    Seats {
+        /// Of which sale.
+        id: String,
+        /// Of which item.
+        #[arg(long, value_name = "ID")]
+        item: String,
+    },
+    /// Shows a sale as it goes: orders, refusals, stock, line and payments. Ctrl-C ends it.
+    Top(top::Options),
+    /// Takes an item off sale and cancels all its orders in full, as when a show is called off. It can be repeated.
+    RefundAll(refund_all::Options),
     /// Opens a sale now.
     Open {
         /// Which.
@@ -50,69 +67,26 @@ pub enum Verb {
     },
 }
 
-/// What a sale is: from a file, or one item by options.
-#[derive(Args)]
-pub struct PutOptions {
-    /// 1 to 24 characters of [A-Za-z0-9_-].
-    id: String,
-    /// The sale in JSON, as `sale get -o json` prints it; - is standard input. For sales with several items.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["item", "stock", "opens", "closes"])]
-    file: Option<PathBuf>,
-    /// Id of its only item.
-    #[arg(long, value_name = "ID", required_unless_present = "file")]
-    item: Option<String>,
-    /// As people read it.
-    #[arg(long, default_value = "", hide_default_value = true, requires = "item")]
-    name: String,
-    /// Units there are in all.
-    #[arg(long, value_name = "UNITS", required_unless_present = "file")]
-    stock: Option<u32>,
-    /// Units that one user can have.
-    #[arg(long, default_value_t = 1, value_name = "UNITS")]
-    user_limit: u32,
-    /// When it opens: "2027-03-01T12:00 Asia/Seoul", or RFC 3339 as in 2027-03-01T03:00:00Z.
-    #[arg(long, value_name = "TIME", required_unless_present = "file")]
-    opens: Option<String>,
-    /// When it closes.
-    #[arg(long, value_name = "TIME", required_unless_present = "file")]
-    closes: Option<String>,
-    /// Days that vouchers can be used, the day of issue not counted; 30 unless said.
-    #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "DAYS", conflicts_with = "valid_until")]
-    valid_days: u32,
-    /// Until when vouchers can be used.
-    #[arg(long, value_name = "TIME")]
-    valid_until: Option<String>,
-    /// What a unit costs, in won. Orders have to be paid then.
-    #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "WON")]
-    price: u64,
-    /// How long the units of an order are held until it is paid, as in 90s or 5m; 5 minutes unless said.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse, requires = "price")]
-    pay_within: Option<Duration>,
-    /// Topic of the triggers that tell your business of every order when it changes.
-    #[arg(long, default_value = "", hide_default_value = true, value_name = "TOPIC")]
-    topic: String,
-    /// Only if this is still its version.
-    #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
-    expected: u64,
-}
-
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let sale = match verb {
         Verb::Put(options) => {
             let request = PutSaleRequest {
                 expected_version: options.expected,
-                sale: Some(sale(*options)?),
+                sale: Some(put::sale(*options)?),
                 ..Default::default()
             };
             context.client.send(request).await?.sale
         }
-        Verb::Get { id } => context.client.send(GetSaleRequest { sale_id: id, ..Default::default() }).await?.sale,
+        Verb::Get { id } => Some(get(&context.client, &id).await?),
         Verb::Open { id, closes } => {
-            let (closes_at, closes_at_local) = time("--closes", closes.as_deref())?;
+            let (closes_at, closes_at_local) = put::time("--closes", closes.as_deref())?;
             let request = OpenSaleRequest { sale_id: id, closes_at, closes_at_local, ..Default::default() };
             context.client.send(request).await?.sale
         }
         Verb::Close { id } => context.client.send(CloseSaleRequest { sale_id: id, ..Default::default() }).await?.sale,
+        Verb::Seats { id, item } => return seats::run(context, id, item).await,
+        Verb::Top(options) => return top::run(context, options).await,
+        Verb::RefundAll(options) => return refund_all::run(context, options).await,
         Verb::List { limit } => return list(context, limit).await,
     };
     let sale = sale.unwrap_or_default();
@@ -124,48 +98,18 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// What was said, as the server takes it.
-fn sale(options: PutOptions) -> Result<Sale, Failure> {
-    if let Some(file) = &options.file {
-        let read = from_file(file)?;
-        return Ok(Sale { id: options.id, ..read });
-    }
-    let (opens_at, opens_at_local) = time("--opens", options.opens.as_deref())?;
-    let (closes_at, closes_at_local) = time("--closes", options.closes.as_deref())?;
-    let (valid_until, valid_until_local) = time("--valid-until", options.valid_until.as_deref())?;
-    let item = Item {
-        id: options.item.unwrap_or_default(),
-        name: options.name,
-        stock: options.stock.unwrap_or_default(),
-        user_limit: options.user_limit,
-        valid_days: options.valid_days,
-        valid_until,
-        valid_until_local,
-        price_won: options.price,
-        pay_within: options.pay_within.map(duration::proto),
-        topic: options.topic,
-        ..Item::default()
-    };
-    let items = vec![item];
-    Ok(Sale { id: options.id, opens_at, opens_at_local, closes_at, closes_at_local, items, ..Sale::default() })
+async fn get(client: &client::Client, id: &str) -> Result<Sale, client::Error> {
+    Ok(client.send(GetSaleRequest { sale_id: id.to_owned(), ..Default::default() }).await?.sale.unwrap_or_default())
 }
 
-fn from_file(file: &Path) -> Result<Sale, Failure> {
-    let wrong = |error: String| Failure::usage("--file", error, "what `bosingak sale get ID -o json` prints");
-    let text =
-        if file == Path::new("-") { std::io::read_to_string(std::io::stdin()) } else { std::fs::read_to_string(file) };
-    let text = text.map_err(|error| wrong(format!("{}: {error}", file.display())))?;
-    // Editors on Windows begin files with a mark.
-    let value = serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| wrong(error.to_string()))?;
-    json::message(value).map_err(wrong)
-}
-
-/// A moment, or a local time with its zone.
-fn time(argument: &str, text: Option<&str>) -> Result<(Option<Timestamp>, Option<LocalTime>), Failure> {
-    Ok(match text.map(|text| when::with_zone(argument, text)).transpose()? {
-        Some(When::At(at)) => (Some(at), None),
-        Some(When::Local(local)) => (None, Some(local)),
-        Some(When::After(_)) | None => (None, None),
+/// The orders of a sale, page by page.
+fn orders(client: &client::Client, sale: &str) -> impl Stream<Item = Result<Vec<Order>, client::Error>> {
+    futures::stream::try_unfold(Some(String::new()), move |token| async move {
+        let Some(page_token) = token else { return Ok(None) };
+        let page = client
+            .send(ListOrdersRequest { sale_id: sale.to_owned(), page_size: 1_000, page_token, ..Default::default() })
+            .await?;
+        Ok(Some((page.orders, Some(page.next_page_token).filter(|token| !token.is_empty()))))
     })
 }
 
@@ -178,6 +122,9 @@ fn show(context: &mut Context, sale: &Sale) -> Result<(), Failure> {
         ("VERSION", sale.version.to_string()),
     ] {
         context.out.line(&format!("{name:<12} {text}"))?;
+    }
+    if let Some(line) = &sale.line {
+        context.out.line(&format!("{:<12} {}", "LINE", line::counts(line)))?;
     }
     context.out.line("")?;
     context.out.table(&items(&sale.items))
@@ -291,28 +238,5 @@ mod tests {
                         tea     4,500 won  5 (off sale)  0     0     5      0         0         -\n";
         let item = Item { on_sale: Some(true), ..item };
         assert_eq!(items(&[item, off]).to_string(), expected);
-    }
-
-    #[test]
-    fn a_file_may_be_one_that_was_printed_or_written_by_hand() {
-        let file = tempfile::NamedTempFile::new().expect("a file");
-        let read = |text: &str| {
-            std::fs::write(file.path(), text).expect("written");
-            from_file(file.path())
-        };
-        let by_hand =
-            "\u{feff}{\"opensAt\": \"2027-03-01 12:00 Asia/Seoul\", \"items\": [{\"id\": \"a\", \"stock\": 5}]}";
-        let sale = read(by_hand).expect("read");
-        assert_eq!(
-            (sale.items[0].stock, sale.opens_at_local.clone().expect("local").date_time.as_str()),
-            (5, "2027-03-01T12:00")
-        );
-        assert_eq!(read(&json::value(&sale).expect("shown").to_string()).expect("read again"), sale);
-        for (text, said) in
-            [("{", "--file: EOF"), ("{\"stok\": 5}", "--file: stok: no such field"), ("[]", "expected an object")]
-        {
-            let failure = read(text).expect_err(said);
-            assert!(failure.message().contains(said), "{}", failure.message());
-        }
     }
 }

@@ -3,10 +3,10 @@
 use clap::Subcommand;
 use proto::sale::v1::{
     CancelOrderRequest, GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest,
-    PlaceOrderRequest, Voucher,
+    PlaceOrderRequest, Voucher, WatchOrderRequest,
 };
 
-use super::{pages, remark_more};
+use super::{export, pages, remark_more};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::Format;
@@ -28,9 +28,15 @@ pub enum Verb {
         /// For whom.
         #[arg(long, value_name = "ID")]
         user: String,
-        /// How many: 1 to 10.
-        #[arg(long, default_value_t = 1)]
-        units: u32,
+        /// How many: 1 to 10. One, or one for each seat, unless said.
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+        units: Option<u32>,
+        /// Which seats, such as A-3-12,A-3-13.
+        #[arg(long = "seat", alias = "seats", value_name = "SEATS", value_delimiter = ',')]
+        seats: Vec<String>,
+        /// Your name, to give it by hand: free of charge, and times, line and limit do not apply.
+        #[arg(long, value_name = "NAME")]
+        given_by: Option<String>,
     },
     /// Has the payment provider take the price of an order, waits for its answer and prints the vouchers.
     Pay {
@@ -39,18 +45,45 @@ pub enum Verb {
         /// Which.
         id: String,
         /// What the provider's widget answered the payer.
-        #[arg(long, value_name = "KEY")]
-        payment_key: String,
+        #[arg(long, value_name = "KEY", required_unless_present = "wallet")]
+        payment_key: Option<String>,
         /// The price of the order, in won.
-        #[arg(long, value_name = "WON")]
-        amount: u64,
+        #[arg(long, value_name = "WON", value_parser = money::parse, required_unless_present = "wallet")]
+        amount: Option<u64>,
+        /// From the wallet of the order's user.
+        #[arg(long, conflicts_with = "payment_key")]
+        wallet: bool,
     },
-    /// Gives an order up: its units can be ordered again, and what was paid goes back.
+    /// Cancels an order, or some of its units. They can be ordered again, and money goes back as the terms of the order say.
     Cancel {
         /// Of which sale.
         sale: String,
         /// Which.
         id: String,
+        /// Only so many units.
+        #[arg(long, group = "part", value_parser = clap::value_parser!(u32).range(1..))]
+        units: Option<u32>,
+        /// Only these seats.
+        #[arg(long = "seat", alias = "seats", group = "part", value_name = "SEATS", value_delimiter = ',')]
+        seats: Vec<String>,
+        /// Only these vouchers, counted from 1.
+        #[arg(long = "voucher", group = "part", value_name = "NUMBERS", value_delimiter = ',')]
+        vouchers: Vec<u32>,
+        /// The whole price goes back, whatever the terms say, also for vouchers that were used.
+        #[arg(long)]
+        in_full: bool,
+    },
+    /// Prints a line whenever an order changes, until nothing can follow.
+    Watch {
+        /// Of which sale.
+        sale: String,
+        /// Which.
+        id: String,
+    },
+    /// Prints all orders of a sale as CSV for Excel, without codes.
+    Export {
+        /// Of which sale.
+        sale: String,
     },
     /// Shows one order with the codes of its vouchers.
     Get {
@@ -84,9 +117,18 @@ pub enum Verb {
 
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
-        Verb::Place { sale, id, item, user, units } => {
-            let request =
-                PlaceOrderRequest { sale_id: sale, id, item_id: item, user_id: user, units, ..Default::default() };
+        Verb::Place { sale, id, item, user, units, seats, given_by } => {
+            let (units, given_by) = (units.unwrap_or_default(), given_by.unwrap_or_default());
+            let request = PlaceOrderRequest {
+                sale_id: sale,
+                id,
+                item_id: item,
+                user_id: user,
+                units,
+                seats,
+                given_by,
+                ..Default::default()
+            };
             let answer = context.client.send(request).await?;
             if context.out.is_json() {
                 context.out.message(&answer)?;
@@ -94,9 +136,21 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 show(context, &answer.order.unwrap_or_default())?;
             }
         }
-        Verb::Pay { sale, id, payment_key, amount } => {
-            let request =
-                PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won: amount, ..Default::default() };
+        Verb::Pay { sale, id, payment_key, amount, wallet } => {
+            let amount = match amount {
+                Some(amount) => amount,
+                None => get(context, sale.clone(), id.clone()).await?.price_won,
+            };
+            let (provider, payment_key) =
+                (if wallet { "wallet" } else { "" }.to_owned(), payment_key.unwrap_or_default());
+            let request = PayOrderRequest {
+                sale_id: sale,
+                order_id: id,
+                payment_key,
+                amount_won: amount,
+                provider,
+                ..Default::default()
+            };
             let answer = context.client.send(request).await?;
             let failed = answer.order.as_ref().is_some_and(|order| order.state() == OrderState::Failed);
             if context.out.is_json() {
@@ -106,19 +160,52 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             }
             return Ok(u8::from(failed));
         }
-        Verb::Cancel { sale, id } => {
-            let request = CancelOrderRequest { sale_id: sale, order_id: id, ..Default::default() };
+        Verb::Cancel { sale, id, units, seats, vouchers, in_full } => {
+            let request = CancelOrderRequest {
+                sale_id: sale,
+                order_id: id,
+                units: units.unwrap_or_default(),
+                seats,
+                vouchers,
+                in_full,
+                ..Default::default()
+            };
             let order = context.client.send(request).await?.order.unwrap_or_default();
             if context.out.is_json() { context.out.message(&order)? } else { show(context, &order)? }
         }
         Verb::Get { sale, id } => {
-            let request = GetOrderRequest { sale_id: sale, order_id: id, ..Default::default() };
-            let order = context.client.send(request).await?.order.unwrap_or_default();
+            let order = get(context, sale, id).await?;
             if context.out.is_json() { context.out.message(&order)? } else { show(context, &order)? }
         }
+        Verb::Watch { sale, id } => watch(context, sale, id).await?,
+        Verb::Export { sale } if context.out.is_json() => return list(context, (String::new(), sale, false), 0).await,
+        Verb::Export { sale } => return export::run(context, &sale).await,
         Verb::List { user, sale, attention, limit } => return list(context, (user, sale, attention), limit).await,
     }
     Ok(0)
+}
+
+async fn get(context: &Context, sale_id: String, order_id: String) -> Result<Order, Failure> {
+    Ok(context
+        .client
+        .send(GetOrderRequest { sale_id, order_id, ..Default::default() })
+        .await?
+        .order
+        .unwrap_or_default())
+}
+
+async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Result<(), Failure> {
+    let mut changes = context.client.watch_order(WatchOrderRequest { sale_id, order_id, ..Default::default() });
+    while let Some(order) = changes.next().await? {
+        if context.out.is_json() {
+            context.out.event(&json::value(&order)?)?;
+        } else {
+            let (at, what) = order.events.last().map_or((order.placed, "placed"), |event| (event.at, &event.what));
+            context.out.line(&format!("{} {}: {}", moment::show(at), order_state(&order), clean(what)))?;
+            context.out.flush()?;
+        }
+    }
+    Ok(())
 }
 
 fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
@@ -126,7 +213,7 @@ fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
     let (units, number) = (order.units, order.number);
     let what = match order.state() {
         OrderState::Completed | OrderState::Unspecified => {
-            format!("{user} has {units} of {item}, order number {number}")
+            format!("{user} has {} of {item}, order number {number}", units.saturating_sub(order.cancelled_units))
         }
         OrderState::Pending => {
             let until = moment::both(order.expires_at);
@@ -150,7 +237,7 @@ fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
 }
 
 /// As people read it.
-fn order_state(order: &Order) -> String {
+pub(super) fn order_state(order: &Order) -> String {
     order.state().as_str_name().trim_start_matches("ORDER_STATE_").to_lowercase()
 }
 
@@ -163,11 +250,20 @@ fn events(events: &[OrderEvent]) -> Table {
 }
 
 fn vouchers(vouchers: &[Voucher]) -> Table {
-    let mut table = Table::new(&["CODE", "STATE", "VALID UNTIL"]);
+    let mut table = Table::new(&["CODE", "STATE", "VALID UNTIL", "FOR"]);
     for voucher in vouchers {
-        table.row([grouped(&voucher.code), state(voucher), moment::both(voucher.expires_at)]);
+        table.row([grouped(&voucher.code), state(voucher), moment::both(voucher.expires_at), worth(voucher)]);
     }
     table
+}
+
+/// The seat of a ticket, or the balance of a gift card; else nothing.
+pub(super) fn worth(voucher: &Voucher) -> String {
+    match (voucher.seat.as_str(), voucher.value_won) {
+        ("", 0) => String::new(),
+        ("", value) => format!("{} of {}", money::price(voucher.balance_won), money::price(value)),
+        (seat, _) => format!("seat {}", clean(seat)),
+    }
 }
 
 /// In groups of four, as people read codes to each other.

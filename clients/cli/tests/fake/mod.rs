@@ -4,6 +4,7 @@ mod gifts;
 mod notifications;
 mod sales;
 pub mod shops;
+mod wallets;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -25,6 +26,7 @@ use proto::v1::executor_service_server::{ExecutorService, ExecutorServiceServer}
 use proto::v1::scheduler_service_server::{SchedulerService, SchedulerServiceServer};
 use proto::v1::topic_service_server::{TopicService, TopicServiceServer};
 use proto::v1::*;
+use proto::wallet::v1::wallet_service_server::WalletServiceServer;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::{TcpListenerStream, UnboundedReceiverStream};
@@ -50,6 +52,7 @@ pub fn start() -> (SocketAddr, tokio::runtime::Runtime) {
             .add_service(PaymentServiceServer::new(fake.clone()))
             .add_service(ShopServiceServer::new(fake.clone()))
             .add_service(SaleServiceServer::new(fake.clone()))
+            .add_service(WalletServiceServer::new(fake.clone()))
             .add_service(NotificationServiceServer::new(fake.clone()))
             .add_service(ClusterServiceServer::new(fake))
             .serve_with_incoming(TcpListenerStream::new(listener))

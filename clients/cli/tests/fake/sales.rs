@@ -28,7 +28,7 @@ fn sale(id: &str) -> Sale {
         state: SaleState::Open.into(),
         opens_at: moment(1_802_487_600),
         closes_at: moment(1_802_530_800),
-        items: vec![item],
+        items: vec![item, Item { id: "tea".into(), ..Item::default() }],
         version: 2,
         ..Sale::default()
     }
@@ -50,6 +50,10 @@ fn order(id: &str) -> Order {
         vouchers: voucher().into_iter().collect(),
         ..Order::default()
     }
+}
+
+fn place(state: PlaceState) -> Option<Place> {
+    Some(Place { user_id: "kim".into(), state: state.into(), position: 3, ..Place::default() })
 }
 
 #[tonic::async_trait]
@@ -109,6 +113,34 @@ impl SaleService for Fake {
         let first = request.into_inner().page_token.is_empty();
         let (id, next_page_token) = if first { ("order-1", "more".to_owned()) } else { ("order-2", String::new()) };
         ok(ListOrdersResponse { orders: vec![order(id)], next_page_token })
+    }
+
+    async fn watch_order(
+        &self,
+        _: Request<WatchOrderRequest>,
+    ) -> Answer<tonic::codegen::BoxStream<WatchOrderResponse>> {
+        ok(Box::pin(futures::stream::iter([Ok(WatchOrderResponse { order: Some(order("order-1")) })])))
+    }
+
+    async fn list_seats(&self, _: Request<ListSeatsRequest>) -> Answer<ListSeatsResponse> {
+        let blocks = vec![SeatBlock { section: "A".into(), rows: 2, seats_per_row: 2, first_row: 1 }];
+        ok(ListSeatsResponse { blocks, seats: ".hs.".into(), etag: "1".into() })
+    }
+
+    async fn join_line(&self, _: Request<JoinLineRequest>) -> Answer<JoinLineResponse> {
+        ok(JoinLineResponse { place: place(PlaceState::Waiting), token: "token".into(), replayed: false })
+    }
+
+    async fn get_place(&self, _: Request<GetPlaceRequest>) -> Answer<GetPlaceResponse> {
+        ok(GetPlaceResponse { place: place(PlaceState::Waiting) })
+    }
+
+    async fn enter_line(&self, _: Request<EnterLineRequest>) -> Answer<EnterLineResponse> {
+        ok(EnterLineResponse { place: place(PlaceState::Active) })
+    }
+
+    async fn leave_line(&self, _: Request<LeaveLineRequest>) -> Answer<LeaveLineResponse> {
+        ok(LeaveLineResponse { place: place(PlaceState::Expired) })
     }
 
     async fn get_voucher(&self, _: Request<GetVoucherRequest>) -> Answer<GetVoucherResponse> {

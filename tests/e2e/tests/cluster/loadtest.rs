@@ -101,6 +101,34 @@ async fn a_flash_sale_gives_out_exactly_a_hundred_of_each() {
     assert!(number(&report, "declined_payments") > 0, "{report}");
 }
 
+/// Turns red when a line lets too many in, a seat has two owners, or a killed leader loses an order.
+#[tokio::test]
+async fn the_scenarios_of_tickets_are_good() {
+    let (opening, churn, failover) = tokio::join!(
+        good(&[
+            "ticket-opening",
+            "--spawn",
+            "1",
+            "--count",
+            "2000",
+            "--concurrency",
+            "16",
+            "--compare",
+            "--seconds",
+            "1"
+        ]),
+        good(&["seat-churn", "--spawn", "1", "--count", "400", "--concurrency", "16"]),
+        good(&["sale-failover", "--spawn", "3", "--count", "500", "--kills", "1", "--seconds", "1"]),
+    );
+    assert_eq!(
+        ["joins", "refusals", "purchases", "most_active_or_offered"].map(|field| number(&opening, field)),
+        [220, 1_780, 200, 12]
+    );
+    assert!(opening["joins_to_schedule"].is_f64() && opening["position_reads_to_echo"].is_f64(), "{opening}");
+    assert!((1..=20).contains(&number(&churn, "sold")), "{churn}");
+    assert_eq!(number(&failover, "kills"), 1, "{failover}");
+}
+
 /// Turns red when a soak loses anything, or its report does not set its first third beside its last.
 #[tokio::test]
 async fn soak_is_good_on_one_node() {

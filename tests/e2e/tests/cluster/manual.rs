@@ -75,6 +75,7 @@ async fn the_manual_works_as_written() {
     let terminal = Terminal { directory, addresses };
     first_trigger(&terminal).await;
     coupons(&terminal).await;
+    concert(&terminal).await;
     terminal.run("bosingak cluster accept-clock 0").await;
     upgrade(&terminal, &mut scene).await;
     api_keys(&terminal, &mut scene).await;
@@ -101,16 +102,29 @@ async fn first_trigger(terminal: &Terminal) {
 }
 
 async fn coupons(terminal: &Terminal) {
-    for line in block("docs/sales.md", "bosingak sale put").iter().filter_map(|line| line.strip_prefix("$ ")) {
-        if line.contains("code.txt") {
+    for mut line in sale_commands("sale put noon") {
+        if let Some((_, command)) = line.split_once(" | ") {
             let order = terminal.json("bosingak order get noon order-1").await;
-            let code = order["vouchers"][0]["code"].as_str().unwrap();
-            std::fs::write(terminal.directory.path().join("code.txt"), code).unwrap();
+            line = format!("echo '{}' | {command}", order["vouchers"][0]["code"].as_str().unwrap());
         }
-        terminal.run(line).await;
+        terminal.run(&line).await;
     }
     let sale = terminal.json("bosingak sale get noon").await;
     assert_eq!([&sale["items"][0]["stock"], &sale["items"][0]["sold"]], [2, 1], "{sale}");
+}
+
+async fn concert(terminal: &Terminal) {
+    for line in sale_commands("sale put bell") {
+        terminal.run(&line).await;
+    }
+    let sale = terminal.json("bosingak sale get bell").await;
+    assert_eq!([&sale["items"][0]["stock"], &sale["items"][0]["sold"]], [15, 1], "{sale}");
+}
+
+/// The commands of an example of sales, with dates that stay in the future.
+fn sale_commands(has: &str) -> Vec<String> {
+    let text = block("docs/sales.md", has).join("\n").replace("\\\n", "").replace("2030-", "2090-");
+    text.lines().filter_map(|line| line.strip_prefix("$ ")).map(str::to_owned).collect()
 }
 
 /// Node after node is drained, exchanged and taken back; each comes back under another name, as behind another address.

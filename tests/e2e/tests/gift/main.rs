@@ -1,7 +1,8 @@
-//! Gifts with real processes: three nodes on a virtual clock, executors of gifts, and the providers' contracts on loopback.
+//! Gifts and sales with real processes: three nodes on a virtual clock, executors of gifts, and the providers' contracts on loopback.
 
 mod cli;
 mod demo;
 mod faults;
 mod released;
+mod sales;
 mod story;

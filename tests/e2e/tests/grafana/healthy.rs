@@ -6,8 +6,11 @@ use std::time::{Duration, Instant};
 use e2e::{Scene, in_ms};
 use harness::worker::Act;
 use harness::{caller, record, wait};
-use proto::sale::v1::{Item, PlaceOrderRequest, PutSaleRequest, Sale};
+use proto::sale::v1::{
+    EnterLineRequest, Item, JoinLineRequest, Line, PayOrderRequest, PlaceOrderRequest, PutSaleRequest, Sale,
+};
 use proto::v1;
+use proto::wallet::v1::ChargeWalletRequest;
 use serde_json::Value;
 
 use crate::dashboards::{self, string, substitute};
@@ -18,6 +21,7 @@ use crate::selectors;
 const EMPTY: &[(&str, &str)] = &[
     ("bosingak_wheel_recount_seconds", "a coarse slot is counted when its time comes near, hours ahead"),
     ("bosingak_raft_checkpoint_seconds", "a checkpoint is made after five minutes or many bytes"),
+    ("bosingak_orders_attention", "no order waits for a human"),
     ("bosingak_gift_sends_total", "executors of gifts tell it, and there is none"),
     ("bosingak_payment_confirms_total", "the same"),
 ];
@@ -51,6 +55,7 @@ async fn every_expression_returns_a_series_and_no_alert_is_raised() {
         _ => Act::Succeed,
     };
     let _worker = scene.worker("e1", "panels", act).await.unwrap();
+    let _payments = scene.worker("e2", "payment.confirm", act).await.unwrap();
 
     let wanted = wanted(&prometheus).await;
     let deadline = Instant::now() + PATIENCE;
@@ -82,17 +87,49 @@ async fn work(scene: &Scene, round: u32) {
     sell(scene, round).await;
 }
 
-/// An order of a sale that is open.
+/// Two users come through the line of a sale that is open, and order. One pays from a wallet; the other's is empty, in the first round.
 async fn sell(scene: &Scene, round: u32) {
     let client = client::Client::connect(scene.cluster.endpoints().join(",")).await.unwrap();
     let at = |from_now: i64| Some(prost_types::Timestamp { seconds: in_ms(from_now) / 1_000, nanos: 0 });
-    let items = vec![Item { id: "coupon".into(), stock: 1_000_000, ..Item::default() }];
-    let sale = Sale { id: "noon".into(), opens_at: at(-60_000), closes_at: at(3_600_000), items, ..Sale::default() };
+    let (items, line) =
+        (vec![Item { id: "mug".into(), stock: 1_000_000, price_won: 100, ..Item::default() }], Some(Line::default()));
+    let sale =
+        Sale { id: "noon".into(), opens_at: at(-60_000), closes_at: at(3_600_000), items, line, ..Sale::default() };
     client.send(PutSaleRequest { sale: Some(sale), ..Default::default() }).await.unwrap();
-    let [id, user_id] = [format!("order-{round}"), format!("user-{round}")];
-    let order =
-        PlaceOrderRequest { sale_id: "noon".into(), id, item_id: "coupon".into(), user_id, ..Default::default() };
-    client.send(order).await.unwrap();
+    let charge = ChargeWalletRequest {
+        user_id: format!("rich-{round}"),
+        charge_id: "a".into(),
+        amount_won: 200,
+        ..Default::default()
+    };
+    client.send(charge).await.unwrap();
+    for (name, pays) in [("rich", true), ("poor", round == 0)] {
+        let (sale, user) = (|| "noon".to_owned(), || format!("{name}-{round}"));
+        client.send(JoinLineRequest { sale_id: sale(), user_id: user(), ..Default::default() }).await.unwrap();
+        client.send(EnterLineRequest { sale_id: sale(), user_id: user(), ..Default::default() }).await.unwrap();
+        client
+            .send(PlaceOrderRequest {
+                sale_id: sale(),
+                id: user(),
+                item_id: "mug".into(),
+                user_id: user(),
+                ..Default::default()
+            })
+            .await
+            .unwrap();
+        if pays {
+            client
+                .send(PayOrderRequest {
+                    sale_id: sale(),
+                    order_id: user(),
+                    provider: "wallet".into(),
+                    amount_won: 100,
+                    ..Default::default()
+                })
+                .await
+                .unwrap();
+        }
+    }
 }
 
 /// Everything that must return a series, with where it stands.

@@ -119,7 +119,8 @@ fn error(status: StatusCode, code: &str, message: &str) -> Response {
 
 async fn grant(State(fcm): State<Fcm>, body: Bytes) -> Response {
     let now = Timestamp::now();
-    match fcm.books().tokens.grant(&body, now) {
+    let granted = fcm.books().tokens.grant(&body, now);
+    match granted {
         Ok(answer) => Json(answer).into_response(),
         Err(description) => {
             let body = json!({ "error": "invalid_grant", "error_description": description });

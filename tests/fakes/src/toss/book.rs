@@ -410,8 +410,7 @@ fn not_cancelable_amount() -> Answer {
 }
 
 fn is_order_id(text: &str) -> bool {
-    (6..=64).contains(&text.len())
-        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_')
+    (6..=64).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_=".contains(&byte))
 }
 
 #[cfg(test)]

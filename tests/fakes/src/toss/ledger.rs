@@ -51,7 +51,7 @@ impl NewPayment {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PayError {
     /// The order id is none.
-    #[error("6..=64 letters, digits, '-' and '_' expected, not {0:?}")]
+    #[error("6..=64 letters, digits, '-', '_' and '=' expected, not {0:?}")]
     OrderId(String),
     /// There is a payment for this order.
     #[error("there is a payment for order {0:?} already")]

@@ -105,7 +105,10 @@ fn task(delivery: &v1::Delivery) -> Option<Task> {
     Some(match delivery.topic.as_str() {
         triggers::PAYMENT_CONFIRM => Task::Pay(Paying::Confirm(PayWork::decode(payload()).ok()?)),
         triggers::PAYMENT_QUERY => Task::Pay(Paying::Query(PayWork::decode(payload()).ok()?)),
-        triggers::PAYMENT_REFUND => Task::Pay(Paying::refund(RefundWork::decode(payload()).ok()?)),
+        triggers::REMOTE => Task::Pay(Paying::Wallet(domain::remote::Step::of(&delivery.id, &delivery.payload)?)),
+        triggers::PAYMENT_REFUND | triggers::PAYMENT_REFUND_PART => {
+            Task::Pay(Paying::refund(RefundWork::decode(payload()).ok()?))
+        }
         triggers::GIFT_SEND => Task::Send(Sending::new(SendWork::decode(payload()).ok()?)),
         triggers::GIFT_FIND => Task::Find(Finding::new(SendWork::decode(payload()).ok()?)),
         topic if topic.starts_with("notify.") => {

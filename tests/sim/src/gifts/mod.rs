@@ -16,8 +16,8 @@ pub mod paying;
 pub mod provider;
 pub mod sending;
 
-use ::domain::Command;
 use ::domain::gift::{Draw, Secret};
+use ::domain::{Command, triggers};
 use bytes::Bytes;
 use checkers::gifts::history;
 use checkers::history::Key;
@@ -35,7 +35,7 @@ use provider::Provider;
 /// Tenant of everything.
 pub const NAMESPACE: &str = "default";
 /// Topics of the gift business that executors serve.
-pub const TOPICS: [&str; 10] = [
+pub const TOPICS: [&str; 12] = [
     "payment.confirm",
     "payment.query",
     "payment.refund",
@@ -46,6 +46,9 @@ pub const TOPICS: [&str; 10] = [
     "notify.email",
     "notify.push",
     "notify.operator",
+    "payment.refund-part",
+    // The real node does these itself. Here an executor does, over the same faulty network.
+    "bosingak.remote",
 ];
 /// Millisecond of the first midnight, from the beginning; the second is as long after it.
 pub const MIDNIGHT_MS: u64 = 2 * 3_600_000;
@@ -91,10 +94,10 @@ impl Gifts {
     }
 }
 
-/// Whether a seed is one with gifts.
+/// Whether a seed is one with providers and their executors: for gifts, or for a sale in their place.
 #[must_use]
 pub fn has_gifts(seed: u64) -> bool {
-    seed.is_multiple_of(8)
+    seed.is_multiple_of(8) || crate::sales::has_sale(seed)
 }
 
 /// What a run with gifts changes of its setting: the midnights are when machines sleep.
@@ -187,7 +190,9 @@ impl World {
         let (mut next, mut after) = (None::<u64>, None);
         loop {
             let Ok(page) = read::list(&self.nodes[leader].store, &query, after) else { return Some(0) };
-            for view in page.items.iter().filter(|view| ::domain::triggers::parse(&view.id).is_some()) {
+            // A sale is looked after for ever.
+            let ends = |id: &str| triggers::parse(id).is_some_and(|named| named.purpose != triggers::Purpose::Tend);
+            for view in page.items.iter().filter(|view| ends(&view.id)) {
                 let due = match view.state {
                     Standing::Fired => 0,
                     _ => view.retry_at.unwrap_or(view.due).as_millis(),

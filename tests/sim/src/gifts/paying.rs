@@ -1,7 +1,8 @@
-//! Money: taken, asked after, given back, by the rules of `executor/src/business/{confirm,query,refund}.rs`.
+//! Money: taken, asked after, given back, by the rules of `executor/src/business/{confirm,query,refund,refund_part}.rs`.
 
 use domain::Kind;
 use domain::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, Settle, SettleRefund};
+use domain::remote::Step;
 use scheduler::planted::{self, Bug};
 
 use super::executors::{Happened, Next};
@@ -20,6 +21,8 @@ pub enum Paying {
     Query(PayWork),
     /// It is given back: how much, and whether the provider was asked to.
     Refund(RefundWork, bool),
+    /// It is taken from a wallet, or given back to one.
+    Wallet(Step),
 }
 
 impl Paying {
@@ -34,6 +37,13 @@ impl Paying {
         match self {
             Paying::Confirm(work) => confirm(work, is_first, what),
             Paying::Query(work) => query(work, attempt, what),
+            Paying::Wallet(step) => match what {
+                Happened::Begun => Next::Command(Box::new(step.command())),
+                Happened::Decided(Ok(reply)) => {
+                    step.result(*reply).map_or_else(|error| Next::again(&error.to_string(), None), Next::report)
+                }
+                _ => Next::again("no answer", None),
+            },
             Paying::Refund(work, asked) => refund(work, asked, attempt, what),
         }
     }
@@ -81,10 +91,22 @@ fn query(work: &PayWork, attempt: u32, what: Happened) -> Next {
 fn refund(work: &RefundWork, asked: &mut bool, attempt: u32, what: Happened) -> Next {
     let settled = |outcome: RefundOutcome| {
         let (payment, error) = (work.payment.clone(), String::new());
-        Next::report(Kind::SettleRefund(SettleRefund { payment, outcome: outcome.into(), error }))
+        Next::report(Kind::SettleRefund(SettleRefund { payment, outcome: outcome.into(), error, part: work.part }))
     };
     let look = || Next::Provider(Request::Query(work.payment_key.clone()));
     let give = || Next::Provider(Request::Cancel(work.payment_key.clone(), work.amount_won));
+    if work.part != 0 {
+        let left = match what {
+            Happened::Begun => return look(),
+            Happened::Provided(Said::Captured(left)) => left,
+            Happened::Provided(Said::Back) => 0,
+            _ => return Next::again("not now", Some(2 * SECOND)),
+        };
+        return match work.balance_won.checked_sub(left) {
+            Some(0) => Next::Provider(Request::CancelPart(work.payment_key.clone(), work.amount_won, left)),
+            back => settled(if back == Some(work.amount_won) { RefundOutcome::Done } else { RefundOutcome::Refused }),
+        };
+    }
     match what {
         // Every attempt but the first begins with a look at the balance.
         Happened::Begun if attempt > 1 => look(),

@@ -34,6 +34,8 @@ pub enum Request {
     Query(String),
     /// Give so much back, which is all there is.
     Cancel(String, u64),
+    /// Give so much back, if the balance is this.
+    CancelPart(String, u64, u64),
     /// Take a message.
     Send(Sent),
     /// Is there a message with this key, on this channel?
@@ -197,6 +199,15 @@ impl Provider {
                 }
                 Some(Paid { left: 0, .. }) => Said::Back,
                 Some(_) => Said::Refused,
+                None => Said::NotFound,
+            },
+            Request::CancelPart(key, won, balance) => match self.payments.get_mut(&key) {
+                Some(paid) if paid.left == balance => {
+                    paid.left -= won;
+                    self.refunds.push(Refund { gift: super::key(&paid.gift), won });
+                    Said::Captured(paid.left)
+                }
+                Some(_) => Said::Later,
                 None => Said::NotFound,
             },
             Request::Send(sent) => self.send(sent, at_us),

@@ -76,7 +76,13 @@ fn operation(served: &Served, method: &MethodDescriptor, tag: String, schemas: &
             }));
         }
     }
-    if !call.creates.is_empty() || request.get_field_by_name("request_id").is_some() {
+    if call.line_token {
+        parameters.push(json!({
+            "name": "Line-Token", "in": "header", "required": false, "schema": { "type": "string" },
+            "description": "The token of a place, instead of an API key.",
+        }));
+    }
+    if !matches!(call.creates, "" | "*") || request.get_field_by_name("request_id").is_some() {
         parameters.push(json!({
             "name": "Idempotency-Key", "in": "header", "required": false, "schema": { "type": "string" },
             "description": "Of your choice, best a UUID: a repeat is answered like the first.",
@@ -94,6 +100,9 @@ fn operation(served: &Served, method: &MethodDescriptor, tag: String, schemas: &
     });
     if !call.creates.is_empty() {
         responses["201"] = json!({ "description": "Created.", "content": answer });
+    }
+    if response.get_field_by_name("etag").is_some() {
+        responses["304"] = json!({ "description": "It is still what If-None-Match names." });
     }
     let name = if call.operation.is_empty() { snake_case(call.name) } else { call.operation.to_owned() };
     let mut operation = json!({

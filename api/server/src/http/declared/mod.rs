@@ -4,7 +4,8 @@ mod document;
 
 use std::collections::BTreeMap;
 
-use axum::extract::State;
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
@@ -20,12 +21,31 @@ pub(super) use document::document;
 use super::exchange::Deadline;
 use super::idempotency::{IdempotencyKey, REPLAYED};
 use super::json::{Json, Path, Query};
-use super::{Api, Problem};
+use super::{Api, LineToken, Problem};
 use crate::calls::{SERVED, Served};
 use crate::error::Error;
 
 /// Names in a path, and what they are.
 type Names = BTreeMap<String, String>;
+
+/// What the head of any request may say.
+struct Head {
+    deadline: Deadline,
+    token: LineToken,
+    if_none_match: Option<HeaderValue>,
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Head {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Head, Problem> {
+        Ok(Head {
+            deadline: Deadline::from_request_parts(parts, state).await?,
+            token: LineToken::of(&parts.headers, &parts.uri),
+            if_none_match: parts.headers.get(header::IF_NONE_MATCH).cloned(),
+        })
+    }
+}
 
 /// The declared calls that are not for gRPC alone.
 fn served() -> impl Iterator<Item = &'static Served> {
@@ -43,18 +63,18 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
             _ => MethodFilter::POST,
         };
         let with_body = move |State(api): State<Api>,
-                              deadline: Deadline,
+                              head: Head,
                               Path(names): Path<Names>,
                               Query(query): Query<Vec<(String, String)>>,
                               key: IdempotencyKey,
                               Json(body): Json<Map<String, Value>>| {
-            answer(api, served, deadline, names, query, key, body)
+            answer(api, served, head, names, query, key, body)
         };
         let without = move |State(api): State<Api>,
-                            deadline: Deadline,
+                            head: Head,
                             Path(names): Path<Names>,
                             Query(query): Query<Vec<(String, String)>>| {
-            answer(api, served, deadline, names, query, IdempotencyKey::default(), Map::new())
+            answer(api, served, head, names, query, IdempotencyKey::default(), Map::new())
         };
         let handler = if served.call.body.is_empty() { on(verb, without) } else { on(verb, with_body) };
         router.route(&route(served.call), handler)
@@ -91,29 +111,51 @@ fn fields_in_path(declared: &str) -> impl Iterator<Item = &str> {
 async fn answer(
     api: Api,
     served: &'static Served,
-    deadline: Deadline,
+    head: Head,
     names: Names,
-    query: Vec<(String, String)>,
+    mut query: Vec<(String, String)>,
     key: IdempotencyKey,
     body: Map<String, Value>,
 ) -> Result<Response, Problem> {
     let call = served.call;
+    let token = head.token.0.filter(|_| call.line_token);
+    query.retain(|(name, _)| token.is_none() || name != "token");
     let mut request = request(served, &names, query, body)?;
+    if let Some(token) = token {
+        // Last, so that nothing else in the request takes the place of what let it in.
+        request.set_field_by_name("token", Field::String(token));
+    }
     let id = identified(served, &mut request, key)?;
     let handle = async |message, call| served.answer(&api.services, message, call).await;
-    let answer = api.call(call.name, deadline, request.encode_to_vec().into(), handle).await;
+    let answer = api.call(call.name, head.deadline, request.encode_to_vec().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_fields(|field| as_said(call, field)))?;
     let answer = DynamicMessage::decode(protojson::describe(call.response)?, answer).map_err(unreadable)?;
     let replayed = answer.get_field_by_name("replayed").and_then(|field| field.as_bool()).unwrap_or_default();
+    let etag = answer.get_field_by_name("etag").and_then(|field| Some(format!("\"{}\"", field.as_str()?)));
+    // Also within a list, or marked as weak by a proxy that compresses.
+    let is_known = etag
+        .as_ref()
+        .zip(head.if_none_match)
+        .is_some_and(|(etag, known)| known.to_str().is_ok_and(|known| known.contains(etag)));
+    let caching = etag.map(|etag| [(header::ETAG, etag), (header::CACHE_CONTROL, "no-cache".to_owned())]);
+    if is_known {
+        return Ok((StatusCode::NOT_MODIFIED, caching, ()).into_response());
+    }
     let shown = match call.response_body {
         "" => Some(answer),
         field => answer.get_field_by_name(field).and_then(|field| field.as_message().cloned()),
     };
     let made = shown.as_ref().and_then(|shown| Some(shown.get_field_by_name("id")?.as_str()?.to_owned()));
     let shown = shown.map(|shown| protojson::answered(&shown)).transpose()?;
-    let mut response = axum::Json(shown).into_response();
+    let mut response = (caching, axum::Json(shown)).into_response();
+    if call.line_token {
+        // All users ask for the same URL: no cache may answer one with the place of another.
+        response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    }
     if replayed {
         response.headers_mut().insert(REPLAYED, HeaderValue::from_static("true"));
+    } else if call.creates == "*" {
+        *response.status_mut() = StatusCode::CREATED;
     } else if !call.creates.is_empty() {
         let id = if id.is_empty() { made.unwrap_or_default() } else { id };
         *response.status_mut() = StatusCode::CREATED;

@@ -1,13 +1,7 @@
-//! How often one client may ask for pages, in bounded memory.
-//!
-//! A cell is the moment up to which what was asked for is paid off (the theoretical arrival time of the generic cell rate algorithm,
-//! ITU-T I.371). Addresses are not kept: each has two cells of a fixed table, by two hashes with keys of this process, and is
-//! refused when both say so. So one that shares a cell with somebody busy is not refused for that, and nobody can choose whose cells to share.
+//! How often one address may ask for pages.
 
-use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Cells: 256 KiB.
@@ -16,42 +10,17 @@ const CELLS: usize = 1 << 15;
 const BURST: Duration = Duration::from_secs(10);
 
 /// See the module.
-pub(super) struct Limit {
-    between_ns: u64,
-    cells: Mutex<Box<[u64]>>,
-    hashes: [RandomState; 2],
-}
+pub(super) struct Limit(crate::limit::Limit);
 
 impl Limit {
     /// So many in a second, ten seconds' worth of them at once.
     pub(super) fn new(per_second: NonZeroU32) -> Limit {
-        Limit {
-            between_ns: 1_000_000_000 / u64::from(per_second.get()),
-            cells: Mutex::new(vec![0; CELLS].into()),
-            hashes: [RandomState::new(), RandomState::new()],
-        }
+        Limit(crate::limit::Limit::new(per_second, BURST, CELLS))
     }
 
-    /// Counts one, `now` after a moment that is always the same; or says how long it takes until one more is fine, and counts nothing.
-    ///
-    /// # Errors
-    ///
-    /// How long.
+    /// Counts one, or says how long it takes until one more is fine.
     pub(super) fn take(&self, client: IpAddr, now: Duration) -> Result<(), Duration> {
-        let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        let (now, client) = (nanos(now), key(client));
-        let [one, other] = self.hashes.each_ref().map(|hash| hash.hash_one(client) as usize % CELLS);
-        let mut cells = self.cells.lock().unwrap_or_else(PoisonError::into_inner);
-        // The smaller one is nearer to the truth: others can only have added to it.
-        let paid_off = cells[one].min(cells[other]).max(now).saturating_add(self.between_ns);
-        let latest = now.saturating_add(nanos(BURST));
-        if paid_off > latest {
-            return Err(Duration::from_nanos(paid_off - latest));
-        }
-        for cell in [one, other] {
-            cells[cell] = cells[cell].max(paid_off);
-        }
-        Ok(())
+        self.0.take(key(client), now)
     }
 }
 

@@ -3,18 +3,18 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use harness::call::Problem;
 use proto::sale::v1::sale_service_client::SaleServiceClient;
 use proto::sale::v1::{
-    GetSaleRequest, Item, Order, OrderState, PayOrderRequest, PlaceOrderRequest, PlaceOrderResponse, PutSaleRequest,
-    Sale,
+    GetSaleRequest, Item, Order, OrderState, PayOrderRequest, PlaceOrderRequest, PlaceOrderResponse, Sale,
 };
 use tokio::task::JoinSet;
 
 use super::Run;
+use super::shop::{self, CALL_WITHIN, Shop, lock};
 use crate::arguments::Scenario;
 use crate::gifts::World;
 use crate::histogram::Times;
@@ -22,15 +22,10 @@ use crate::report::Report;
 use crate::router::Router;
 use crate::target::Target;
 
-/// How long a call is repeated before it counts as failed.
-const CALL_WITHIN: Duration = Duration::from_secs(30);
 /// The statistics of a sale are complete this long after its last request.
 const COUNTED_WITHIN: Duration = Duration::from_secs(5);
 /// Answers of the domain that are no failures.
 const EXPECTED: [&str; 2] = ["SOLD_OUT", "LIMIT_REACHED"];
-/// From 2001 to 2096: whatever time the cluster has.
-const OPENS: i64 = 1_000_000_000;
-const CLOSES: i64 = 4_000_000_000;
 /// After this long a user asks again for units that others have not paid yet.
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
 /// Of so many payments one is declined.
@@ -38,12 +33,12 @@ const DECLINED_OF: u64 = 10;
 
 /// Who wants what.
 #[derive(Clone, Copy, Debug)]
-struct Rush {
-    requests: u64,
+pub(super) struct Rush {
+    pub requests: u64,
     users: u64,
     items: u64,
     stock: u32,
-    callers: usize,
+    pub callers: usize,
     /// Of three requests one repeats the first.
     repeats: bool,
     price_won: u64,
@@ -51,7 +46,7 @@ struct Rush {
 
 /// Where it happens: with a price there are executors and a payment provider too.
 enum Stage {
-    Free(Target, #[expect(dead_code, reason = "the file with the key is in it")] tempfile::TempDir),
+    Free(Box<Target>, #[expect(dead_code, reason = "the file with the key is in it")] tempfile::TempDir),
     Paid(Box<World>),
 }
 
@@ -60,11 +55,8 @@ impl Stage {
         if run.arguments.price > 0 {
             return Ok(Stage::Paid(Box::new(World::start(&run.arguments, 0).await?)));
         }
-        let directory = tempfile::tempdir()?;
-        let key_file = directory.path().join("gift.key");
-        std::fs::write(&key_file, "5a".repeat(32))?;
-        let settings = [("gift.key_file", format!("{:?}", key_file.display().to_string()))];
-        Ok(Stage::Free(Target::start_with(&run.arguments, &settings).await?, directory))
+        let (target, directory) = shop::start(run).await?;
+        Ok(Stage::Free(Box::new(target), directory))
     }
 
     fn target(&self) -> &Target {
@@ -76,10 +68,10 @@ impl Stage {
 }
 
 impl Rush {
-    fn of(run: &Run) -> Rush {
+    pub fn of(run: &Run) -> Rush {
         let arguments = &run.arguments;
         let rush = match arguments.scenario {
-            Scenario::FlashSale => Rush {
+            Scenario::FlashSale | Scenario::SaleFailover => Rush {
                 requests: 10_000,
                 users: 1_000,
                 items: 4,
@@ -111,7 +103,7 @@ impl Rush {
     }
 
     /// The n-th request.
-    fn request(&self, sale: &str, number: u64) -> PlaceOrderRequest {
+    pub fn request(&self, sale: &str, number: u64) -> PlaceOrderRequest {
         let order = match (self.repeats, number / 3, number % 3) {
             (true, triple, 0 | 2) => triple * 2,
             (true, triple, _) => triple * 2 + 1,
@@ -126,16 +118,14 @@ impl Rush {
         }
     }
 
-    fn sale(&self, id: &str) -> Sale {
-        let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
+    pub fn sale(&self, id: &str) -> Sale {
         let item = |number| Item {
             id: format!("coupon-{number}"),
             stock: self.stock,
             price_won: self.price_won,
             ..Item::default()
         };
-        let items = (0..self.items).map(item).collect();
-        Sale { id: id.to_owned(), opens_at: at(OPENS), closes_at: at(CLOSES), items, ..Sale::default() }
+        shop::open_sale(id, (0..self.items).map(item).collect())
     }
 }
 
@@ -156,8 +146,8 @@ struct Told {
     orders: Mutex<Times>,
     declined: AtomicU64,
     refusals: Mutex<Times>,
-    /// When the last unit went.
-    last: Mutex<Option<Instant>>,
+    /// When the last unit went, and how many requests were made until then.
+    last: Mutex<Option<(Instant, u64)>>,
 }
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
@@ -167,7 +157,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let rush = Rush::of(run);
     // At most 24 characters, and another one for every run against a cluster.
     let sale = format!("load-{:x}", harness::clock::now_ms());
-    put(&target.router, &rush, &sale).await?;
+    Shop::new(&target.router, &sale).put(rush.sale(&sale)).await?;
     run.progress.say(&format!(
         "{} requests of {} users for {} coupons",
         rush.requests,
@@ -205,16 +195,6 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// Creates the sale, once the leader knows that all nodes are of this release.
-async fn put(router: &Router, rush: &Rush, id: &str) -> anyhow::Result<()> {
-    harness::wait::until("a sale", CALL_WITHIN, || async {
-        let request = PutSaleRequest { sale: Some(rush.sale(id)), ..PutSaleRequest::default() };
-        SaleServiceClient::new(router.channel(router.partition(id))).put_sale(request).await
-    })
-    .await?;
-    Ok(())
-}
-
 /// A user wants a unit: orders it, pays for it if it has a price, and asks again while others have not paid for theirs.
 async fn want(stage: &Stage, request: PlaceOrderRequest, number: u64, told: &Told) {
     let asked = Instant::now();
@@ -244,7 +224,7 @@ async fn want(stage: &Stage, request: PlaceOrderRequest, number: u64, told: &Tol
         }
     };
     if bought {
-        *lock(&told.last) = Some(Instant::now());
+        *lock(&told.last) = Some((Instant::now(), told.asked.load(Ordering::Relaxed)));
         if !lock(&told.won).insert((request.item_id, request.user_id)) {
             told.twice.fetch_add(1, Ordering::Relaxed);
         }
@@ -302,10 +282,6 @@ fn count(counts: &Mutex<BTreeMap<String, u64>>, name: &str) {
     *lock(counts).entry(name.to_owned()).or_default() += 1;
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// What callers were told, as figures and findings.
 #[expect(clippy::cast_precision_loss, reason = "rates for people")]
 fn judge(report: &mut Report, rush: &Rush, told: &Told, (start, end): (Instant, Instant)) {
@@ -320,10 +296,12 @@ fn judge(report: &mut Report, rush: &Rush, told: &Told, (start, end): (Instant, 
     report.add("orders", won);
     report.add("repeats", told.repeated.load(Ordering::Relaxed));
     report.add("refusals", lock(&told.refused).values().sum::<u64>());
-    if let Some(last) = *lock(&told.last) {
+    let last = *lock(&told.last);
+    if let Some((last, asked)) = last {
         let (first_part, rest) = ((last - start).as_secs_f64(), (end - last).as_secs_f64());
         report.add("orders_per_s", won as f64 / first_part);
         report.add("seconds_until_the_last_unit", first_part);
+        report.add("refusals_per_s", (told.asked.load(Ordering::Relaxed) - asked) as f64 / rest);
         report.add("seconds_after_it", rest);
     }
     if twice > 0 {

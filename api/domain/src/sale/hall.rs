@@ -1,0 +1,84 @@
+//! The seats of an item: blocks of rows, and what each seat is called. `A-3-12` is section A, row 3, seat 12. A block without rows has
+//! `A-12`, and one without a section `12`.
+
+use std::ops::RangeInclusive;
+
+/// Rows of equal length in one section.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Block {
+    /// Empty: seats have only numbers.
+    #[prost(string, tag = "1")]
+    pub section: String,
+    /// How many; 0: seats have no row in their names.
+    #[prost(uint32, tag = "2")]
+    pub rows: u32,
+    /// Seats are numbered from 1 in each row.
+    #[prost(uint32, tag = "3")]
+    pub seats_per_row: u32,
+    /// Number of the first row; 0 without rows.
+    #[prost(uint32, tag = "4")]
+    pub first_row: u32,
+}
+
+/// The name of a seat, taken apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SeatName<'a> {
+    pub section: &'a str,
+    /// 0: none.
+    pub row: u32,
+    pub seat: u32,
+}
+
+impl SeatName<'_> {
+    /// Each seat has exactly one spelling, because its name is its key.
+    pub fn parse(name: &str) -> Option<SeatName<'_>> {
+        let number = |text: &str| text.parse().ok().filter(|_| !text.starts_with(['0', '+']));
+        let Some((section, rest)) = name.split_once('-') else {
+            return Some(SeatName { section: "", row: 0, seat: number(name)? });
+        };
+        let (row, seat) = match rest.split_once('-') {
+            Some((row, seat)) => (number(row)?, number(seat)?),
+            None => (0, number(rest)?),
+        };
+        (!section.is_empty()).then_some(SeatName { section, row, seat })
+    }
+}
+
+impl Block {
+    /// How many seats it has.
+    pub fn count(&self) -> u64 {
+        u64::from(self.rows.max(1)) * u64::from(self.seats_per_row)
+    }
+
+    /// The name of its first seat.
+    pub(super) fn first_seat(&self) -> String {
+        match (self.section.as_str(), self.first_row) {
+            ("", _) => "1".to_owned(),
+            (section, 0) => format!("{section}-1"),
+            (section, row) => format!("{section}-{row}-1"),
+        }
+    }
+
+    /// Where a seat is in it, counted row by row from 0.
+    pub(super) fn index_of(&self, name: SeatName<'_>) -> Option<usize> {
+        let is_here =
+            self.section == name.section && self.row_numbers().contains(&name.row) && name.seat <= self.seats_per_row;
+        is_here.then(|| ((name.row - self.first_row) * self.seats_per_row + name.seat - 1) as usize)
+    }
+
+    /// How many rows both have.
+    pub(super) fn shared_rows(&self, other: &Block) -> u32 {
+        let last = *self.row_numbers().end().min(other.row_numbers().end());
+        if self.section == other.section { (last + 1).saturating_sub(self.first_row.max(other.first_row)) } else { 0 }
+    }
+
+    /// Whether all its seats are among those of these blocks, which share no rows.
+    pub(super) fn is_within(&self, blocks: &[Block]) -> bool {
+        let wide_enough = blocks.iter().filter(|block| block.seats_per_row >= self.seats_per_row);
+        wide_enough.map(|block| block.shared_rows(self)).sum::<u32>() == self.rows.max(1)
+    }
+
+    fn row_numbers(&self) -> RangeInclusive<u32> {
+        self.first_row..=self.first_row + self.rows.saturating_sub(1)
+    }
+}

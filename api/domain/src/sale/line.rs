@@ -1,0 +1,286 @@
+//! The waiting line: users join, enter when it is their turn, and leave. Every change ends with offers to as many as there is room for.
+
+use scheduler::domain::DomainError;
+use scheduler::planted::{self, Bug};
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+
+use super::command::{Answer, EndOffers, Kind, Move, MoveInLine};
+use super::queue::{Line, LineTerms, Place, PlaceState};
+use super::record::{Sale, State};
+use super::timer;
+use crate::business::Answered;
+use crate::context::Context;
+use crate::refusal::{Detail, Refusal};
+use crate::triggers::{self, Purpose};
+use crate::user::check_user;
+use crate::{keys, stored, subject};
+
+/// Milliseconds between two steps. An unused offer ends at the second step after it was made.
+const STEP_MS: u64 = 20_000;
+
+/// A line as one user finds it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Standing {
+    /// Whose line.
+    pub sale: Sale,
+    /// Its counters.
+    pub line: Line,
+    /// The user's newest place.
+    pub place: Option<Place>,
+}
+
+/// Reads three rows by their keys; `None`: there is no such sale.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn standing(rows: &dyn Read, namespace: &str, sale: &str, user: &str) -> Result<Option<Standing>, StoreError> {
+    let Some(found) = stored::read(rows, "sale", &keys::sale(namespace, sale))? else { return Ok(None) };
+    let place = stored::read(rows, "place", &keys::place(namespace, sale, user))?;
+    Ok(Some(Standing { sale: found, line: counters(rows, namespace, sale)?, place }))
+}
+
+pub(super) fn counters(rows: &dyn Read, namespace: &str, sale: &str) -> Result<Line, StoreError> {
+    Ok(stored::read(rows, "line", &keys::line(namespace, sale))?.unwrap_or_default())
+}
+
+impl Standing {
+    /// Whether a command would change anything. The leader asks this first, so that repeats and refusals cost no entry of the log.
+    ///
+    /// # Errors
+    ///
+    /// Why it would be refused.
+    pub fn is_changed_by(&self, command: &MoveInLine, now: Timestamp) -> Result<bool, Refusal> {
+        let place = self.place.as_ref().filter(|place| command.made == 0 || command.made == place.made);
+        let state = place.map_or(PlaceState::Unspecified, |place| place.state_at(now));
+        match (command.what(), place) {
+            (Move::Join, _) if state.is_over() => self.check_join(now).map(|()| true),
+            (Move::Join, _) => Ok(false),
+            (Move::Enter, _) if state == PlaceState::Active => Ok(false),
+            (Move::Enter, Some(place)) if state == PlaceState::Waiting => {
+                if self.sale.state(now) == State::Closed {
+                    return Err(self.sale.closed());
+                }
+                let position = self.line.position(place);
+                if position > 0 {
+                    let details = [Detail::text("state", state.name()), Detail::text("position", position)];
+                    return Err(Refusal::named(
+                        "NOT_ADMITTED",
+                        format!("the user still waits, at position {position}"),
+                        details,
+                    ));
+                }
+                self.sale.check_open(now).map(|()| true)
+            }
+            (Move::Enter, _) => Err(not_admitted(state)),
+            (Move::Leave, Some(_)) => Ok(!state.is_over()),
+            (Move::Leave, None) => Err(Refusal::not_found("place")),
+            (Move::End, _) => Ok(place.is_some_and(|place| place.state() == PlaceState::Active)),
+            (Move::Unspecified, _) => Ok(true),
+        }
+    }
+
+    fn check_join(&self, now: Timestamp) -> Result<(), Refusal> {
+        let Some(terms) = &self.sale.line else {
+            return Err(Refusal::named("WRONG_STATE", "the sale has no waiting line: users can order without one", []));
+        };
+        match self.sale.state(now) {
+            State::Closed => Err(self.sale.closed()),
+            State::Scheduled if now.as_millis() < terms.opens_at => {
+                let opens = Detail::at("opensAt", terms.opens_at.min(self.sale.opens_at));
+                Err(Refusal::named("NOT_OPEN", "the line is not open yet", [opens]))
+            }
+            _ if self.line.waiting() >= u64::from(terms.waiting_max) => {
+                let waiting = self.line.waiting();
+                Err(Refusal::named(
+                    "LINE_FULL",
+                    format!("the line is full: {waiting} users wait"),
+                    [Detail::text("waiting", waiting)],
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// About how many milliseconds the user at this position has to wait, the time until the sale opens included.
+    pub fn wait_ms(&self, position: u64, now: Timestamp) -> u64 {
+        let terms = terms(&self.sale);
+        let is_normal = self.place.as_ref().is_some_and(|place| !place.priority);
+        let first = if is_normal { self.line.priority.issued - self.line.priority.admitted } else { 0 };
+        let room = u64::from(terms.active_max).saturating_sub(self.line.active + self.line.offers());
+        let until_open = self.sale.opens_at.saturating_sub(now.as_millis());
+        if position == 0 {
+            0
+        } else {
+            until_open + self.line.wait_ms(&terms, (first + position).saturating_sub(room), now)
+        }
+    }
+
+    fn answer(self) -> Answer {
+        Answer { sale: Some(self.sale), line: Some(self.line), place: self.place, ..Answer::default() }
+    }
+}
+
+fn terms(sale: &Sale) -> LineTerms {
+    sale.line.clone().unwrap_or(LineTerms::REMOVED)
+}
+
+/// The refusal for a user whose place is not ACTIVE.
+pub(super) fn not_admitted(state: PlaceState) -> Refusal {
+    let text = match state {
+        PlaceState::Unspecified => {
+            return Refusal::named("NOT_ADMITTED", "the user has no place in the line: join it first", []);
+        }
+        PlaceState::Waiting | PlaceState::Active => "the user is in the line and has not entered yet",
+        PlaceState::Completed => "the user's place ended with an order: join the line again",
+        PlaceState::Expired => "the user's place has expired: join the line again",
+    };
+    Refusal::named("NOT_ADMITTED", text, [Detail::text("state", state.name())])
+}
+
+pub(super) fn apply(cx: &mut Context<'_, '_, '_, '_>, command: &MoveInLine) -> Result<Answered<Answer>, DomainError> {
+    check_user("user_id", &command.user)?;
+    let found =
+        standing(cx, cx.namespace(), &command.sale, &command.user)?.ok_or_else(|| Refusal::not_found("sale"))?;
+    if !found.is_changed_by(command, cx.now())? {
+        return Ok(Answered::again(found.answer()));
+    }
+    let Standing { sale, mut line, place } = found;
+    let mut place = place.unwrap_or_default();
+    match command.what() {
+        Move::Join => {
+            // The trigger of the place before may not have run yet.
+            end(cx, &mut line, &mut place, PlaceState::Expired)?;
+            let (state, made) = (PlaceState::Waiting.into(), cx.generation().number());
+            place = Place { user: command.user.clone(), state, priority: command.priority, made, ..Place::default() };
+            line.enqueue(&mut place);
+            if planted::is(Bug::PriorityPushesBack) && place.priority && line.normal.new_offers > 0 {
+                (line.normal.admitted, line.normal.new_offers) = (line.normal.admitted - 1, line.normal.new_offers - 1);
+            }
+        }
+        Move::Enter => enter(cx, &sale, &mut line, &mut place)?,
+        // An order has extended it.
+        Move::End if cx.now().as_millis() < place.ends_at => set_end(cx, &sale, &mut place)?,
+        Move::Leave | Move::End => end(cx, &mut line, &mut place, PlaceState::Expired)?,
+        Move::Unspecified => {
+            return Err(DomainError::Halt("a move in a line that this build does not know".to_owned()));
+        }
+    }
+    save(cx, &sale.id, &place)?;
+    admit(cx, &sale, &mut line)?;
+    Ok(Answered::now(Standing { sale, line, place: Some(place) }.answer()))
+}
+
+fn enter(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line, place: &mut Place) -> Result<(), DomainError> {
+    let terms = terms(sale);
+    if !line.queue_of(place).take_offer(place.number) {
+        // The user missed the turn, and gets one of the next free places.
+        place.priority = true;
+        line.enqueue(place);
+        line.admit(terms.active_max);
+        if !line.priority.take_offer(place.number) {
+            return Ok(());
+        }
+    }
+    place.state = PlaceState::Active.into();
+    place.ends_at = cx.now().as_millis() + terms.active_for;
+    line.active += 1;
+    line.entered += 1;
+    set_end(cx, sale, place)
+}
+
+fn set_end(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, place: &mut Place) -> Result<(), DomainError> {
+    let (user, what) = (place.user.clone(), Move::End.into());
+    let end = MoveInLine { sale: sale.id.clone(), user, what, made: place.made, priority: false };
+    place.timer = timer::set(cx, &subject::of_sale(&sale.id), Purpose::EndPlace, place.ends_at, Kind::MoveInLine(end))?;
+    Ok(())
+}
+
+/// Ends a place, if it can end that way.
+fn end(
+    cx: &mut Context<'_, '_, '_, '_>,
+    line: &mut Line,
+    place: &mut Place,
+    to: PlaceState,
+) -> Result<(), DomainError> {
+    if !place.state().leads_to(to) {
+        return Ok(());
+    }
+    if place.state() == PlaceState::Active {
+        line.count_end(cx.now());
+    } else {
+        // Without an offer the number stays in its queue, and its offer will end unused.
+        line.queue_of(place).take_offer(place.number);
+    }
+    place.state = to.into();
+    triggers::drop_quietly(cx, &std::mem::take(&mut place.timer))
+}
+
+fn save(cx: &mut Context<'_, '_, '_, '_>, sale: &str, place: &Place) -> Result<(), DomainError> {
+    cx.changed(&watched_place(sale, &place.user));
+    cx.put(&keys::place(cx.namespace(), sale, &place.user), place)
+}
+
+/// What watchers are told about a change of a place: no trigger has such an id.
+pub fn watched_place(sale: &str, user: &str) -> String {
+    format!("place {sale} {user}")
+}
+
+/// Makes offers while the sale is open, sees to it that they end, and writes the counters.
+fn admit(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line) -> Result<(), DomainError> {
+    if sale.state(cx.now()) == State::Open {
+        line.admit(terms(sale).active_max);
+    }
+    if line.offers() > 0 && line.step_at == 0 {
+        line.step_at = cx.now().as_millis() + STEP_MS;
+        let step = Kind::EndOffers(EndOffers { sale: sale.id.clone() });
+        timer::set(cx, &subject::of_sale(&sale.id), Purpose::Offer, line.step_at, step)?;
+    }
+    cx.put(&keys::line(cx.namespace(), &sale.id), line)
+}
+
+/// The sale has opened, or its settings have changed: there may be room.
+pub(super) fn refill(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale) -> Result<(), DomainError> {
+    let mut line = counters(cx, cx.namespace(), &sale.id)?;
+    if line.waiting() > 0 { admit(cx, sale, &mut line) } else { Ok(()) }
+}
+
+/// Ends old offers, if a step is due.
+pub(super) fn end_offers(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale) -> Result<(), DomainError> {
+    let mut line = counters(cx, cx.namespace(), &sale.id)?;
+    if !(1..=cx.now().as_millis()).contains(&line.step_at) {
+        return Ok(());
+    }
+    line.step();
+    if !planted::is(Bug::OffersNeverEnd) {
+        line.step_at = 0;
+    }
+    admit(cx, sale, &mut line)
+}
+
+/// When a new order ends that would end at `wanted`. The first order of a place extends the place; later ones end with it.
+pub(super) fn fit_order(
+    cx: &mut Context<'_, '_, '_, '_>,
+    sale: &str,
+    mut place: Place,
+    wanted: u64,
+) -> Result<u64, DomainError> {
+    if !place.has_ordered {
+        (place.has_ordered, place.ends_at) = (true, place.ends_at.max(wanted));
+        save(cx, sale, &place)?;
+    }
+    Ok(wanted.min(place.ends_at))
+}
+
+/// An order of the user is complete: an ACTIVE place ends, and the next user is admitted.
+pub(super) fn complete(cx: &mut Context<'_, '_, '_, '_>, sale: &str, user: &str) -> Result<(), DomainError> {
+    if let Some(Standing { sale, mut line, place: Some(mut place) }) = standing(cx, cx.namespace(), sale, user)?
+        && place.state_at(cx.now()) == PlaceState::Active
+    {
+        end(cx, &mut line, &mut place, PlaceState::Completed)?;
+        save(cx, &sale.id, &place)?;
+        admit(cx, &sale, &mut line)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,83 @@
+//! Figures about the payments of orders, for those who watch a sale.
+
+use std::ops::ControlFlow;
+
+use scheduler::domain::DomainError;
+use scheduler::store::{Read, StoreError};
+
+use super::change;
+use super::record::Order;
+use crate::context::Context;
+use crate::payment::{Outcome, Payment};
+use crate::{keys, stored};
+
+/// Payments that are counted as UNKNOWN, at most.
+const UNKNOWN_MAX: u64 = 100_000;
+
+/// Payments whose result is not known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Unknown {
+    /// How many.
+    pub count: u64,
+    /// When the oldest began, in replicated time.
+    pub since: Option<u64>,
+}
+
+/// Counts what became of the payment of an order that was waiting for it.
+pub(super) fn count(
+    cx: &mut Context<'_, '_, '_, '_>,
+    order: &Order,
+    payment: &Payment,
+    outcome: Outcome,
+) -> Result<(), DomainError> {
+    let name = match outcome {
+        Outcome::Captured => "captured",
+        Outcome::Declined => "declined",
+        Outcome::NotReached => "not_reached",
+        Outcome::Unknown | Outcome::Unspecified => "unknown",
+    };
+    cx.add(&keys::payment_outcomes(cx.namespace(), &payment.provider, name), 1)?;
+    let unknown = keys::order_unknown(cx.namespace(), &order.sale, &order.id);
+    if outcome == Outcome::Unknown {
+        return cx.put_raw(&unknown, &order.paying_since.to_be_bytes());
+    }
+    if payment.queries > 0 {
+        cx.delete(&unknown)?;
+    }
+    change::count(cx, order, |counts| {
+        counts.paying = counts.paying.saturating_sub(1);
+        counts.declined += u64::from(outcome == Outcome::Declined);
+    })
+}
+
+/// How many payments there were in this partition, by namespace, provider and outcome.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn payment_outcomes(rows: &dyn Read) -> Result<Vec<([String; 3], i64)>, StoreError> {
+    let named = |(key, count): (Vec<u8>, i64)| {
+        let (provider, outcome) = keys::pair_of(&key);
+        ([keys::namespace_of(&key), provider, outcome], count)
+    };
+    Ok(stored::counters(rows, keys::PAYMENT_OUTCOMES)?.into_iter().map(named).collect())
+}
+
+/// Those of one sale, given by namespace and id, or of the whole partition.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn unknown_payments(rows: &dyn Read, sale: Option<(&str, &str)>) -> Result<Unknown, StoreError> {
+    let (from, to) = match sale {
+        Some((namespace, sale)) => keys::within_sale(keys::ORDER_UNKNOWN, namespace, sale),
+        None => (vec![keys::ORDER_UNKNOWN], vec![keys::ORDER_UNKNOWN + 1]),
+    };
+    let mut found = Unknown::default();
+    rows.scan(&from, &to, &mut |_, value| {
+        found.count += 1;
+        found.since = found.since.into_iter().chain(value.try_into().map(u64::from_be_bytes)).min();
+        if found.count >= UNKNOWN_MAX { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    Ok(found)
+}

@@ -1,0 +1,264 @@
+//! The records of a waiting line, and their arithmetic.
+//!
+//! Users are numbered, and admitting one only raises a counter. So a position is a subtraction, and an offer to enter needs no row.
+
+use scheduler::command::LocalTime;
+use scheduler::planted::{self, Bug};
+use scheduler::time::Timestamp;
+
+const MINUTE_MS: u64 = 60_000;
+
+/// The settings of a line.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct LineTerms {
+    /// Users can join from then on; 0: at once.
+    #[prost(uint64, tag = "1")]
+    pub opens_at: u64,
+    /// That time as it was given, where it was a local one.
+    #[prost(message, optional, tag = "2")]
+    pub opens_local: Option<LocalTime>,
+    /// Users who are inside or have an offer to enter, at most.
+    #[prost(uint32, tag = "3")]
+    pub active_max: u32,
+    /// Milliseconds that a user may stay inside.
+    #[prost(uint64, tag = "4")]
+    pub active_for: u64,
+    /// Users who wait, at most.
+    #[prost(uint32, tag = "5")]
+    pub waiting_max: u32,
+}
+
+impl LineTerms {
+    /// What holds unless something else is said.
+    pub const USUAL: LineTerms =
+        LineTerms { opens_at: 0, opens_local: None, active_max: 6_000, active_for: 300_000, waiting_max: 110_000 };
+    /// For those who still wait when a sale loses its line: they all get in.
+    pub(super) const REMOVED: LineTerms =
+        LineTerms { opens_at: 0, opens_local: None, active_max: u32::MAX, active_for: 300_000, waiting_max: 0 };
+}
+
+/// The counters of a line.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Line {
+    /// Admitted first.
+    #[prost(message, required, tag = "1")]
+    pub priority: Queue,
+    /// Everybody else.
+    #[prost(message, required, tag = "2")]
+    pub normal: Queue,
+    /// Places that are ACTIVE.
+    #[prost(uint64, tag = "3")]
+    pub active: u64,
+    /// Places that ever were.
+    #[prost(uint64, tag = "4")]
+    pub entered: u64,
+    /// When old offers end next; 0: no step is scheduled.
+    #[prost(uint64, tag = "5")]
+    pub step_at: u64,
+    /// The minute in which a place ended last, counted from 1970.
+    #[prost(uint64, tag = "6")]
+    pub minute: u64,
+    /// ACTIVE places that ended in it.
+    #[prost(uint64, tag = "7")]
+    pub ended: u64,
+    /// Those of the minute before.
+    #[prost(uint64, tag = "8")]
+    pub ended_before: u64,
+}
+
+/// Users in the order of their numbers, from 1.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Queue {
+    /// The newest number.
+    #[prost(uint64, tag = "1")]
+    pub issued: u64,
+    /// Numbers up to this one have had an offer.
+    #[prost(uint64, tag = "2")]
+    pub admitted: u64,
+    /// `admitted` as of the last step.
+    #[prost(uint64, tag = "3")]
+    pub marked: u64,
+    /// `admitted` as of the step before: these offers have ended.
+    #[prost(uint64, tag = "4")]
+    pub lapsed: u64,
+    /// Unused offers from before the last step.
+    #[prost(uint64, tag = "5")]
+    pub old_offers: u64,
+    /// Unused offers since then.
+    #[prost(uint64, tag = "6")]
+    pub new_offers: u64,
+}
+
+impl Queue {
+    /// Makes up to `room` offers, and says how many.
+    fn admit(&mut self, room: u64) -> u64 {
+        let count = room.min(self.issued - self.admitted);
+        self.admitted += count;
+        self.new_offers += count;
+        count
+    }
+
+    /// Uses up the offer to a number, and says whether there was one.
+    pub(super) fn take_offer(&mut self, number: u64) -> bool {
+        let has_offer = self.lapsed < number && number <= self.admitted;
+        if has_offer {
+            *(if number <= self.marked { &mut self.old_offers } else { &mut self.new_offers }) -= 1;
+        }
+        has_offer
+    }
+}
+
+impl Line {
+    /// Numbers that are not admitted.
+    pub fn waiting(&self) -> u64 {
+        [&self.priority, &self.normal].iter().map(|queue| queue.issued - queue.admitted).sum()
+    }
+
+    /// Offers that can still be used.
+    pub fn offers(&self) -> u64 {
+        [&self.priority, &self.normal].iter().map(|queue| queue.old_offers + queue.new_offers).sum()
+    }
+
+    /// 1: the next of its queue to be admitted. 0: it was admitted, or does not wait.
+    pub fn position(&self, place: &Place) -> u64 {
+        let queue = if place.priority { &self.priority } else { &self.normal };
+        if place.state() == PlaceState::Waiting { place.number.saturating_sub(queue.admitted) } else { 0 }
+    }
+
+    /// About how many milliseconds it takes to admit so many users: at the rate of the last minute, or at the slowest that the terms allow.
+    pub fn wait_ms(&self, terms: &LineTerms, users: u64, now: Timestamp) -> u64 {
+        let (ended, before) = self.ended_around(now);
+        let per_minute = ended + before * (MINUTE_MS - now.as_millis() % MINUTE_MS) / MINUTE_MS;
+        let slowest = users * terms.active_for / u64::from(terms.active_max.max(1));
+        (users * MINUTE_MS).checked_div(per_minute).map_or(slowest, |recent| recent.min(slowest))
+    }
+
+    pub(super) fn queue_of(&mut self, place: &Place) -> &mut Queue {
+        if place.priority { &mut self.priority } else { &mut self.normal }
+    }
+
+    /// Gives a place the next number of its queue.
+    pub(super) fn enqueue(&mut self, place: &mut Place) {
+        let queue = self.queue_of(place);
+        queue.issued += 1;
+        place.number = queue.issued;
+    }
+
+    /// Makes as many offers as there is room for.
+    pub(super) fn admit(&mut self, active_max: u32) {
+        let offers = if planted::is(Bug::ForgetsOffers) { 0 } else { self.offers() };
+        let room = u64::from(active_max).saturating_sub(self.active + offers);
+        self.normal.admit(room - self.priority.admit(room));
+    }
+
+    /// Ends the offers from before the last step.
+    pub(super) fn step(&mut self) {
+        for queue in [&mut self.priority, &mut self.normal] {
+            (queue.lapsed, queue.marked) = (queue.marked, queue.admitted);
+            queue.old_offers = std::mem::take(&mut queue.new_offers);
+        }
+    }
+
+    /// Nobody waits any more, and nobody has an offer.
+    pub(super) fn clear(&mut self) {
+        for queue in [&mut self.priority, &mut self.normal] {
+            let issued = queue.issued;
+            *queue = Queue { issued, admitted: issued, marked: issued, lapsed: issued, old_offers: 0, new_offers: 0 };
+        }
+    }
+
+    /// An ACTIVE place has ended.
+    pub(super) fn count_end(&mut self, now: Timestamp) {
+        let (ended, before) = self.ended_around(now);
+        (self.minute, self.ended, self.ended_before) = (now.as_millis() / MINUTE_MS, ended + 1, before);
+        self.active -= 1;
+    }
+
+    /// Places that ended in this minute, and in the one before.
+    fn ended_around(&self, now: Timestamp) -> (u64, u64) {
+        match (now.as_millis() / MINUTE_MS).saturating_sub(self.minute) {
+            0 => (self.ended, self.ended_before),
+            1 => (0, self.ended),
+            _ => (0, 0),
+        }
+    }
+}
+
+/// What a place has come to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
+#[repr(i32)]
+pub enum PlaceState {
+    /// Never stored.
+    Unspecified = 0,
+    /// The user has not entered yet.
+    Waiting = 1,
+    /// The user can order.
+    Active = 2,
+    /// An order of the user is complete.
+    Completed = 3,
+    /// Its time is up, or the user left.
+    Expired = 4,
+}
+
+impl PlaceState {
+    /// As it is written.
+    pub fn name(self) -> &'static str {
+        match self {
+            PlaceState::Unspecified => "UNSPECIFIED",
+            PlaceState::Waiting => "WAITING",
+            PlaceState::Active => "ACTIVE",
+            PlaceState::Completed => "COMPLETED",
+            PlaceState::Expired => "EXPIRED",
+        }
+    }
+
+    /// Whether a place can go from this state into the other.
+    pub fn leads_to(self, to: PlaceState) -> bool {
+        use PlaceState::{Active, Completed, Expired, Waiting};
+        matches!((self, to), (Waiting, Active | Expired) | (Active, Completed | Expired))
+    }
+
+    /// Whether nothing can follow it.
+    pub fn is_over(self) -> bool {
+        !self.leads_to(PlaceState::Expired)
+    }
+}
+
+/// A user's place in a line.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Place {
+    /// Whose.
+    #[prost(string, tag = "1")]
+    pub user: String,
+    /// What it has come to.
+    #[prost(enumeration = "PlaceState", tag = "2")]
+    pub state: i32,
+    /// In which queue.
+    #[prost(bool, tag = "3")]
+    pub priority: bool,
+    /// Its number there.
+    #[prost(uint64, tag = "4")]
+    pub number: u64,
+    /// Number of the command that made it. A later place of the user has a higher one.
+    #[prost(uint64, tag = "5")]
+    pub made: u64,
+    /// An ACTIVE place ends then.
+    #[prost(uint64, tag = "6")]
+    pub ends_at: u64,
+    /// Only the first order extends it.
+    #[prost(bool, tag = "7")]
+    pub has_ordered: bool,
+    /// The trigger that ends it.
+    #[prost(string, tag = "8")]
+    pub timer: String,
+}
+
+impl Place {
+    /// As it is at a moment, whether or not the log has got to its end.
+    pub fn state_at(&self, now: Timestamp) -> PlaceState {
+        match self.state() {
+            PlaceState::Active if now.as_millis() >= self.ends_at => PlaceState::Expired,
+            state => state,
+        }
+    }
+}

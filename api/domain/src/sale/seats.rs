@@ -1,0 +1,147 @@
+//! Who has which seat. Free seats have no row.
+//!
+//! A seat is free in the millisecond in which its unpaid order ends. Whoever orders it then takes over the row, and the unit stays counted.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use scheduler::domain::DomainError;
+use scheduler::planted::{self, Bug};
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+
+use super::command::PlaceOrder;
+use super::hall::{Block, SeatName};
+use super::record::{Item, Order, OrderState};
+use crate::context::Context;
+use crate::refusal::{Detail, Refusal};
+use crate::{keys, stored};
+
+/// A seat that is held or sold.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Seat {
+    /// Whose.
+    #[prost(string, tag = "1")]
+    pub order: String,
+    /// It is free from then on; 0: time does not free it.
+    #[prost(uint64, tag = "2")]
+    pub free_at: u64,
+    /// Its order is complete.
+    #[prost(bool, tag = "3")]
+    pub sold: bool,
+}
+
+impl Seat {
+    fn is_free(&self, now: Timestamp) -> bool {
+        self.free_at != 0 && now.as_millis() >= self.free_at
+    }
+}
+
+/// All seats of an item at a moment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    /// What they are called.
+    pub blocks: Vec<Block>,
+    /// One character for each, block by block and row by row: `.` free, `h` held, `s` sold.
+    pub seats: String,
+}
+
+/// Refuses seats that the item does not have, and an order without seats for an item that has some.
+pub(super) fn check(item: &Item, seats: &[String]) -> Result<(), Refusal> {
+    let exists = |name: &str| {
+        SeatName::parse(name).is_some_and(|name| item.seats.iter().any(|block| block.index_of(name).is_some()))
+    };
+    let expected = match (item.seats.first(), seats.iter().find(|name| !exists(name))) {
+        (None, Some(_)) => format!("none: {:?} has no named seats", item.id),
+        (Some(block), Some(name)) => format!("seats of {:?}, such as {:?}, got {name:?}", item.id, block.first_seat()),
+        (Some(block), None) if seats.is_empty() => format!("seats of {:?}, such as {:?}", item.id, block.first_seat()),
+        (_, None) => return Ok(()),
+    };
+    Err(Refusal::invalid("seats", expected))
+}
+
+/// How many of the wanted seats are taken over from orders that have ended; or which ones are not free.
+pub(super) fn weigh(
+    rows: &dyn Read,
+    namespace: &str,
+    now: Timestamp,
+    order: &PlaceOrder,
+) -> Result<Result<u32, Refusal>, StoreError> {
+    let (mut taken, mut taken_over) = (Vec::new(), 0);
+    for name in &order.seats {
+        match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &order.item, name))? {
+            Some(seat) if seat.is_free(now) => taken_over += 1,
+            Some(_) => taken.push(name.as_str()),
+            None => {}
+        }
+    }
+    if taken.is_empty() {
+        return Ok(Ok(taken_over));
+    }
+    let text = format!("somebody else has {}", taken.join(", "));
+    Ok(Err(Refusal::named("SEAT_TAKEN", text, [Detail::text("seats", taken.join(","))])))
+}
+
+/// Writes the seats of an order that has all of them, as the order is now.
+pub(super) fn occupy(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
+    let sold = order.state() == OrderState::Completed;
+    let is_being_paid = order.paying_since != 0 && !planted::is(Bug::FreesSeatBeingPaid);
+    let free_at = if sold || is_being_paid { 0 } else { order.expires_at };
+    for name in &order.seats {
+        cx.put(
+            &keys::seat(cx.namespace(), &order.sale, &order.item, name),
+            &Seat { order: order.id.clone(), free_at, sold },
+        )?;
+    }
+    Ok(())
+}
+
+/// Frees a seat if it is still the order's own, and says whether it was.
+pub(super) fn vacate(cx: &mut Context<'_, '_, '_, '_>, order: &Order, name: &str) -> Result<bool, DomainError> {
+    let key = keys::seat(cx.namespace(), &order.sale, &order.item, name);
+    let is_own = cx.get::<Seat>("seat", &key)?.is_some_and(|seat| seat.order == order.id);
+    if is_own {
+        cx.delete(&key)?;
+    }
+    Ok(is_own)
+}
+
+/// The seats of an item; `None`: there is no such item.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn plan(
+    rows: &dyn Read,
+    namespace: &str,
+    sale: &str,
+    item: &str,
+    now: Timestamp,
+) -> Result<Option<Plan>, StoreError> {
+    let found: Option<Item> = stored::read(rows, "item", &keys::item_of_sale(namespace, sale, item))?;
+    let Some(Item { seats: blocks, .. }) = found else { return Ok(None) };
+    let (mut starts, mut count) = (BTreeMap::new(), 0);
+    for block in &blocks {
+        starts.insert((block.section.as_str(), block.first_row), (block, count));
+        count += block.count() as usize;
+    }
+    let index_of = |name: &[u8]| {
+        let name = SeatName::parse(std::str::from_utf8(name).ok()?)?;
+        let (_, (block, start)) = starts.range(..=(name.section, name.row)).next_back()?;
+        Some(start + block.index_of(name)?)
+    };
+    let (mut seats, mut broken) = (vec!['.'; count], false);
+    let (from, to) = keys::seats(namespace, sale, item);
+    rows.scan(&from, &to, &mut |key, value| {
+        match (index_of(&key[from.len()..]), stored::decode::<Seat>("seat", value)) {
+            (Some(_), Ok(seat)) if seat.is_free(now) => {}
+            (Some(index), Ok(seat)) => seats[index] = if seat.sold { 's' } else { 'h' },
+            _ => broken = true,
+        }
+        ControlFlow::Continue(())
+    })?;
+    if broken {
+        return Err(StoreError(format!("a seat of {item:?} of sale {sale:?} cannot be read")));
+    }
+    Ok(Some(Plan { seats: seats.into_iter().collect(), blocks }))
+}

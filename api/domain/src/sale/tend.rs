@@ -1,0 +1,128 @@
+//! One trigger at a time looks after a sale. At the opening it admits the first users. From a day after closing it deletes places, and
+//! orders that need not be kept any longer, a few in each step.
+
+use scheduler::domain::DomainError;
+use scheduler::lane::Generation;
+
+use super::command::{Kind, Tend};
+use super::queue::{Place, PlaceState};
+use super::record::{Order, OrderState, Sale};
+use super::{line, read, timer, voucher};
+use crate::context::Context;
+use crate::triggers::{self, Named, Purpose};
+use crate::{keys, payment, stored, subject};
+
+/// Days that orders are kept unless the sale says otherwise: five years.
+pub const KEEP_DAYS: u32 = 1_827;
+const DAY_MS: u64 = 86_400_000;
+/// The longest pause. A sale may close beyond the horizon of triggers.
+const YEAR_MS: u64 = 365 * DAY_MS;
+const PLACES_PER_STEP: usize = 100;
+/// Each has up to 14 rows.
+const ORDERS_PER_STEP: usize = 10;
+
+/// Writes a sale that has changed, admits users if there is room, and schedules its trigger anew.
+pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale) -> Result<(), DomainError> {
+    triggers::drop_quietly(cx, &sale.timer)?;
+    line::refill(cx, &sale)?;
+    // Users may still wait in a line that was removed.
+    let has_line = sale.line.is_some() || line::counters(cx, cx.namespace(), &sale.id)?.waiting() > 0;
+    let opens_later = has_line && cx.now().as_millis() < sale.opens_at;
+    let due = if opens_later { sale.opens_at } else { sweeps_from(&sale) };
+    come_back(cx, &mut sale, due, Tend::default())
+}
+
+fn sweeps_from(sale: &Sale) -> u64 {
+    sale.closes_at.saturating_add(DAY_MS)
+}
+
+fn come_back(cx: &mut Context<'_, '_, '_, '_>, sale: &mut Sale, due: u64, progress: Tend) -> Result<(), DomainError> {
+    let command = Kind::Tend(Tend { sale: sale.id.clone(), version: sale.version, ..progress });
+    let due = due.min(cx.now().as_millis() + YEAR_MS);
+    sale.timer = timer::set(cx, &subject::of_sale(&sale.id), Purpose::Tend, due, command)?;
+    cx.put(&keys::sale(cx.namespace(), &sale.id), sale)
+}
+
+pub(super) fn tend(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progress: Tend) -> Result<(), DomainError> {
+    let now = cx.now().as_millis();
+    if progress.version != sale.version {
+        // The sale was changed after this trigger had fired, and has another one.
+        return Ok(());
+    }
+    if now < sweeps_from(&sale) {
+        return save(cx, sale);
+    }
+    if sweep_places(cx, &sale, &mut progress)? {
+        return come_back(cx, &mut sale, now, progress);
+    }
+    let keep_ms = u64::from(if sale.keep_days == 0 { KEEP_DAYS } else { sale.keep_days }) * DAY_MS;
+    let earliest = sale.closes_at + keep_ms;
+    if now < earliest {
+        return come_back(cx, &mut sale, earliest, Tend::default());
+    }
+    let orders = read::orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_STEP)?;
+    let has_more = orders.len() == ORDERS_PER_STEP;
+    for order in orders {
+        progress.after_order.clone_from(&order.id);
+        sweep_order(cx, order, keep_ms)?;
+    }
+    if has_more {
+        come_back(cx, &mut sale, now, progress)
+    } else {
+        come_back(cx, &mut sale, now + YEAR_MS, Tend::default())
+    }
+}
+
+/// Deletes some places, and says whether there were any.
+fn sweep_places(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, progress: &mut Tend) -> Result<bool, DomainError> {
+    let namespace = cx.namespace();
+    let from = [keys::place(namespace, &sale.id, &progress.after_user), vec![0]].concat();
+    let (_, to) = keys::within_sale(keys::PLACE, namespace, &sale.id);
+    let places: Vec<Place> = stored::scan(cx, "place", &from, &to, PLACES_PER_STEP)?;
+    let Some(last) = places.last() else { return Ok(false) };
+    progress.after_user.clone_from(&last.user);
+    let mut line = line::counters(cx, namespace, &sale.id)?;
+    line.clear();
+    for place in &places {
+        if place.state() == PlaceState::Active {
+            line.count_end(cx.now());
+        }
+        cx.delete(&keys::place(namespace, &sale.id, &place.user))?;
+    }
+    cx.put(&keys::line(namespace, &sale.id), &line)?;
+    Ok(true)
+}
+
+/// Deletes an order that is old enough and settled. Its units and seats stay sold.
+fn sweep_order(cx: &mut Context<'_, '_, '_, '_>, mut order: Order, keep_ms: u64) -> Result<(), DomainError> {
+    let namespace = cx.namespace();
+    let ended = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed, u64::max);
+    // The balance of an expired gift card can still be claimed.
+    let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked == 0 && voucher.balance_won() > 0);
+    let keep_ms = if has_balance { keep_ms.max(u64::from(KEEP_DAYS) * DAY_MS) } else { keep_ms };
+    let is_owed = payment::get(cx, namespace, &order.subject())?.is_some_and(|payment| payment.is_refunding());
+    if cx.now().as_millis() < ended.saturating_add(keep_ms)
+        || is_owed
+        || order.attention
+        || order.state() == OrderState::Pending
+    {
+        return Ok(());
+    }
+    voucher::forget(cx, &mut order)?;
+    cx.delete(&keys::payment(namespace, &order.subject()))?;
+    cx.delete(&keys::buyer(namespace, &order.sale, &order.item, &order.user))?;
+    cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.made)))?;
+    cx.delete(&keys::order(namespace, &order.sale, &order.id))
+}
+
+/// A trigger of a sale has become a dead letter. What the whole line waits for is done at once. The end of a single place is left to an
+/// operator, who can requeue it: only its payload names the user.
+pub(crate) fn timer_given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
+    let Some((sale, _)) = subject::order_of(&trigger.subject) else { return Ok(()) };
+    let Some(sale) = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))? else { return Ok(()) };
+    match trigger.purpose {
+        Purpose::Offer => line::end_offers(cx, &sale),
+        Purpose::Tend if sale.timer == id => save(cx, sale),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,90 @@
+//! Refund terms: what a cancellation gives back. Days are calendar days in Korea, and amounts are rounded up to a won.
+
+use scheduler::time::Timestamp;
+
+use crate::ledger::Day;
+use crate::refusal::{Detail, Refusal};
+
+/// The terms of an item, as an order keeps them.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Terms {
+    /// When the show begins; 0: it is none.
+    #[prost(uint64, tag = "1")]
+    pub starts_at: u64,
+    /// The earliest first; none: everything goes back.
+    #[prost(message, repeated, tag = "2")]
+    pub steps: Vec<RefundStep>,
+    /// Of a gift card.
+    #[prost(message, optional, tag = "3")]
+    pub card: Option<CardTerms>,
+    /// What each gift card is worth.
+    #[prost(uint64, tag = "4")]
+    pub card_won: u64,
+}
+
+/// What goes back until a day.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RefundStep {
+    /// It holds until the end of the day that is so many days before the show.
+    #[prost(uint32, tag = "1")]
+    pub days_before: u32,
+    /// Of the price.
+    #[prost(uint32, tag = "2")]
+    pub percent: u32,
+}
+
+/// When the balance of a gift card goes back.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct CardTerms {
+    /// An unused card: within so many days after the day of its order.
+    #[prost(uint32, tag = "1")]
+    pub full_within_days: u32,
+    /// Any card: once so much of it is spent.
+    #[prost(uint32, tag = "2")]
+    pub spent_percent: u32,
+    /// So much of the balance goes back after the card has expired.
+    #[prost(uint32, tag = "3")]
+    pub expired_percent: u32,
+}
+
+impl Terms {
+    /// What goes back for an unused ticket or coupon of this price.
+    pub(super) fn refund(&self, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
+        let too_late = |text: String| Refusal::named("TOO_LATE", text, [Detail::at("startsAt", self.starts_at)]);
+        if self.starts_at != 0 && now.as_millis() >= self.starts_at {
+            return Err(too_late("the show has begun".to_owned()));
+        }
+        let Some(last) = self.steps.last() else { return Ok(price_won) };
+        let days = Day::of(Timestamp::from_millis(self.starts_at)).0.saturating_sub(Day::of(now).0);
+        match self.steps.iter().find(|step| days >= step.days_before) {
+            Some(step) => Ok(share(price_won, step.percent)),
+            None => Err(too_late(format!("tickets can be cancelled until {} days before the show", last.days_before))),
+        }
+    }
+}
+
+impl CardTerms {
+    /// What goes back for a card of this value and balance, so many days after its order.
+    pub(super) fn refund(&self, value_won: u64, balance_won: u64, days: u32, expired: bool) -> Result<u64, Refusal> {
+        let (spent, needed) = (value_won - balance_won, share(value_won, self.spent_percent));
+        if expired {
+            Ok(share(balance_won, self.expired_percent))
+        } else if spent >= needed || (spent == 0 && days <= self.full_within_days) {
+            Ok(balance_won)
+        } else {
+            let days = self.full_within_days;
+            let text = format!(
+                "a gift card is refunded unused within {days} days, or once {needed} won are spent; {spent} are"
+            );
+            Err(Refusal::named(
+                "WRONG_STATE",
+                text,
+                [Detail::text("spentWon", spent), Detail::text("neededWon", needed)],
+            ))
+        }
+    }
+}
+
+fn share(won: u64, percent: u32) -> u64 {
+    (won * u64::from(percent)).div_ceil(100)
+}

@@ -1,0 +1,147 @@
+//! Wallets: prepaid money of users, each in the partition of its user.
+//!
+//! Debits and refunds come from the partition of a sale ([`remote`](crate::remote)), at least once each. The first answer is stored, a
+//! refusal too, so a late duplicate changes nothing.
+
+mod record;
+
+pub use record::{Answer, Command, Kind, Movement, Wallet};
+
+use scheduler::domain::DomainError;
+use scheduler::planted::{self, Bug};
+use scheduler::store::{Read, StoreError};
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use crate::business::{Answered, Business};
+use crate::context::Context;
+use crate::ledger::{self, Account};
+use crate::payment::WON_MAX;
+use crate::refusal::Refusal;
+use crate::user::check_user;
+use crate::{keys, stored};
+
+/// Movements that are shown with a wallet.
+const MOVEMENTS_MAX: usize = 32;
+
+/// The business of wallets.
+#[derive(Clone, Copy, Debug)]
+pub struct Wallets;
+
+impl Business for Wallets {
+    const NUMBER: u32 = 2;
+    const LEVEL: u32 = LEVEL_CORRECTED;
+    type Command = Command;
+    type Answer = Answer;
+
+    fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Command) -> Result<Answered<Answer>, DomainError> {
+        check(&command)?;
+        let namespace = cx.namespace();
+        let mut wallet = get(cx, namespace, &command.user)?;
+        let key = key(namespace, &command, command.kind(), command.part);
+        let is_forgotten = planted::is(Bug::MovesMoneyEveryTime) && command.kind() == Kind::Debit;
+        if let Some(movement) = cx.get::<Movement>("movement", &key)?.filter(|_| !is_forgotten) {
+            if movement.won != command.won {
+                return Err(Refusal::already_exists("charge").into());
+            }
+            let (log_index, time) = (movement.log_index, movement.at);
+            return Ok(Answered { log_index, time, ..Answered::again(Answer { wallet, movement }) });
+        }
+        let balance_won = match command.kind() {
+            Kind::Charge => Some(charge(cx, &wallet, &command)?),
+            Kind::Debit => wallet.balance_won.checked_sub(command.won),
+            Kind::Refund => Some(refund(cx, &wallet, &command)?),
+            Kind::Unspecified => {
+                return Err(DomainError::Halt("a command about wallets that this build does not know".into()));
+            }
+        };
+        let movement = Movement {
+            kind: command.kind,
+            reference: command.reference,
+            won: command.won,
+            refused: balance_won.is_none(),
+            balance_won: balance_won.unwrap_or(wallet.balance_won),
+            at: cx.now().as_millis(),
+            log_index: cx.index(),
+            refunded_won: 0,
+        };
+        cx.put(&key, &movement)?;
+        if !movement.refused {
+            book(cx, &mut wallet, &movement)?;
+        }
+        Ok(Answered::now(Answer { wallet, movement }))
+    }
+}
+
+/// Refuses what a command cannot be, naming the field.
+///
+/// # Errors
+///
+/// [`Reason::Invalid`](crate::Reason::Invalid).
+pub fn check(command: &Command) -> Result<(), Refusal> {
+    check_user("user_id", &command.user)?;
+    if command.kind() == Kind::Charge {
+        // Both are the business's own texts, of the same form.
+        check_user("charge_id", &command.id)?;
+    }
+    if !(1..=WON_MAX).contains(&command.won) {
+        return Err(Refusal::invalid("amount_won", format!("1 to 100,000,000, got {}", command.won)));
+    }
+    Ok(())
+}
+
+fn key(namespace: &str, command: &Command, kind: Kind, part: u32) -> Vec<u8> {
+    keys::wallet_movement(namespace, &command.user, &format!("{} {part} {}", kind as i32, command.id))
+}
+
+/// The balance after a charge. Only charges are posted here: debits and refunds are in the ledger of the payment's partition.
+fn charge(cx: &mut Context<'_, '_, '_, '_>, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
+    let room = WON_MAX.saturating_sub(wallet.balance_won);
+    if command.won > room {
+        return Err(
+            Refusal::invalid("amount_won", format!("at most {room}: a wallet holds up to 100,000,000 won")).into()
+        );
+    }
+    ledger::post(cx, &command.reference, Account::Payer, Account::Wallet, command.won)?;
+    Ok(wallet.balance_won + command.won)
+}
+
+/// The balance after a refund. It may pass the limit of a wallet: the money is owed.
+fn refund(cx: &mut Context<'_, '_, '_, '_>, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
+    let key = key(cx.namespace(), command, Kind::Debit, 0);
+    let debit = cx.get::<Movement>("movement", &key)?;
+    let debit = debit.filter(|debit| !debit.refused && debit.refunded_won + command.won <= debit.won);
+    let mut debit = debit.ok_or_else(|| Refusal::invalid("amount_won", "no more than was taken from this wallet"))?;
+    debit.refunded_won += command.won;
+    cx.put(&key, &debit)?;
+    Ok(wallet.balance_won + command.won)
+}
+
+fn book(cx: &mut Context<'_, '_, '_, '_>, wallet: &mut Wallet, movement: &Movement) -> Result<(), DomainError> {
+    cx.add(&keys::wallet_total(cx.namespace()), movement.balance_won.cast_signed() - wallet.balance_won.cast_signed())?;
+    wallet.balance_won = movement.balance_won;
+    if wallet.movements.len() >= MOVEMENTS_MAX {
+        wallet.movements.remove(0);
+    }
+    wallet.movements.push(movement.clone());
+    cx.put(&keys::wallet(cx.namespace(), &wallet.user), wallet)
+}
+
+/// The wallet of a user. One that was never charged is empty.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn get(rows: &dyn Read, namespace: &str, user: &str) -> Result<Wallet, StoreError> {
+    let found = stored::read(rows, "wallet", &keys::wallet(namespace, user))?;
+    Ok(found.unwrap_or_else(|| Wallet { user: user.to_owned(), ..Wallet::default() }))
+}
+
+/// Won in all wallets of a partition, by namespace.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn totals(rows: &dyn Read) -> Result<Vec<(String, i64)>, StoreError> {
+    let counters = stored::counters(rows, keys::WALLET_TOTAL)?;
+    Ok(counters.into_iter().map(|(key, won)| (keys::namespace_of(&key), won)).collect())
+}

@@ -1,0 +1,217 @@
+//! The waiting line. Users are called by their numbers.
+
+use domain::sale::{self, Answer, CloseSale, Kind, Line, LineTerms, Move, MoveInLine, PlaceState, Sale, Standing};
+use domain::triggers::Purpose;
+use domain::{Answered, Refusal};
+use scheduler::time::Timestamp;
+
+use crate::paid::{capture, pay, product};
+use crate::world::*;
+
+pub fn terms(active_max: u32) -> LineTerms {
+    LineTerms { active_max, waiting_max: 110, ..LineTerms::USUAL }
+}
+
+fn set(world: &mut World, line: Option<LineTerms>) {
+    world.put_sale(Sale { line, ..spring() }, sale::Item { user_limit: 5, ..product(100) }).expect("put");
+}
+
+/// So many users joined before the opening, and the first ones entered when it came.
+pub fn opened(active_max: u32, users: u32, entered: u32) -> World {
+    let mut world = World::default();
+    set(&mut world, Some(terms(active_max)));
+    all(&mut world, Move::Join, 1..=users);
+    world.until(0);
+    all(&mut world, Move::Enter, 1..=entered);
+    world
+}
+
+fn command(what: Move, user: u32) -> MoveInLine {
+    MoveInLine { sale: "spring".into(), user: user.to_string(), what: what.into(), ..MoveInLine::default() }
+}
+
+fn make(world: &mut World, what: Move, user: u32) -> Result<Answered<Answer>, Refusal> {
+    world.ask(Kind::MoveInLine(command(what, user)))
+}
+
+pub fn all(world: &mut World, what: Move, users: impl IntoIterator<Item = u32>) {
+    users.into_iter().for_each(|user| drop(make(world, what, user).expect("done")));
+}
+
+pub fn standing(world: &World, user: u32) -> Standing {
+    sale::standing(&world.store, SHOP, "spring", &user.to_string()).expect("read").expect("there")
+}
+
+fn line(world: &World) -> Line {
+    standing(world, 1).line
+}
+
+fn place(world: &World, user: u32) -> (PlaceState, u64) {
+    let place = standing(world, user).place.expect("a place");
+    (place.state(), line(world).position(&place))
+}
+
+fn buy(world: &mut World, user: u32) {
+    let id = format!("order-{user}");
+    world.place(order(&id, &user.to_string())).expect("placed");
+    capture(world, &id);
+}
+
+#[test]
+fn the_worked_example() {
+    let mut world = opened(3, 8, 0);
+    // Second, who enters, who has paid; active, offers, admitted with priority and without; positions of 6, 7 and 8.
+    for (second, enter, paid, counters, positions) in [
+        (0, vec![], None, [0, 3, 0, 3], [3, 4, 5]),
+        (1, vec![1, 2], None, [2, 1, 0, 3], [3, 4, 5]),
+        (30, vec![], Some(1), [1, 2, 0, 4], [2, 3, 4]),
+        (32, vec![4], None, [2, 1, 0, 4], [2, 3, 4]),
+        (40, vec![], None, [2, 1, 0, 5], [1, 2, 3]),
+        (41, vec![5], None, [3, 0, 0, 5], [1, 2, 3]),
+        (50, vec![3], None, [3, 0, 0, 5], [1, 2, 3]),
+        (301, vec![], None, [2, 1, 1, 5], [1, 2, 3]),
+        (302, vec![3], None, [3, 0, 1, 5], [1, 2, 3]),
+    ] {
+        world.until(second);
+        all(&mut world, Move::Enter, enter);
+        paid.into_iter().for_each(|user| buy(&mut world, user));
+        let line = line(&world);
+        assert_eq!(
+            [line.active, line.offers(), line.priority.admitted, line.normal.admitted],
+            counters,
+            "at {second} s"
+        );
+        assert_eq!([6, 7, 8].map(|user| place(&world, user).1), positions, "at {second} s");
+    }
+}
+
+#[test]
+fn a_full_line_takes_one_more_when_a_place_ends() {
+    let mut world = opened(6, 6, 6);
+    all(&mut world, Move::Join, 7..=116);
+    assert_eq!(refused(make(&mut world, Move::Join, 117)), "LINE_FULL");
+    assert!(make(&mut world, Move::Join, 116).expect("in it already").replayed);
+    all(&mut world, Move::Leave, [1]);
+    all(&mut world, Move::Join, [117]);
+    assert_eq!(place(&world, 117), (PlaceState::Waiting, 110));
+}
+
+#[test]
+fn a_paid_order_ends_the_place_and_admits_the_next_in_one_entry() {
+    let mut world = opened(6, 9, 6);
+    assert_eq!(refused(make(&mut world, Move::Enter, 7)), "NOT_ADMITTED");
+    buy(&mut world, 1);
+    assert_eq!((world.sold(), place(&world, 1).0, line(&world).normal.admitted), (1, PlaceState::Completed, 7));
+    for user in ["1", "7", "stranger"] {
+        assert_eq!(refused(world.place(order("order-more", user))), "NOT_ADMITTED");
+    }
+}
+
+#[test]
+fn a_place_ends_to_the_millisecond_and_a_new_one_is_at_the_end() {
+    let mut world = opened(2, 4, 2);
+    let made = standing(&world, 2).place.expect("a place").made;
+    world.now = OPENS + 299_999;
+    world.place(order("order-1", "1")).expect("in time");
+    world.now += 1;
+    assert_eq!(refused(world.place(order("order-2", "2"))), "NOT_ADMITTED");
+    all(&mut world, Move::Join, [2]);
+    // Neither the trigger nor the token of the old place touches the new one.
+    world.run_internal();
+    assert_eq!(refused(world.ask(Kind::MoveInLine(MoveInLine { made, ..command(Move::Leave, 2) }))), "place");
+    assert_eq!((place(&world, 2), line(&world).active), ((PlaceState::Waiting, 2), 1));
+}
+
+#[test]
+fn only_the_first_order_extends_a_place() {
+    let mut world = opened(1, 2, 1);
+    for (second, id) in [(290, "order-1"), (400, "order-2")] {
+        world.until(second);
+        assert_eq!(placed(&world.place(order(id, "1")).expect("placed")).expires_at, OPENS + 590_000);
+    }
+    world.now = OPENS + 589_999;
+    pay(&mut world, "order-1", "key", 1_000).expect("in time");
+    world.now += 1;
+    assert_eq!(refused(pay(&mut world, "order-2", "key", 1_000)), "TOO_LATE");
+    world.run_internal();
+    assert_eq!([place(&world, 1), place(&world, 2)], [(PlaceState::Expired, 0), (PlaceState::Waiting, 0)]);
+}
+
+#[test]
+fn offers_end_at_the_second_step_and_who_missed_one_is_next() {
+    let mut world = opened(6, 20, 0);
+    for (second, admitted) in [(39, 6), (40, 12)] {
+        world.until(second);
+        assert_eq!(line(&world).normal.admitted, admitted);
+    }
+    all(&mut world, Move::Enter, [1]);
+    assert_eq!((place(&world, 1), line(&world).priority.issued), ((PlaceState::Waiting, 1), 1));
+    all(&mut world, Move::Leave, [7]);
+    all(&mut world, Move::Enter, [1]);
+    assert_eq!((place(&world, 1).0, line(&world).normal.admitted), (PlaceState::Active, 12));
+    // With room, a late user gets in at once. A line at rest has no steps.
+    world.until(200);
+    assert_eq!(line(&world).step_at, 0);
+    all(&mut world, Move::Enter, [2]);
+    assert_eq!(place(&world, 2).0, PlaceState::Active);
+}
+
+#[test]
+fn settings_change_while_users_wait() {
+    let mut world = opened(2, 10, 2);
+    set(&mut world, Some(terms(1)));
+    all(&mut world, Move::Leave, [1]);
+    assert_eq!(line(&world).offers(), 0);
+    set(&mut world, Some(terms(4)));
+    assert_eq!(line(&world).offers(), 3);
+    world.ask(Kind::Close(CloseSale { sale: "spring".into() })).expect("closed");
+    assert_eq!([refused(make(&mut world, Move::Enter, 3)), refused(make(&mut world, Move::Join, 11))], ["CLOSED"; 2]);
+    world.until(100);
+    assert_eq!(line(&world).waiting(), 5, "a pause costs nobody the place");
+    set(&mut world, None);
+    assert_eq!((line(&world).waiting(), refused(make(&mut world, Move::Join, 11)).as_str()), (0, "WRONG_STATE"));
+    world.place(order("order-1", "stranger")).expect("there is no line");
+}
+
+#[test]
+fn a_line_opens_at_its_time_and_priority_comes_first() {
+    let mut world = World::default();
+    set(&mut world, Some(LineTerms { opens_at: OPENS - 60_000, ..terms(1) }));
+    world.now = OPENS - 60_001;
+    assert_eq!(refused(make(&mut world, Move::Join, 1)), "NOT_OPEN");
+    world.now += 1;
+    all(&mut world, Move::Join, [1]);
+    world.ask(Kind::MoveInLine(MoveInLine { priority: true, ..command(Move::Join, 2) })).expect("joined");
+    let wait = |user| standing(&world, user).wait_ms(1, Timestamp::from_millis(world.now));
+    assert_eq!([wait(1), wait(2)], [360_000, 60_000]);
+    world.until(0);
+    assert_eq!([place(&world, 1).1, place(&world, 2).1], [1, 0]);
+}
+
+#[test]
+fn the_wait_follows_the_last_minute() {
+    let mut world = opened(6, 30, 6);
+    all(&mut world, Move::Leave, 1..=6);
+    let wait = |after: u64| standing(&world, 24).wait_ms(12, Timestamp::from_millis(OPENS + after));
+    assert_eq!([wait(1_000), wait(90_000), wait(120_000)], [120_000, 240_000, 600_000]);
+}
+
+#[test]
+fn a_step_that_becomes_a_dead_letter_does_not_stop_the_line() {
+    let mut world = opened(1, 3, 0);
+    world.now += 20_000;
+    let step = world.due(Purpose::Offer).remove(0);
+    world.fail(&step);
+    world.until(40);
+    assert_eq!(line(&world).normal.admitted, 2);
+}
+
+#[test]
+fn a_line_that_is_removed_before_the_opening_lets_everybody_in() {
+    let mut world = World::default();
+    set(&mut world, Some(terms(1)));
+    all(&mut world, Move::Join, 1..=3);
+    set(&mut world, None);
+    world.until(0);
+    assert_eq!(place(&world, 3), (PlaceState::Waiting, 0));
+}

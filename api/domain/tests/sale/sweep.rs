@@ -1,0 +1,80 @@
+//! What is deleted after a sale, and when.
+
+use std::ops::ControlFlow;
+
+use domain::keys;
+use domain::sale::{CardTerms, Item, Kind, Move, OpenSale, Sale};
+use domain::triggers::Purpose;
+use scheduler::store::Read;
+
+use crate::line::{all, opened, standing};
+use crate::paid::{cancel, capture, product};
+use crate::world::*;
+
+fn pass(world: &mut World, until: u64) {
+    world.now = until;
+    while !world.due(Purpose::Tend).is_empty() {
+        world.run_internal();
+    }
+}
+
+fn rows(world: &World, table: u8) -> usize {
+    let mut count = 0;
+    let mut visit = |_: &[u8], _: &[u8]| {
+        count += 1;
+        ControlFlow::Continue(())
+    };
+    world.store.scan(&[table], &[table + 1], &mut visit).expect("read");
+    count
+}
+
+#[test]
+fn places_go_a_day_after_closing_unless_the_sale_is_opened_again() {
+    let mut world = opened(2, 110, 1);
+    let reopen = |world: &mut World| {
+        let open = OpenSale { sale: "spring".into(), closes_at: world.now + DAY, closes_local: None };
+        world.ask(Kind::Open(open)).expect("opened");
+    };
+    // The trigger has fired, and has not run yet.
+    world.now = CLOSES + DAY;
+    reopen(&mut world);
+    for (at, places) in [(CLOSES + 3 * DAY - 1, 110), (CLOSES + 3 * DAY, 0)] {
+        pass(&mut world, at);
+        assert_eq!(rows(&world, keys::PLACE), places);
+    }
+    reopen(&mut world);
+    all(&mut world, Move::Join, [50]);
+    all(&mut world, Move::Enter, [50]);
+    assert_eq!(standing(&world, 50).line.active, 1);
+}
+
+#[test]
+fn orders_go_when_they_are_old_and_nothing_is_owed() {
+    let mut world = World::open(product(30));
+    world.put_sale(Sale { keep_days: 30, ..spring() }, product(30)).expect("put");
+    for id in (0..25).map(|number| format!("order-{number}")) {
+        world.place(order(&id, &id)).expect("placed");
+        capture(&mut world, &id);
+    }
+    cancel(&mut world, "order-7").expect("its refund is never made");
+    // At first the vouchers have not been expired for long enough.
+    for (days, left) in [(30, 25), (395, 1)] {
+        pass(&mut world, CLOSES + days * DAY);
+        let tables = [keys::ORDER, keys::PAYMENT, keys::VOUCHER, keys::ORDER_OF_USER];
+        assert_eq!(tables.map(|table| rows(&world, table)), [left; 4]);
+    }
+    assert_eq!((rows(&world, keys::BUYER), world.sold()), (0, 24));
+}
+
+#[test]
+fn a_gift_card_with_a_balance_is_kept_for_five_years() {
+    let card = Some(CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 });
+    let mut world = World::open(product(1));
+    world.put_sale(Sale { keep_days: 30, ..spring() }, Item { card, ..product(1) }).expect("put");
+    world.place(order("order-1", "kim")).expect("placed");
+    capture(&mut world, "order-1");
+    for (years, left) in [(5, 1), (6, 0)] {
+        pass(&mut world, CLOSES + years * 365 * DAY);
+        assert_eq!(rows(&world, keys::ORDER), left);
+    }
+}

@@ -1,0 +1,99 @@
+//! The accept loop of the client port: HTTP/2 for gRPC, and HTTP/1.1 with upgrades for WebSocket. The first bytes of a connection tell them apart.
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use axum::Router;
+use client::gathered::Gathered;
+use hyper::body::Incoming;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::transport::server::Connected;
+use tower::Service;
+
+use crate::node::Node;
+
+const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
+/// How long calls may go on after their connection was told to close.
+const GRACE: Duration = Duration::from_secs(30);
+/// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Serves connections until `closing`, then waits for the calls under way.
+pub async fn serve(node: Node, router: Router, listener: TcpListener, closing: CancellationToken) {
+    // Turns handlers into services once, and not for every request.
+    let router = router.with_state(());
+    let connections = TaskTracker::new();
+    while let Some(accepted) = closing.run_until_cancelled(listener.accept()).await {
+        match accepted {
+            Ok((stream, _)) => {
+                drop(connections.spawn(connection(node.clone(), router.clone(), stream, closing.child_token())))
+            }
+            Err(error) => {
+                tracing::warn!(%error, "the client port cannot accept a connection");
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+    drop(listener);
+    connections.close();
+    connections.wait().await;
+}
+
+async fn connection(node: Node, router: Router, stream: TcpStream, closing: CancellationToken) {
+    // It fails only on a connection that has ended, which the first read reports.
+    let _ = stream.set_nodelay(true);
+    // Answers that are ready together leave together.
+    let stream = Gathered::new(stream);
+    let (peer, age_max) = (stream.connect_info(), node.config().connection_age_max);
+    let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
+        request.extensions_mut().insert(peer.clone());
+        let (answer, node) = (router.clone().call(request), node.clone());
+        // Boxed, because every layer below moves it.
+        Box::pin(async move {
+            let mut response = answer.await?;
+            // Callers put the time into their request ids.
+            response.headers_mut().insert(TIME_HEADER, node.present().as_millis().into());
+            Ok::<_, Infallible>(response)
+        })
+    });
+    let protocols = protocols();
+    let mut served = pin!(protocols.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    let ended = tokio::select! {
+        ended = served.as_mut() => ended,
+        _ = closing.run_until_cancelled(too_old(age_max)) => {
+            served.as_mut().graceful_shutdown();
+            tokio::time::timeout(GRACE, served).await.unwrap_or(Ok(()))
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, "a connection failed");
+    }
+}
+
+async fn too_old(age_max: Option<Duration>) {
+    match age_max {
+        Some(age) => tokio::time::sleep(age).await,
+        None => std::future::pending().await,
+    }
+}
+
+fn protocols() -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    // With a timer, a caller that sends no whole head within 30 s loses its connection.
+    builder.http1().timer(TokioTimer::new());
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .keep_alive_interval(Duration::from_secs(20))
+        .keep_alive_timeout(Duration::from_secs(10))
+        // Hundreds of callers share one connection; the defaults of 64 KiB make them wait for each other.
+        .initial_stream_window_size(1 << 20)
+        .initial_connection_window_size(16 << 20)
+        .max_concurrent_streams(16_384);
+    builder
+}

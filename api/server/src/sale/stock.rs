@@ -1,0 +1,111 @@
+//! What is left of a sale, for those who wait or choose a seat. It is read from this node's replica and may be a moment old.
+
+use domain::{Detail, sale};
+use prost::Message;
+use proto::sale::v1;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+use sha2::{Digest, Sha256};
+
+use super::recent::Recent;
+use super::settings;
+use crate::calls::{Anywhere, At};
+use crate::error::{Error, invalid};
+use crate::hex;
+use crate::product::not_found;
+use crate::services::{Call, Services};
+use crate::validate::Violations;
+
+/// What was looked up lately.
+#[derive(Debug, Default)]
+pub(super) struct Stock {
+    returns: Recent<Option<Timestamp>>,
+    left: Recent<Left>,
+    plans: Recent<v1::ListSeatsResponse>,
+}
+
+/// Units of all items that are on sale.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Left {
+    pub free: u32,
+    pub held: u32,
+    pub earliest_return: Option<Timestamp>,
+}
+
+impl Stock {
+    /// Adds `earliestReturn` to a refusal that says that units are held.
+    pub async fn tell_return(&self, at: At<'_>, sale: &str, item: &str, mut error: Error) -> Error {
+        if let Error::Domain { refusal, .. } = &mut error
+            && refusal.name == "SOLD_OUT"
+            && refusal.details.iter().any(|detail| detail.name == "held" && detail.text != "0")
+        {
+            let read = || {
+                at.partition
+                    .read_local(|rows| sale::earliest_return(rows, at.namespace, sale, item, at.partition.present()))
+            };
+            // Who is refused learns at least that.
+            let earliest = self.returns.get(&[at.namespace, sale, item], read).await.unwrap_or_default();
+            refusal.details.extend(earliest.map(|at| Detail::at("earliestReturn", at.as_millis())));
+        }
+        error
+    }
+
+    /// What is left of a sale.
+    pub async fn left(&self, at: At<'_>, sale: &str, now: Timestamp) -> Result<Left, Error> {
+        self.left
+            .get(&[at.namespace, sale], || at.partition.read_local(|rows| left(rows, at.namespace, sale, now)))
+            .await
+    }
+}
+
+fn left(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<Left, StoreError> {
+    let mut left = Left::default();
+    for stocked in sale::get(rows, namespace, id)?.unwrap_or_default().items {
+        let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
+        if !item.on_sale || item.has_begun(now) {
+            continue;
+        }
+        left.free += counts.free(item.stock);
+        left.held += counts.held;
+        if counts.held > 0 {
+            let earliest = sale::earliest_return(rows, namespace, id, &item.id, now)?;
+            left.earliest_return = left.earliest_return.into_iter().chain(earliest).min();
+        }
+    }
+    Ok(left)
+}
+
+impl Anywhere<v1::ListSeatsRequest> for Services {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListSeatsRequest,
+        call: Call,
+    ) -> Result<v1::ListSeatsResponse, Error> {
+        let v1::ListSeatsRequest { sale_id, item_id, .. } = &message;
+        sale::check_id("sale_id", sale_id).map_err(invalid)?;
+        let mut v = Violations::new();
+        v.id("item_id", item_id);
+        v.finish(())?;
+        let partition = self.node.partition_of(namespace, sale_id);
+        let read = || {
+            let plan =
+                partition.read_local(|rows| sale::plan(rows, namespace, sale_id, item_id, self.now_of(partition)))?;
+            plan.map(shown).ok_or_else(|| not_found(partition.number(), "item"))
+        };
+        match self.sales.stock.plans.get(&[namespace, sale_id, item_id], read).await {
+            Ok(plan) => Ok(plan),
+            // This replica may not have a new item yet.
+            Err(_) => match self.elsewhere(partition, &message, call).await? {
+                Some(plan) => Ok(plan),
+                None => partition.find(|_| Ok(())).await.and_then(|()| read()),
+            },
+        }
+    }
+}
+
+fn shown(plan: sale::Plan) -> v1::ListSeatsResponse {
+    let blocks = plan.blocks.into_iter().map(settings::block).collect();
+    let shown = v1::ListSeatsResponse { blocks, seats: plan.seats, etag: String::new() };
+    v1::ListSeatsResponse { etag: hex::encode(&Sha256::digest(shown.encode_to_vec())[..12]), ..shown }
+}

@@ -1,0 +1,82 @@
+//! `bosingak order export`: the orders of a sale as CSV for Excel, without codes.
+
+use futures::TryStreamExt;
+use proto::sale::v1::Order;
+
+use super::order::order_state;
+use crate::context::Context;
+use crate::failure::Failure;
+
+const HEADER: [&str; 12] = [
+    "order",
+    "item",
+    "user",
+    "number",
+    "state",
+    "units",
+    "cancelled units",
+    "seats",
+    "price (won)",
+    "refund (won)",
+    "placed (KST)",
+    "given by",
+];
+
+pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure> {
+    // A mistyped sale is an error, and not an empty file.
+    super::get(&context.client, sale).await?;
+    // Without a byte order mark Excel reads UTF-8 as CP949.
+    context.out.bytes("\u{feff}".as_bytes())?;
+    context.out.bytes(&lines([HEADER.map(str::to_owned)])?)?;
+    let mut pages = std::pin::pin!(super::orders(&context.client, sale));
+    while let Some(page) = pages.try_next().await? {
+        context.out.bytes(&lines(page.iter().map(cells))?)?;
+    }
+    Ok(0)
+}
+
+fn lines(rows: impl IntoIterator<Item = [String; 12]>) -> std::io::Result<Vec<u8>> {
+    let mut writer = csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(Vec::new());
+    rows.into_iter().try_for_each(|row| writer.write_record(row))?;
+    writer.into_inner().map_err(csv::IntoInnerError::into_error)
+}
+
+fn cells(order: &Order) -> [String; 12] {
+    let in_korea =
+        order.placed.map(|at| prost_types::Timestamp { seconds: at.seconds + 9 * 3_600, nanos: 0 }.to_string());
+    [
+        text(&order.id),
+        text(&order.item_id),
+        text(&order.user_id),
+        order.number.to_string(),
+        order_state(order),
+        order.units.to_string(),
+        order.cancelled_units.to_string(),
+        text(&order.seats.join(" ")),
+        order.price_won.to_string(),
+        order.refund_won.to_string(),
+        in_korea.unwrap_or_default().replace('T', " ").replace('Z', ""),
+        text(&order.given_by),
+    ]
+}
+
+/// Excel runs what looks like a formula, drops the zero of `010…`, and makes a date of `1-3-12`. It shows `="…"` as it is.
+fn text(text: &str) -> String {
+    let is_safe = text.chars().next().is_none_or(char::is_alphabetic);
+    if is_safe { text.to_owned() } else { format!("=\"{}\"", text.replace('"', "\"\"")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_spreadsheet_shows_what_was_ordered() {
+        assert_eq!(["kim", "01012345678", "=A1&\"x\""].map(text), ["kim", "=\"01012345678\"", "=\"=A1&\"\"x\"\"\""]);
+        let placed = Some(prost_types::Timestamp { seconds: 1_803_870_000, nanos: 5 });
+        let order =
+            Order { id: "order-1".into(), given_by: "박, 매표소".into(), state: 1, placed, ..Order::default() };
+        let line = String::from_utf8(lines([cells(&order)]).expect("written")).expect("UTF-8");
+        assert_eq!(line, "order-1,,,0,completed,0,0,,0,0,2027-03-01 12:00:00,\"박, 매표소\"\r\n");
+    }
+}

@@ -1,0 +1,39 @@
+//! The scenarios of sales, and their rates beside those of `echo` and `schedule`.
+
+mod failover;
+mod rush;
+mod seat_churn;
+mod shop;
+mod ticket_opening;
+
+use super::Run;
+use crate::arguments::{Arguments, Scenario};
+use crate::report::Report;
+
+/// What costs an entry of the log is compared with `schedule`, and what does not with `echo`.
+const COMPARED: [(Scenario, [&str; 2]); 2] =
+    [(Scenario::Echo, ["refusals", "position_reads"]), (Scenario::Schedule, ["orders", "joins"])];
+
+pub async fn run(run: &Run) -> anyhow::Result<Report> {
+    let mut ceilings = Vec::new();
+    for (scenario, rates) in COMPARED.into_iter().filter(|_| run.arguments.compare) {
+        let arguments = Arguments { scenario, count: None, ..run.arguments.clone() };
+        ceilings.push((scenario.name(), Box::pin(super::run(&arguments)).await?.throughput_per_s, rates));
+    }
+    let mut report = match run.arguments.scenario {
+        Scenario::TicketOpening => ticket_opening::run(run).await?,
+        Scenario::SeatChurn => seat_churn::run(run).await?,
+        Scenario::SaleFailover => failover::run(run).await?,
+        _ => rush::run(run).await?,
+    };
+    let figures = serde_json::to_value(&report)?;
+    for (name, ceiling, rates) in ceilings {
+        report.add(&format!("{name}_per_s"), ceiling);
+        for rate in rates {
+            if let Some(per_s) = figures[format!("{rate}_per_s")].as_f64() {
+                report.add(&format!("{rate}_to_{name}"), per_s / ceiling);
+            }
+        }
+    }
+    Ok(report)
+}

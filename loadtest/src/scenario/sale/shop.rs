@@ -1,0 +1,175 @@
+//! What the scenarios of sales share: a cluster that can sell, calls about one sale, many callers, and the checkers' verdict.
+
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use checkers::sales::{self, Seen, Snapshot};
+use harness::call::Problem;
+use proto::calls::Request;
+use proto::sale::v1::{
+    GetSaleRequest, Item, ListOrdersRequest, Order, PlaceOrderRequest, PutSaleRequest, Sale, SeatBlock,
+};
+use tokio::task::JoinSet;
+use tonic::transport::Channel;
+
+use super::Run;
+use crate::histogram::Times;
+use crate::report::Report;
+use crate::router::Router;
+use crate::target::Target;
+
+/// How long a call is repeated before it counts as failed.
+pub const CALL_WITHIN: Duration = Duration::from_secs(30);
+const SEATS_PER_ROW: u64 = 100;
+
+/// A cluster with a key for codes and with wallets, and the directory of the key.
+pub async fn start(run: &Run) -> Result<(Target, tempfile::TempDir)> {
+    let directory = tempfile::tempdir()?;
+    let key_file = directory.path().join("gift.key");
+    std::fs::write(&key_file, "5a".repeat(32))?;
+    let settings =
+        [("gift.key_file", format!("{:?}", key_file.display().to_string())), ("wallet.enabled", "true".to_owned())];
+    Ok((Target::start_with(&run.arguments, &settings).await?, directory))
+}
+
+/// From 2001 to 2096: whatever time the cluster has.
+pub fn open_sale(id: &str, items: Vec<Item>) -> Sale {
+    let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
+    Sale { id: id.to_owned(), opens_at: at(1_000_000_000), closes_at: at(4_000_000_000), items, ..Sale::default() }
+}
+
+/// An item with at least so many seats, and at most 100,000.
+pub fn hall(seats: u64) -> Item {
+    let rows = seats.div_ceil(SEATS_PER_ROW).min(1_000) as u32;
+    let block = SeatBlock { section: "A".into(), rows, seats_per_row: SEATS_PER_ROW as u32, first_row: 1 };
+    Item { id: "show".into(), seats: vec![block], ..Item::default() }
+}
+
+/// One sale, and what its callers saw; cheap to clone.
+#[derive(Clone)]
+pub struct Shop {
+    router: Arc<Router>,
+    partition: u32,
+    pub id: String,
+    pub seen: Arc<Mutex<Seen>>,
+}
+
+impl Shop {
+    pub fn new(router: &Arc<Router>, id: &str) -> Shop {
+        Shop { router: router.clone(), partition: router.partition(id), id: id.to_owned(), seen: Arc::default() }
+    }
+
+    /// Asks the leader of the sale's partition, again if that is safe.
+    pub async fn ask<R: Request>(&self, request: R) -> Result<R::Response, Problem> {
+        self.router.call(self.partition, CALL_WITHIN, |_| {}, |channel| send(channel, request.clone())).await
+    }
+
+    /// Creates the sale, once the leader knows that all nodes are of this release.
+    pub async fn put(&self, sale: Sale) -> Result<()> {
+        let request = PutSaleRequest { sale: Some(sale), ..Default::default() };
+        harness::wait::until("a sale", CALL_WITHIN, || self.ask(request.clone())).await?;
+        Ok(())
+    }
+
+    pub async fn sale(&self) -> Result<Sale> {
+        Ok(self.ask(GetSaleRequest { sale_id: self.id.clone(), ..Default::default() }).await?.sale.unwrap_or_default())
+    }
+
+    /// The order of a user for a seat of the [`hall`], counted from 0.
+    pub fn wish(&self, user: &str, seat: u64) -> PlaceOrderRequest {
+        let seats = vec![format!("A-{}-{}", seat / SEATS_PER_ROW + 1, seat % SEATS_PER_ROW + 1)];
+        let (sale_id, id) = (self.id.clone(), format!("order-{user}"));
+        PlaceOrderRequest { sale_id, id, item_id: "show".into(), user_id: user.into(), seats, ..Default::default() }
+    }
+
+    /// Places an order; `None`: it was refused for one of these reasons.
+    pub async fn order(&self, request: PlaceOrderRequest, expected: &[&str]) -> Result<Option<Order>> {
+        match self.ask(request).await {
+            Ok(answer) => Ok(answer.order.inspect(|order| lock(&self.seen).order(order))),
+            Err(problem) if expected.contains(&problem.reason.as_str()) => Ok(None),
+            Err(problem) => Err(problem.into()),
+        }
+    }
+
+    /// Reads all orders, which must be at rest, and adds what the checkers find.
+    pub async fn judge(&self, report: &mut Report) -> Result<Snapshot> {
+        let mut end = Snapshot { sale: self.sale().await?, orders: Vec::new() };
+        let mut request = ListOrdersRequest { sale_id: self.id.clone(), page_size: 1_000, ..Default::default() };
+        loop {
+            let page = self.ask(request.clone()).await?;
+            end.orders.extend(page.orders);
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
+                report.findings.extend(sales::check(&end, &lock(&self.seen)).iter().take(10).map(ToString::to_string));
+                return Ok(end);
+            }
+        }
+    }
+
+    /// Has so many callers work off the numbers, in order. The first error ends the run.
+    pub async fn crowd<F>(
+        &self,
+        numbers: Range<u64>,
+        callers: usize,
+        each: impl Fn(Shop, u64) -> F + Send + Sync + 'static,
+    ) -> Result<Phase>
+    where
+        F: Future<Output = Result<()>> + Send,
+    {
+        let (shared, began, mut tasks) =
+            (Arc::new((Mutex::new(numbers), Mutex::new(Times::default()), each)), Instant::now(), JoinSet::new());
+        for _ in 0..callers {
+            let (shared, shop) = (shared.clone(), self.clone());
+            tasks.spawn(async move {
+                let (numbers, times, each) = &*shared;
+                for number in std::iter::from_fn(|| lock(numbers).next()) {
+                    let asked = Instant::now();
+                    each(shop.clone(), number).await?;
+                    lock(times).add_us(i64::try_from(asked.elapsed().as_micros())?);
+                }
+                anyhow::Ok(())
+            });
+        }
+        while let Some(ended) = tasks.join_next().await {
+            ended??;
+        }
+        Ok(Phase { times: lock(&shared.1).clone(), seconds: began.elapsed().as_secs_f64() })
+    }
+}
+
+/// How long a crowd took, and each of its numbers.
+#[derive(Default)]
+pub struct Phase {
+    pub times: Times,
+    pub seconds: f64,
+}
+
+impl Phase {
+    /// Reports it under a name.
+    pub fn tell(&self, report: &mut Report, name: &str) {
+        report.add(name, self.times.len());
+        report.add(&format!("{name}_per_s"), self.times.len() as f64 / self.seconds);
+        report.add(&format!("latency_ms_of_{name}"), serde_json::json!(self.times.percentiles()));
+    }
+
+    /// Reports it as the main figures.
+    pub fn headline(&self, report: &mut Report) {
+        (report.count, report.ok) = (self.times.len(), self.times.len());
+        report.throughput_per_s = self.times.len() as f64 / self.seconds;
+        report.latency_ms = self.times.percentiles();
+    }
+}
+
+/// Makes a call at one node, once.
+pub async fn send<R: Request>(channel: Channel, request: R) -> Result<tonic::Response<R::Response>, tonic::Status> {
+    let mut node = tonic::client::Grpc::new(channel);
+    node.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
+    let path = tonic::codegen::http::uri::PathAndQuery::from_static(R::CALL.path);
+    node.unary(tonic::Request::new(request), path, tonic_prost::ProstCodec::default()).await
+}
+
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,32 @@
+//! The plan, the line and the books when the concert is sold out.
+
+use anyhow::{Result, ensure};
+use checkers::sales::Seen;
+use client::amount::grouped;
+use gifts::World;
+
+use crate::story::{self, ROWS, SALE, SEATS_PER_ROW};
+
+/// Prints them, and fails unless they agree.
+pub async fn tell(world: &World, seen: &Seen) -> Result<()> {
+    let (end, books) = (world.sound_sale(SALE, seen).await?, world.books().await?);
+    let seats = story::plan(world).await?.seats;
+    println!("\nThe plan (. free, h held, s sold)");
+    for (row, seats) in (1..).zip(seats.as_bytes().chunks(SEATS_PER_ROW as usize)) {
+        println!("  A-{row}  {}", String::from_utf8_lossy(seats));
+    }
+    let line = end.sale.line.unwrap_or_default();
+    println!(
+        "The line\n  {} users got in and placed {} orders; {} were still waiting",
+        line.entered,
+        end.orders.len(),
+        line.waiting
+    );
+    let [ours, theirs] = [books.ours.total.unwrap_or_default().delivered_won, books.theirs.0 - books.theirs.1]
+        .map(|won| grouped(won.unsigned_abs()));
+    println!("The books\n  {ours} won for tickets in the ledger, {theirs} won at the provider");
+    ensure!(seats == "s".repeat((ROWS * SEATS_PER_ROW) as usize), "the plan is not that of a full hall");
+    ensure!(books.differences().is_empty() && ours == theirs, "the books differ: {:?}", books.differences());
+    println!("\nGOOD: every seat has one owner, and no money was kept without a ticket.");
+    Ok(())
+}
