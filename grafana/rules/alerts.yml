@@ -366,3 +366,53 @@ groups:
             {{ printf "%.0f" $value }} payments were to be captured within five minutes, and the provider neither took nor declined one: a wrong
             key, a contract that ended, or it is down. A payment that is not captured within ten minutes is lost.
           runbook_url: docs/runbooks/BosingakPaymentsStuck.md
+
+      - alert: BosingakSaleNotReady
+        expr: >-
+          max by (cluster, namespace, sale) (bosingak_sale_has_leader) == 0
+          or max by (cluster, namespace, sale) (bosingak_sale_payment_executors) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Sale {{ $labels.sale }} cannot sell in cluster {{ $labels.cluster }}
+          description: It is open or opens within ten minutes, and its partition has no leader, or no executor confirms its payments.
+          runbook_url: docs/runbooks/BosingakSaleNotReady.md
+
+      - alert: BosingakLineStuck
+        expr: >-
+          max by (cluster, namespace, sale) (bosingak_line_places{state="waiting"}) > 0
+          and max by (cluster, namespace, sale) (bosingak_line_places{state="active"}) < max by (cluster, namespace, sale) (bosingak_line_active_max)
+          and sum by (cluster, namespace, sale) (increase(bosingak_line_entered_total[1m])) == 0
+          and max by (cluster, namespace, sale) (bosingak_sale_countdown_seconds{event="opens"}) < -60
+          and max by (cluster, namespace, sale) (bosingak_sale_countdown_seconds{event="closes"}) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: Nobody gets into sale {{ $labels.sale }} in cluster {{ $labels.cluster }}
+          description: The sale is open, users wait and there is room, but nobody has entered for a minute.
+          runbook_url: docs/runbooks/BosingakLineStuck.md
+
+      - alert: BosingakPaymentUnknown
+        expr: >-
+          max by (cluster) (bosingak_payment_unknown_age_seconds) > 600
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A payment has had no result for ten minutes in cluster {{ $labels.cluster }}
+          description: The provider does not say whether it took the money for an order. The order keeps its units.
+          runbook_url: docs/runbooks/BosingakPaymentUnknown.md
+
+      - alert: BosingakPaymentsDeclined
+        expr: >-
+          sum by (cluster, provider) (increase(bosingak_payments_total{outcome="declined"}[5m]))
+          / (sum by (cluster, provider) (increase(bosingak_payments_total{outcome=~"captured|declined"}[5m])) >= 50) > 0.1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: Many payments are declined by {{ $labels.provider }} in cluster {{ $labels.cluster }}
+          description: Of at least 50 payments of orders in five minutes, more than a tenth was declined.
+          runbook_url: docs/runbooks/BosingakPaymentsDeclined.md

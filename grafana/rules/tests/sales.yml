@@ -23,3 +23,75 @@ tests:
               summary: 'Orders of shop wait for a human in cluster c'
               description: '2 orders have a payment or a refund that no program can settle.'
               runbook_url: 'docs/runbooks/BosingakOrdersNeedAttention.md'
+  - name: 'a sale has no leader, or no executor of payments'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_sale_has_leader{cluster="c", namespace="shop", sale="bell"}', values: '1x20'}
+      - {series: 'bosingak_sale_payment_executors{cluster="c", namespace="shop", sale="bell"}', values: '2x5 0x15'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: BosingakSaleNotReady
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: BosingakSaleNotReady
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', sale: 'bell', severity: 'critical'}
+            exp_annotations:
+              summary: 'Sale bell cannot sell in cluster c'
+              description: 'It is open or opens within ten minutes, and its partition has no leader, or no executor confirms its payments.'
+              runbook_url: 'docs/runbooks/BosingakSaleNotReady.md'
+  - name: 'users wait, and nobody enters'
+    interval: 15s
+    input_series:
+      - {series: 'bosingak_line_places{cluster="c", namespace="shop", sale="bell", state="waiting"}', values: '900x80'}
+      - {series: 'bosingak_line_places{cluster="c", namespace="shop", sale="bell", state="active"}', values: '5x80'}
+      - {series: 'bosingak_line_active_max{cluster="c", namespace="shop", sale="bell"}', values: '20x80'}
+      - {series: 'bosingak_line_entered_total{cluster="c", namespace="shop", sale="bell"}', values: '0+10x20 200x60'}
+      - {series: 'bosingak_sale_countdown_seconds{cluster="c", namespace="shop", sale="bell", event="opens"}', values: '0-15x80'}
+      - {series: 'bosingak_sale_countdown_seconds{cluster="c", namespace="shop", sale="bell", event="closes"}', values: '9000-15x80'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: BosingakLineStuck
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: BosingakLineStuck
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', sale: 'bell', severity: 'critical'}
+            exp_annotations:
+              summary: 'Nobody gets into sale bell in cluster c'
+              description: 'The sale is open, users wait and there is room, but nobody has entered for a minute.'
+              runbook_url: 'docs/runbooks/BosingakLineStuck.md'
+  - name: 'the payment of an order has had no result for ten minutes'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_payment_unknown_age_seconds{cluster="c"}', values: '0+60x20'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: BosingakPaymentUnknown
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: BosingakPaymentUnknown
+        exp_alerts:
+          - exp_labels: {cluster: 'c', severity: 'warning'}
+            exp_annotations:
+              summary: 'A payment has had no result for ten minutes in cluster c'
+              description: 'The provider does not say whether it took the money for an order. The order keeps its units.'
+              runbook_url: 'docs/runbooks/BosingakPaymentUnknown.md'
+  - name: 'more than a tenth of the payments of orders is declined'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_payments_total{cluster="c", provider="toss", outcome="captured"}', values: '0+100x20'}
+      - {series: 'bosingak_payments_total{cluster="c", provider="toss", outcome="declined"}', values: '0+5x5 50+25x15'}
+      - {series: 'bosingak_payments_total{cluster="c", provider="wallet", outcome="declined"}', values: '0+5x20'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: BosingakPaymentsDeclined
+        exp_alerts: []
+      - eval_time: 15m
+        alertname: BosingakPaymentsDeclined
+        exp_alerts:
+          - exp_labels: {cluster: 'c', provider: 'toss', severity: 'warning'}
+            exp_annotations:
+              summary: 'Many payments are declined by toss in cluster c'
+              description: 'Of at least 50 payments of orders in five minutes, more than a tenth was declined.'
+              runbook_url: 'docs/runbooks/BosingakPaymentsDeclined.md'
