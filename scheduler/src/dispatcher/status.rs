@@ -52,8 +52,10 @@ pub struct SessionStatus {
     pub executor: Arc<str>,
     /// Tenant.
     pub namespace: Arc<str>,
-    /// Names of its topics, also of those that have had no trigger yet.
+    /// Names of its topics, as far as they exist.
     pub topics: Vec<Arc<str>>,
+    /// Names of all its topics, also of those that have had no trigger yet.
+    pub subscribed: Vec<Arc<str>>,
     /// Deliveries it works on.
     pub in_flight: u32,
     /// Deliveries it may hold at once.
@@ -114,7 +116,8 @@ impl Dispatcher {
             session,
             executor: open.executor.clone(),
             namespace: open.namespace.clone(),
-            topics: open.names.clone(),
+            topics: open.topics.iter().filter_map(|id| Some(self.topics.get(id)?.info.name.clone())).collect(),
+            subscribed: open.names.clone(),
             in_flight: open.in_flight,
             in_flight_max: open.in_flight_max,
             credit: open.credit,

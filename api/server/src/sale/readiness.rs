@@ -55,6 +55,6 @@ fn near(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, Stri
 /// The namespace of each executor that confirms payments; `None` where this node does not lead.
 async fn executors(partition: &Partition) -> Option<Vec<String>> {
     let sessions = backlog::standing(partition).await?.status.sessions.into_iter();
-    let confirming = sessions.filter(|session| session.topics.iter().any(|topic| **topic == *PAYMENT_CONFIRM));
+    let confirming = sessions.filter(|session| session.subscribed.iter().any(|topic| **topic == *PAYMENT_CONFIRM));
     Some(confirming.map(|session| session.namespace.to_string()).collect())
 }

@@ -194,6 +194,7 @@ impl Services {
                     executor: session.executor.to_string(),
                     partition: partition.number(),
                     topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
+                    subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
                     in_flight: session.in_flight,
                     credit: session.credit,
                 }

@@ -84,7 +84,7 @@ async fn staff(client: &Client, namespace: &str, sale: &str) -> Option<Staff> {
     Some(Staff {
         partition,
         leader,
-        executors: here.filter(|one| one.topics.iter().any(|topic| topic == "payment.confirm")).count(),
+        executors: here.filter(|one| one.subscribed.iter().any(|topic| topic == "payment.confirm")).count(),
     })
 }
 

@@ -39,6 +39,7 @@ pub fn status(node: u64) -> StatusResponse {
                 topics: vec![executor.replace("-worker", "")],
                 in_flight,
                 credit,
+                ..ExecutorStatus::default()
             })
             .collect(),
     }
