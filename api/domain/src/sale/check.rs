@@ -103,7 +103,10 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
         })?;
         within(&field("rows"), block.rows, 0..=SEATS_MAX)?;
         within(&field("seats_per_row"), block.seats_per_row, 1..=SEATS_MAX)?;
-        within(&field("first_row"), block.first_row, if block.rows == 0 { 0..=0 } else { 1..=SEATS_MAX })?;
+        require(block.rows > 0 || block.first_row == 0, &field("first_row"), || {
+            "nothing in a block without rows".into()
+        })?;
+        within(&field("first_row"), block.first_row, u32::from(block.rows > 0)..=SEATS_MAX)?;
         let is_new = blocks[..place].iter().all(|other| other.shared_rows(block) == 0);
         require(is_new, &field("first_row"), || {
             format!("rows that no other block of section {:?} has", block.section)
