@@ -320,7 +320,7 @@ pub struct Order {
     /// It waits for a human.
     #[prost(bool, tag = "17")]
     pub attention: bool,
-    /// Requests that changed it ([`repeat`](crate::repeat)).
+    /// Requests that changed it, to know their repeats.
     #[prost(bytes = "bytes", repeated, tag = "18")]
     pub requests: Vec<Bytes>,
     /// Its seats, in the order of its vouchers.
