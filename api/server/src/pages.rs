@@ -8,6 +8,9 @@ use crate::error::Error;
 use crate::services::Services;
 use crate::validate::Violations;
 
+/// Rows that one page passes over.
+const SKIPPED_MAX: usize = 20_000;
+
 /// Where a list goes on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
@@ -48,18 +51,47 @@ impl Services {
         token: &str,
         read: impl Fn(&dyn Read, &str, usize) -> Result<Vec<(String, T)>, StoreError>,
     ) -> Result<(Vec<T>, String), Error> {
+        self.filtered_page(None, size, token, |rows, after, most| {
+            Ok(read(rows, after, most)?.into_iter().map(|(place, item)| (place, Some(item))).collect())
+        })
+    }
+
+    /// As [`page`](Self::page), of one partition or of all. `read` has `None` for a row that does not match. The page ends early when
+    /// [`SKIPPED_MAX`] rows did not.
+    pub(crate) fn filtered_page<T: Message>(
+        &self,
+        only: Option<u32>,
+        size: u32,
+        token: &str,
+        read: impl Fn(&dyn Read, &str, usize) -> Result<Vec<(String, Option<T>)>, StoreError>,
+    ) -> Result<(Vec<T>, String), Error> {
         let mut v = Violations::new();
         let mut room = Room::of(v.page_size("page_size", size));
         let mut at = Page::read(&mut v, "page_token", token, self.node.partitions().len());
         v.finish(())?;
-        let mut items = Vec::new();
+        at.partition = only.unwrap_or(at.partition);
+        let (mut items, mut skipped) = (Vec::new(), 0);
         while let Some(partition) = self.node.partitions().get(at.partition as usize) {
-            let found = partition.read_local(|rows| read(rows, &at.after, room.items))?;
-            at.after = room.fill(&mut items, found).unwrap_or(at.after);
-            if room.items == 0 {
-                return Ok((items, next_page(&at)));
+            // The fewer match, the more are read at a time.
+            let most = room.items.max(skipped.min(1_000));
+            let found = partition.read_local(|rows| read(rows, &at.after, most))?;
+            let is_last = found.len() < most;
+            for (place, item) in found {
+                match item {
+                    Some(item) if room.takes(&item) => items.push(item),
+                    Some(_) => return Ok((items, next_page(&at))),
+                    None => skipped += 1,
+                }
+                at.after = place;
+                if room.items == 0 || skipped == SKIPPED_MAX {
+                    return Ok((items, next_page(&at)));
+                }
             }
-            at = Page { partition: at.partition + 1, after: String::new() };
+            match (is_last, only) {
+                (true, Some(_)) => break,
+                (true, None) => at = Page { partition: at.partition + 1, after: String::new() },
+                (false, _) => {}
+            }
         }
         Ok((items, String::new()))
     }

@@ -283,7 +283,8 @@ impl Partition {
         self.find_local(read)
     }
 
-    async fn barrier(&self) -> Result<(), Error> {
+    /// Waits until everything that was acknowledged before can be read here. Fails unless this node leads.
+    pub(crate) async fn barrier(&self) -> Result<(), Error> {
         self.0.group.read_barrier().await.map(|_| ()).map_err(|error| read_error(self.0.number, error))
     }
 

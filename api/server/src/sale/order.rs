@@ -6,10 +6,8 @@ use proto::sale::v1;
 use scheduler::store::Read;
 
 use super::{convert, invalid};
-use crate::answers::Room;
 use crate::calls::{Anywhere, At, Lead};
 use crate::error::Error;
-use crate::pages::{Page, next_page};
 use crate::product::not_found;
 use crate::services::{Call, Services};
 use crate::validate::Violations;
@@ -93,7 +91,7 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
         &self,
         namespace: &str,
         message: v1::ListOrdersRequest,
-        _: Call,
+        call: Call,
     ) -> Result<v1::ListOrdersResponse, Error> {
         let v1::ListOrdersRequest { sale_id, user_id, .. } = &message;
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
@@ -106,46 +104,32 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
         }
         let mut v = Violations::new();
-        let size = v.page_size("page_size", message.page_size);
-        let mut at = Page::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
         v.require(!sale_id.is_empty() || !user_id.is_empty(), "user_id", || {
             "expected a user, sale_id or attention".into()
         });
         v.require(!message.attention, "attention", || "expected neither user_id nor sale_id beside it".into());
         v.finish(())?;
-        let (now, mut orders, mut room) = (self.node.present(), Vec::new(), Room::of(size));
-        let last = if user_id.is_empty() {
-            // All orders of a sale are in one partition.
-            at.partition = self.node.partition_of(namespace, sale_id).number();
-            at.partition
-        } else {
-            u32::MAX
-        };
-        while let Some(partition) = self.node.partitions().get(at.partition as usize) {
-            let found = partition.read_local(|rows| match user_id.as_str() {
-                "" => sale::orders(rows, namespace, sale_id, &at.after, room.items),
-                user => sale::of_user(rows, namespace, user, at.after.parse().unwrap_or_default(), room.items),
-            })?;
-            let full = found.len() >= room.items;
-            let place = |order: &Order| if user_id.is_empty() { order.id.clone() } else { order.made.to_string() };
-            let (mut shown, mut behind) = (Vec::new(), at.after.clone());
-            for order in found {
-                let place = place(&order);
-                if sale_id.is_empty() || order.sale == *sale_id {
-                    shown.push((place, convert::order_without_codes(order, now)));
-                } else {
-                    behind = place;
-                }
+        // Exports and refunds go by the orders of a sale, so its leader answers: a replica may be behind.
+        let of_sale = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
+        if let Some(partition) = of_sale {
+            if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+                return Ok(answer);
             }
-            at.after = room.fill(&mut orders, shown).unwrap_or(behind);
-            if room.items == 0 || full {
-                return Ok(v1::ListOrdersResponse { orders, next_page_token: next_page(&at) });
-            }
-            if at.partition >= last {
-                break;
-            }
-            at = Page { partition: at.partition + 1, after: String::new() };
+            partition.barrier().await?;
         }
-        Ok(v1::ListOrdersResponse { orders, next_page_token: String::new() })
+        let (now, only) = (self.node.present(), of_sale.map(|partition| partition.number()));
+        let (orders, next_page_token) =
+            self.filtered_page(only, message.page_size, &message.page_token, |rows, after, most| {
+                let found = match user_id.as_str() {
+                    "" => sale::orders(rows, namespace, sale_id, after, most)?,
+                    user => sale::of_user(rows, namespace, user, after.parse().unwrap_or_default(), most)?,
+                };
+                let place = |order: &Order| if user_id.is_empty() { order.id.clone() } else { order.made.to_string() };
+                let shown = |order: Order| {
+                    (sale_id.is_empty() || order.sale == *sale_id).then(|| convert::order_without_codes(order, now))
+                };
+                Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
+            })?;
+        Ok(v1::ListOrdersResponse { orders, next_page_token })
     }
 }

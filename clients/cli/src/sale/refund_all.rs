@@ -37,7 +37,7 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
         client.send(PutSaleRequest { expected_version: sale.version, sale: Some(sale), ..Default::default() }).await?;
     }
     let (mut cancelled, mut progressed) = (0, Instant::now());
-    // Lists come from any replica and may be behind. The leader's counters say when nothing is left.
+    // An order that is being paid can be cancelled only when that is over.
     while let left @ 1.. = live(find(&mut super::get(client, &id).await?, &item)?) {
         if progressed.elapsed() > client.policy().total {
             let message =

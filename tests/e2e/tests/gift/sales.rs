@@ -114,15 +114,16 @@ async fn a_concert_is_sold_and_called_off_while_leaders_die() {
     assert!(world.sound_sale(SALE, &seen).await.unwrap().orders.iter().all(|order| order.refund_won == 20_000));
 
     // As a `refund-all` leaves it that is killed after seven orders.
-    for order in &orders[..7] {
-        world.client().send(cancel(order, 0)).await.unwrap();
+    for (order, node) in orders[..7].iter().zip(nodes.iter().cycle()) {
+        patient(world.client()).send(cancel(order, 0)).await.unwrap();
+        // Every node lists it at once, or `refund-all` would count it again.
+        let request = ListOrdersRequest { sale_id: SALE.into(), ..Default::default() };
+        let listed = patient(node).send(request).await.unwrap().orders;
+        assert!(listed.iter().any(|one| one.id == order.id && one.refund_won == 50_000), "{listed:?}");
     }
     for left in [13, 0] {
-        assert!(
-            run(&world, &format!("sale refund-all {SALE} --item show --yes"))
-                .await
-                .contains(&format!(" {left} orders"))
-        );
+        let said = run(&world, &format!("sale refund-all {SALE} --item show --yes")).await;
+        assert!(said.contains(&format!(" {left} orders")), "{said}");
     }
     assert!(world.sound_sale(SALE, &seen).await.unwrap().orders.iter().all(|order| order.refund_won == 50_000));
     let late =
