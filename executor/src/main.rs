@@ -46,7 +46,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         .init();
     let mut builder = client::Client::builder().endpoints([&args.address]);
     if let Some(path) = &args.api_key_file {
-        let key = std::fs::read_to_string(path);
+        let key = input::file::read(path).map(|text| input::text::plain(&text));
         builder = builder.api_key(key.with_context(|| format!("--api-key-file {}", path.display()))?);
     }
     let client = builder.connect_lazy()?;

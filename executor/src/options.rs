@@ -119,7 +119,7 @@ fn with_headers(mut http: Http, given: &[String]) -> Result<Http, String> {
             http = add(http, one)?;
             continue;
         };
-        let text = std::fs::read_to_string(file).map_err(|error| format!("{file}: {error}"))?;
+        let text = input::file::read(file).map_err(|error| format!("{file}: {error}"))?;
         for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             http = add(http, line).map_err(|error| format!("{file}, line {}: {error}", number + 1))?;
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use reqwest::header::{HeaderMap, RETRY_AFTER};
-use reqwest::{Client, ClientBuilder};
+use reqwest::{Client, ClientBuilder, Url};
 use rustls::crypto::ring;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -28,7 +28,7 @@ pub(crate) enum Roots {
 /// A builder of clients that follow no redirects. The text of an error says what is wrong with the certificates.
 ///
 /// The configuration of TLS is always ours: left to itself, reqwest panics unless the process has installed a provider of ciphers.
-pub(crate) fn client(roots: Roots) -> Result<ClientBuilder, String> {
+pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;
@@ -48,7 +48,9 @@ pub(crate) fn client(roots: Roots) -> Result<ClientBuilder, String> {
             config.with_root_certificates(store)
         }
     };
-    Ok(Client::builder()
+    // For a proxy, "localhost" is another machine.
+    let builder = if is_local(url) { Client::builder().no_proxy() } else { Client::builder() };
+    Ok(builder
         .tls_backend_preconfigured(config.with_no_client_auth())
         .redirect(reqwest::redirect::Policy::none())
         .user_agent(concat!("bosingak-executor/", env!("CARGO_PKG_VERSION"))))
@@ -70,7 +72,23 @@ pub(crate) fn cause_of(error: &reqwest::Error) -> String {
     while let Some(inner) = cause.source() {
         cause = inner;
     }
-    cause.to_string()
+    let remote = error.url().filter(|url| error.is_connect() && !is_local(url));
+    match remote.and_then(proxy_variable) {
+        Some(name) => format!("{cause}; {name} is set, so calls go through a proxy unless NO_PROXY names the host"),
+        None => cause.to_string(),
+    }
+}
+
+fn is_local(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
+    host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
+/// The environment variable that names a proxy for it. Its value may hold a password.
+fn proxy_variable(url: &Url) -> Option<String> {
+    let names = [url.scheme(), "all"].map(|scheme| format!("{scheme}_proxy"));
+    let mut names = names.into_iter().flat_map(|name| [name.to_uppercase(), name]);
+    names.find(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
 }
 
 #[cfg(test)]
@@ -94,6 +112,7 @@ mod tests {
 
     #[test]
     fn clients_need_nothing_installed() {
+        let client = |roots| client(roots, &"https://example.com".parse().expect("a URL"));
         for roots in [Roots::Nobody, Roots::System] {
             client(roots).expect("a configuration").build().expect("a client");
         }

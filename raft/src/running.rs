@@ -127,6 +127,8 @@ impl NodeInner {
             .initial_connection_window_size(8 << 20)
             .http2_keepalive_interval(Some(Duration::from_secs(2)))
             .http2_keepalive_timeout(Some(Duration::from_secs(3)))
+            // After a stall, all calls that peers gave up meanwhile are read at once. By default 20 of them end the connection.
+            .http2_max_pending_accept_reset_streams(Some(16_384))
             .add_service(service)
             .serve_with_incoming_shutdown(incoming, node.stop.clone().cancelled_owned());
         let inner = node.clone();

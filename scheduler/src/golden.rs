@@ -115,7 +115,7 @@ fn keys_of_every_table(golden: &mut Golden) {
 
 fn values_of_every_table(golden: &mut Golden) {
     let sweep = Some(Sweep { lane: 9, oldest_due_ms: 4_000 });
-    let meta = Meta { watermark_ms: 5_000, applied: 99, feature_level: 1, epoch: 2, sweep };
+    let meta = Meta { watermark_ms: 5_000, applied: 99, feature_level: 1, epoch: 2, sweep, thinned_ms: 0 };
     golden.value("meta", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
     golden.value("topic-name", TopicId(7), |id| encode_topic_number(*id), |kept| decode_topic_number(&kept).unwrap());
     let lanes = [Lane::default(); 5];

@@ -223,3 +223,28 @@ fn a_burst_in_time_costs_no_memory() {
     w.settle();
     assert_eq!((delivered.len(), w.d.take_noted()), (20_000, None));
 }
+
+/// Turns red when a topic that is paused from the start is not noted as such, or an idle log before a new term counts as "no leader".
+#[test]
+fn a_pause_is_the_cause_also_when_the_dispatcher_did_not_see_it_begin() {
+    for new_term in [false, true] {
+        let mut w = world();
+        let topic =
+            w.topic_with("shop", "send", TopicSettings { paused: true, lease_ms: 30_000, ..TopicSettings::default() });
+        w.schedule(topic, Class::Normal, 3_000, "a", "");
+        w.advance(3_000);
+        w.wait(9_000);
+        if new_term {
+            w.new_term();
+        }
+        w.open("a", "shop", &["send"], 10);
+        w.advance(13_000);
+        w.settle();
+        w.pause(topic, false);
+        w.settle();
+        assert_eq!(
+            noted(&mut w).late.iter().map(seen).collect::<Vec<_>>(),
+            [("a", LateCause::RateLimit, "paused", 10_000)]
+        );
+    }
+}

@@ -5,6 +5,7 @@ use scheduler::domain::DomainError;
 
 use crate::context::Context;
 use crate::product::{self, PutProduct};
+use crate::refusal::Refusal;
 use crate::reply::Reply;
 use crate::{business, gift, notification, payment, sale, shop, subject};
 
@@ -111,7 +112,36 @@ fn owner(payment: &str) -> &'static dyn payment::Owner {
     if subject::order_of(payment).is_some() { &sale::Orders } else { &gift::Gifts }
 }
 
+/// The first release counts code points. While its nodes may apply the log, every node refuses what they refuse.
+fn check_first_lengths(kind: &Kind) -> Result<(), Refusal> {
+    let fits = |field: &str, text: &str, max: usize| match text.chars().count() <= max {
+        true => Ok(()),
+        false => Err(Refusal::invalid(field, format!("at most {max} characters"))),
+    };
+    let name = |field, party: &Option<gift::Party>| party.iter().try_for_each(|party| fits(field, &party.name, 60));
+    let product = |product: &Option<product::Product>| {
+        product
+            .iter()
+            .try_for_each(|one| fits("product.name", &one.name, 100).and(fits("product.brand", &one.brand, 60)))
+    };
+    match kind {
+        Kind::Reserve(command) => {
+            name("sender.name", &command.sender)?;
+            name("recipient.name", &command.recipient)?;
+            fits("message", &command.message, 500).and(product(&command.product))
+        }
+        Kind::Edit(command) => name("recipient.name", &command.recipient).and(fits("message", command.message(), 500)),
+        Kind::Transfer(command) => name("to.name", &command.to),
+        Kind::PutProduct(command) => product(&command.product),
+        Kind::PutShop(command) => fits("shop.name", &command.name, 60),
+        _ => Ok(()),
+    }
+}
+
 pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, kind: Kind) -> Result<Reply, DomainError> {
+    if !cx.is_corrected() {
+        check_first_lengths(&kind)?;
+    }
     // Who sends the link, and who holds the gift.
     let shows_secrets = matches!(kind, Kind::BeginSend(_) | Kind::Accept(_) | Kind::Transfer(_));
     let (log_index, time) = (cx.index(), cx.now().as_millis());

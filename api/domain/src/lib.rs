@@ -30,7 +30,7 @@ mod context;
 mod reads;
 mod repeat;
 mod reply;
-mod text;
+pub mod text;
 mod user;
 
 pub use business::{Answered, Business, Own};

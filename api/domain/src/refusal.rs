@@ -215,6 +215,9 @@ impl std::fmt::Display for Refusal {
                 )
             }
             Reason::WrongState => write!(f, "the gift is {state}, it cannot become {wanted}"),
+            Reason::TooLate if state == wanted => {
+                write!(f, "too late: the gift is {state}, and can only be changed {}", self.expected)
+            }
             Reason::TooLate => {
                 write!(f, "too late: the gift is {state}, it could become {wanted} {}", self.expected)
             }

@@ -4,9 +4,6 @@ use serde_json::{Map, Value, json};
 
 use crate::Wrong;
 
-/// Length of a day such as 2027-02-14.
-const DAY_CHARS: usize = 10;
-
 /// The same object with a local time instead of a day. A day alone stays one: it is its midnight.
 ///
 /// # Errors
@@ -27,16 +24,14 @@ pub(crate) fn as_local_time(path: &str, mut object: Map<String, Value>) -> Resul
     if object.values().any(|value| !value.is_null()) {
         return Err(Wrong::field(path, "expected one of date, local, at, got more"));
     }
-    let is_day = |text: &&str| text.len() == DAY_CHARS && text.parse::<jiff::civil::Date>().is_ok();
-    let day = date.as_str().filter(is_day).ok_or_else(|| wrong("date", "a day such as 2027-02-14", &date))?;
+    let day =
+        date.as_str().and_then(input::time::day).ok_or_else(|| wrong("date", "a day such as 2027-02-14", &date))?;
     let date_time = match &time {
-        None => day.to_owned(),
+        None => day.to_string(),
         Some(time) => {
-            let is_time = |text: &&str| {
-                text.starts_with(|first: char| first.is_ascii_digit()) && text.parse::<jiff::civil::Time>().is_ok()
-            };
-            let text = time.as_str().filter(is_time).ok_or_else(|| wrong("time", "a time such as 09:30", time))?;
-            format!("{day}T{text}")
+            let text = time.as_str().map(|text| format!("{day}T{}", input::text::plain(text)));
+            let text = text.filter(|text| input::time::date_time(text).is_some());
+            text.ok_or_else(|| wrong("time", "a time such as 09:30", time))?
         }
     };
     object.insert("local".to_owned(), json!({ "dateTime": date_time }));

@@ -21,6 +21,10 @@ pub struct Form {
     pub day: bool,
     /// Bytes that are mostly text: they can be said and are answered as text, too.
     pub text: bool,
+    /// A written 0 or empty list becomes [`proto::NONE`].
+    pub none: bool,
+    /// A written 0 is refused.
+    pub positive: bool,
 }
 
 /// Of fields that have the option, by their full names.
@@ -44,12 +48,14 @@ fn read(said: &DynamicMessage) -> Form {
         required: is("required"),
         day: is("day"),
         text: is("text"),
+        none: is("none"),
+        positive: is("positive"),
     }
 }
 
 /// What is said of this field.
 pub fn form(field: &FieldDescriptor) -> &'static Form {
-    static NOTHING: Form = Form { name: String::new(), number: false, required: false, day: false, text: false };
+    static NOTHING: LazyLock<Form> = LazyLock::new(Form::default);
     FORMS.get(field.full_name()).unwrap_or(&NOTHING)
 }
 

@@ -6,6 +6,7 @@
 mod day;
 mod form;
 mod reader;
+mod syntax;
 mod text;
 
 use std::sync::LazyLock;
@@ -17,6 +18,7 @@ use serde_json::{Map, Value};
 pub use form::{Form, called, form, name};
 pub use prost_reflect;
 pub use reader::{read, scalar};
+pub use syntax::object;
 pub use text::{find_name, length, moment};
 
 /// The protocol's own description of its messages.
@@ -25,7 +27,7 @@ pub static POOL: LazyLock<DescriptorPool> =
 
 /// What is wrong with a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{field}: {expected}")]
+#[error("{field}{}{expected}", if field.is_empty() { "" } else { ": " })]
 pub struct Wrong {
     /// Path of the field, such as `items[0].stock`; empty: the whole.
     pub field: String,

@@ -27,15 +27,7 @@ pub fn read(descriptor: MessageDescriptor, object: Map<String, Value>) -> Result
 
 /// A value in text, as queries have it.
 pub fn scalar(field: &FieldDescriptor, path: &str, text: String) -> Result<Field, Wrong> {
-    let value = match field.kind() {
-        Kind::Bool => match text.as_str() {
-            "true" => Value::Bool(true),
-            "false" => Value::Bool(false),
-            _ => Value::String(text),
-        },
-        _ => Value::String(text),
-    };
-    single(field, path, value)
+    single(field, path, Value::String(text))
 }
 
 fn message(descriptor: MessageDescriptor, object: Map<String, Value>, within: &str) -> Result<DynamicMessage, Wrong> {
@@ -43,12 +35,14 @@ fn message(descriptor: MessageDescriptor, object: Map<String, Value>, within: &s
     let mut given = BTreeSet::new();
     for (name, value) in object {
         let path = join(within, &name);
-        if let Some((field, bytes)) = as_text(&descriptor, &name, &value) {
-            if !given.insert(field.name().to_owned()) {
+        if let Some((field, bytes)) = bytes_in(&descriptor, &name, &path, &value)? {
+            let Some(bytes) = bytes else { continue };
+            // Answers have the same bytes twice, and may be sent back.
+            if !given.insert(field.name().to_owned()) && *read.get_field(&field) != bytes {
                 let name = field.json_name();
                 return Err(Wrong::field(name, format!("expected one of {name}, {name}Text, {name}Json, got more")));
             }
-            read.set_field(&field, Field::Bytes(bytes.into()));
+            read.set_field(&field, bytes);
             continue;
         }
         let Some(field) = called(&descriptor, &name) else {
@@ -89,14 +83,24 @@ fn message(descriptor: MessageDescriptor, object: Map<String, Value>, within: &s
     }
 }
 
-/// Bytes that are said as text or as any JSON, which is stored without spaces, and their field.
-fn as_text(descriptor: &MessageDescriptor, name: &str, value: &Value) -> Option<(FieldDescriptor, Vec<u8>)> {
-    let of = |suffix: &str| called(descriptor, name.strip_suffix(suffix)?).filter(|field| form::form(field).text);
-    match (of("Text"), of("Json")) {
-        (Some(field), _) => Some((field, value.as_str()?.as_bytes().to_vec())),
-        (_, Some(field)) => Some((field, value.to_string().into_bytes())),
-        _ => None,
-    }
+/// The field for bytes that are said in base64, as text, or as any JSON, which is stored without spaces; and the bytes, unless they are null.
+fn bytes_in(
+    descriptor: &MessageDescriptor,
+    name: &str,
+    path: &str,
+    value: &Value,
+) -> Result<Option<(FieldDescriptor, Option<Field>)>, Wrong> {
+    let of =
+        |suffix| Some((called(descriptor, name.strip_suffix(suffix)?).filter(|field| form::form(field).text)?, suffix));
+    let Some((field, suffix)) = ["Text", "Json", ""].into_iter().find_map(of) else { return Ok(None) };
+    let bytes = match (suffix, value) {
+        (_, Value::Null) => None,
+        ("Json", _) => Some(Field::Bytes(value.to_string().into())),
+        ("Text", Value::String(text)) => Some(Field::Bytes(text.clone().into())),
+        ("Text", _) => return Err(expected(path, "text", value)),
+        _ => Some(single(&field, path, value.clone())?),
+    };
+    Ok(Some((field, bytes)))
 }
 
 fn join(path: &str, name: &str) -> String {
@@ -110,17 +114,20 @@ fn kind_of(field: &FieldDescriptor) -> &'static str {
 
 fn many(field: &FieldDescriptor, path: &str, value: Value) -> Result<Field, Wrong> {
     if field.is_map() {
-        let Value::Object(object) = value else { return Err(expected(path, "an object", &value)) };
+        let entries = object(path, value)?.into_iter().filter(|(_, value)| !value.is_null());
         let of = field.kind().as_message().map(MessageDescriptor::map_entry_value_field);
         let of = of.ok_or_else(|| Wrong::field(path, "no map"))?;
         let entry = |(key, value)| {
             let value = single(&of, &format!("{path}.{key}"), value)?;
             Ok((MapKey::String(key), value))
         };
-        return object.into_iter().map(entry).collect::<Result<_, Wrong>>().map(Field::Map);
+        return entries.map(entry).collect::<Result<_, Wrong>>().map(Field::Map);
     }
     if field.is_list() {
-        let Value::Array(items) = value else { return Err(expected(path, "a list", &value)) };
+        let items = list(path, value)?;
+        if items.is_empty() && form::form(field).none {
+            return Ok(Field::List(vec![Field::U32(proto::NONE)]));
+        }
         let item = |(place, value)| single(field, &format!("{path}[{place}]"), value);
         return items.into_iter().enumerate().map(item).collect::<Result<_, Wrong>>().map(Field::List);
     }
@@ -133,15 +140,20 @@ fn single(field: &FieldDescriptor, path: &str, value: Value) -> Result<Field, Wr
         None => Err(expected(path, what, &value)),
     };
     match field.kind() {
-        Kind::Bool => value.as_bool().map(Field::Bool).ok_or_else(|| expected(path, "true or false", &value)),
+        Kind::Bool => match value {
+            Value::Bool(flag) => Ok(Field::Bool(flag)),
+            _ => of_text("true or false", |text| text.trim().to_ascii_lowercase().parse().ok().map(Field::Bool)),
+        },
         Kind::String => of_text("text", |text| Some(Field::String(text.to_owned()))),
         Kind::Bytes => of_text("base64", |text| {
-            // Both alphabets, with padding or without.
-            let text = text.replace('-', "+").replace('_', "/");
+            // Both alphabets, with padding or without, and in lines as `base64` prints it.
+            let text = text.replace('-', "+").replace('_', "/").replace(['\r', '\n'], "");
             Some(Field::Bytes(STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok()?.into()))
         }),
-        Kind::Uint32 | Kind::Fixed32 => number(path, &value, u32::MAX.into()).map(|number| Field::U32(number as u32)),
-        Kind::Uint64 | Kind::Fixed64 => number(path, &value, u64::MAX).map(Field::U64),
+        Kind::Uint32 | Kind::Fixed32 => {
+            number(field, path, &value, u32::MAX.into()).map(|number| Field::U32(number as u32))
+        }
+        Kind::Uint64 | Kind::Fixed64 => number(field, path, &value, u64::MAX).map(Field::U64),
         Kind::Enum(names) => {
             let texts: Vec<(String, i32)> =
                 names.values().map(|value| (value.name().to_owned(), value.number())).collect();
@@ -165,25 +177,52 @@ fn single(field: &FieldDescriptor, path: &str, value: Value) -> Result<Field, Wr
                 let length = value.as_str().and_then(length).ok_or_else(|| expected(path, what, &value))?;
                 Ok(Field::Message(transcoded(field.kind(), &length)))
             }
-            _ => match value {
-                Value::Object(object) => {
-                    let object = if form::form(field).day { day::as_local_time(path, object)? } else { object };
-                    message(inner, object, path).map(Field::Message)
-                }
-                value => Err(expected(path, "an object", &value)),
-            },
+            _ => {
+                let object = object(path, value)?;
+                let object = if form::form(field).day { day::as_local_time(path, object)? } else { object };
+                message(inner, object, path).map(Field::Message)
+            }
         },
         // None of ours has such a field.
         kind => Err(Wrong::field(path, format!("no value of kind {kind:?} can be read"))),
     }
 }
 
-/// A whole number, which may be in text.
-fn number(path: &str, value: &Value, max: u64) -> Result<u64, Wrong> {
-    // Not "+5", which the standard library takes.
-    let of_text = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten();
-    let number = value.as_u64().or_else(|| value.as_str().and_then(of_text)).filter(|number| *number <= max);
-    number.ok_or_else(|| expected(path, &format!("a whole number from 0 to {max}"), value))
+/// A whole number, which may be in text or have a fraction of zero.
+fn number(field: &FieldDescriptor, path: &str, value: &Value, max: u64) -> Result<u64, Wrong> {
+    let form = form::form(field);
+    // A larger one may have been rounded.
+    let is_whole = |number: &f64| number.fract() == 0.0 && (0.0..1e15).contains(number);
+    let number = match value {
+        Value::String(text) if form.number => input::number::won(text),
+        Value::String(text) => input::number::whole(text),
+        _ => value.as_u64().or_else(|| value.as_f64().filter(is_whole).map(|number| number as u64)),
+    };
+    match number.filter(|number| *number <= max) {
+        Some(0) if form.positive => Err(expected(path, "1 or more, or nothing for the default", value)),
+        Some(0) if form.none && !field.is_list() => Ok(proto::NONE.into()),
+        Some(number) => Ok(number),
+        None if form.number => Err(expected(path, "a whole number of won such as 4500", value)),
+        None => Err(expected(path, &format!("a whole number from 0 to {max}"), value)),
+    }
+}
+
+/// PHP writes an empty object as `[]`.
+fn object(path: &str, value: Value) -> Result<Map<String, Value>, Wrong> {
+    match value {
+        Value::Object(object) => Ok(object),
+        Value::Array(items) if items.is_empty() => Ok(Map::new()),
+        value => Err(expected(path, "an object", &value)),
+    }
+}
+
+/// Lua writes an empty list as `{}`.
+fn list(path: &str, value: Value) -> Result<Vec<Value>, Wrong> {
+    match value {
+        Value::Array(items) => Ok(items),
+        Value::Object(object) if object.is_empty() => Ok(Vec::new()),
+        value => Err(expected(path, "a list", &value)),
+    }
 }
 
 /// The field for the local time that a moment may be instead, and what it is.
@@ -195,19 +234,8 @@ fn local_sibling(descriptor: &MessageDescriptor, field: &FieldDescriptor) -> Opt
 
 /// `2027-02-14T00:00 Asia/Seoul`, also with brackets, and with a space before the time or without a time.
 fn local_time(text: &str) -> Option<LocalTime> {
-    let text = text.trim();
-    let bracketed = text.strip_suffix(']').and_then(|text| text.split_once('['));
-    let (date_time, zone) = bracketed.or_else(|| text.rsplit_once(char::is_whitespace))?;
-    let (date_time, zone) = (date_time.trim(), zone.trim());
-    if !zone.starts_with(|first: char| first.is_ascii_alphabetic()) {
-        return None;
-    }
-    // A date alone is its midnight.
-    let date_time = match date_time.len() {
-        10 => format!("{date_time}T00:00"),
-        _ => date_time.replacen(' ', "T", 1),
-    };
-    Some(LocalTime { date_time, time_zone: zone.to_owned(), ..LocalTime::default() })
+    let (date_time, time_zone) = input::time::local(text).filter(|(_, zone)| !zone.is_empty())?;
+    Some(LocalTime { date_time, time_zone, ..LocalTime::default() })
 }
 
 fn transcoded(kind: Kind, message: &impl prost::Message) -> DynamicMessage {

@@ -4,7 +4,7 @@ use prost_types::{Duration, Timestamp};
 
 /// A moment in RFC 3339.
 pub fn moment(text: &str) -> Option<Timestamp> {
-    let moment: jiff::Timestamp = text.parse().ok()?;
+    let moment = input::time::moment(text)?;
     let nanos = moment.as_nanosecond();
     let seconds = i64::try_from(nanos.div_euclid(1_000_000_000)).ok()?;
     let nanos = i32::try_from(nanos.rem_euclid(1_000_000_000)).ok()?;
@@ -14,7 +14,7 @@ pub fn moment(text: &str) -> Option<Timestamp> {
 /// A length of time: `90s`, `0.250s`, `250ms`, `5m`, `1h30m`, `30d`, `2w`.
 pub fn length(text: &str) -> Option<Duration> {
     // Of a minute, say, a fraction would be ambiguous to people; of a second it is how ProtoJSON writes milliseconds.
-    let (mut ms, mut rest, mut any) = (0u64, text, false);
+    let (mut ms, mut rest, mut any) = (0u64, text.trim(), false);
     while !rest.is_empty() {
         let digits = rest.find(|c: char| !c.is_ascii_digit()).filter(|at| *at > 0)?;
         let whole: u64 = rest[..digits].parse().ok()?;
@@ -53,7 +53,7 @@ pub fn length(text: &str) -> Option<Duration> {
 /// `UNSPECIFIED`, and what is before that is the beginning of all.
 pub fn find_name<T: Copy>(texts: &[(&str, T)], given: &str) -> Option<T> {
     let prefix = texts.first()?.0.strip_suffix("UNSPECIFIED")?;
-    let given = given.to_ascii_uppercase().replace('-', "_");
+    let given = input::text::plain(given).to_ascii_uppercase().replace('-', "_");
     let found = texts.iter().find(|(text, _)| *text == given || text.strip_prefix(prefix) == Some(given.as_str()));
     found.map(|(_, value)| *value)
 }

@@ -129,7 +129,7 @@ pub(crate) fn symbols(number: &str, digits_only: bool) -> Result<symbols::Symbol
 }
 
 pub(crate) fn zone(name: &str) -> Result<TimeZone> {
-    let known = TimeZone::get(name).ok().filter(|zone| !zone.is_unknown());
+    let known = input::time::zone(name);
     known.map_or_else(|| refuse("zone", "the name of an IANA time zone such as Asia/Seoul"), Ok)
 }
 
@@ -156,7 +156,7 @@ pub(crate) fn secret(field: &'static str, text: &str) -> Result {
 }
 
 fn length(field: &'static str, text: &str, min: usize, max: usize) -> Result {
-    let count = text.chars().count();
+    let count = input::text::count(text);
     if count > max || text.trim().chars().count() < min {
         return refuse(field, format!("{min} to {max} characters, found {count}"));
     }

@@ -26,3 +26,6 @@ pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descrip
 
 /// `google.rpc.Status`, as results of single items carry it.
 pub use tonic_types::Status as RpcStatus;
+
+/// Says "none" in `RetryPolicy::jitter_percent` and `Product::remind_days` of a request, where 0 and an empty list mean "not set".
+pub const NONE: u32 = u32::MAX;

@@ -18,8 +18,10 @@ use tower::Service;
 use crate::node::Node;
 
 const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
-/// How long calls may go on after their connection was told to close.
+/// How long calls may go on after their connection was told to close, unless `shutdown.grace` is longer.
 const GRACE: Duration = Duration::from_secs(30);
+/// Calls under way on one connection.
+const CALLS_MAX: u32 = 16_384;
 /// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -50,6 +52,7 @@ async fn connection(node: Node, router: Router, stream: TcpStream, closing: Canc
     // Answers that are ready together leave together.
     let stream = Gathered::new(stream);
     let (peer, age_max) = (stream.connect_info(), node.config().connection_age_max);
+    let grace = GRACE.max(node.config().shutdown_grace);
     let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
         let (answer, node) = (router.clone().call(request), node.clone());
@@ -67,7 +70,7 @@ async fn connection(node: Node, router: Router, stream: TcpStream, closing: Canc
         ended = served.as_mut() => ended,
         _ = closing.run_until_cancelled(too_old(age_max)) => {
             served.as_mut().graceful_shutdown();
-            tokio::time::timeout(GRACE, served).await.unwrap_or(Ok(()))
+            tokio::time::timeout(grace, served).await.unwrap_or(Ok(()))
         }
     };
     if let Err(error) = ended {
@@ -94,6 +97,8 @@ fn protocols() -> Builder<TokioExecutor> {
         // Hundreds of callers share one connection; the defaults of 64 KiB make them wait for each other.
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(16 << 20)
-        .max_concurrent_streams(16_384);
+        // After a stall, all calls that timed out meanwhile are read at once. By default 20 of them end the connection.
+        .max_pending_accept_reset_streams(CALLS_MAX as usize)
+        .max_concurrent_streams(CALLS_MAX);
     builder
 }

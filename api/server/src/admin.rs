@@ -21,7 +21,7 @@ struct Admin {
 /// Serves until `closing`.
 ///
 /// `/metrics` is for Prometheus. `/healthz` says that the process lives. `/readyz` says that every partition is up here
-/// and has a leader, and otherwise with 503 what is wrong. `/canaryz` says that triggers come through in every partition as
+/// and has a leader and that the node is not drained, and otherwise with 503 what is wrong. `/canaryz` says that triggers come through in every partition as
 /// far as this node knows, and otherwise with 503 in which they may not: for monitors, not for orchestrators, since
 /// neither a restart nor other nodes are a remedy.
 pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle, closing: CancellationToken) {
@@ -72,6 +72,9 @@ async fn canary_page(State(admin): State<Admin>) -> Response {
 }
 
 async fn ready_page(State(admin): State<Admin>) -> Response {
+    if !admin.node.wants_calls() {
+        return (StatusCode::SERVICE_UNAVAILABLE, "this node is drained or shutting down\nnot ready\n").into_response();
+    }
     if admin.node.is_ready() {
         return "ready\n".into_response();
     }

@@ -1,6 +1,5 @@
 //! What a replica tells the rest of its node about what it applied: the wheel, the leader's dispatcher, watchers.
 
-use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use scheduler::Topics;
@@ -16,12 +15,10 @@ use scheduler::wheel::{Split, Wheel};
 use tokio::sync::{mpsc, watch};
 
 use crate::canary;
+use crate::changes::{Change, Changed, Changes, Hold};
 use crate::machine::Rows;
 use crate::records::Records;
 use crate::recount::{Recount, Recounter};
-
-/// Changes kept for watches that resume.
-const CHANGES_MAX: usize = 16_384;
 
 /// Exact slots looked through one by one when time moves on; beyond that every lane with anything pending counts as
 /// touched.
@@ -38,34 +35,6 @@ pub struct Fed {
     pub lanes: Vec<LaneId>,
     /// What it changed, but for what only the wheel and watchers want to know.
     pub effects: Vec<Effect>,
-}
-
-/// Something that watchers cannot find by looking at what fell due.
-#[derive(Clone, Debug)]
-pub struct Change {
-    /// By the entry at this index, or by one a little before.
-    pub index: u64,
-    /// What.
-    pub what: Changed,
-}
-
-/// What changed.
-#[derive(Clone, Debug)]
-pub enum Changed {
-    /// A command changed the state of a trigger.
-    Trigger {
-        /// Tenant.
-        namespace: String,
-        /// Which.
-        id: String,
-    },
-    /// A topic was resumed or its rate limit let some pass: triggers that had been due before fired.
-    Released {
-        /// Their lane.
-        lane: LaneId,
-        /// They lie after this position.
-        after: Position,
-    },
 }
 
 /// How far a replica has come.
@@ -97,9 +66,7 @@ struct Inner {
     owed: bool,
     dispatcher: Option<mpsc::UnboundedSender<Vec<Fed>>>,
     topics: Arc<Vec<Topic>>,
-    changes: VecDeque<Change>,
-    /// Changes up to this index are not (all) kept.
-    changes_after: u64,
+    changes: Changes,
 }
 
 /// When the leader has to propose an entry though nobody asks for one.
@@ -125,8 +92,7 @@ impl Feed {
                 owed: false,
                 dispatcher: None,
                 topics: Arc::default(),
-                changes: VecDeque::new(),
-                changes_after: 0,
+                changes: Changes::default(),
             }),
             progress: watch::Sender::default(),
             records: Records::default(),
@@ -197,8 +163,9 @@ impl Feed {
         }
         let fed: Vec<Fed> = applied.drain(..).map(|one| inner.take_in(one)).collect();
         for (lane, after) in released {
-            inner.changed(Change { index: progress.index, what: Changed::Released { lane, after } });
+            inner.changes.push(Change { index: progress.index, what: Changed::Released { lane, after } });
         }
+        inner.changes.trim();
         self.begin_splits(&mut inner, store);
         if let Some(dispatcher) = &inner.dispatcher
             && dispatcher.send(fed).is_err()
@@ -226,8 +193,7 @@ impl Feed {
         inner.owed = false;
         // Whoever followed the store before cannot go on: a dispatcher ends with its term, watches begin anew.
         inner.dispatcher = None;
-        inner.changes.clear();
-        inner.changes_after = progress.index;
+        inner.changes.restart(progress.index);
         inner.topics = Arc::new(machine.topics().iter().cloned().collect());
         self.begin_splits(&mut inner, store);
         self.progress.send_replace(progress);
@@ -291,17 +257,18 @@ impl Feed {
 
     /// Whether all changes after `index` are kept.
     pub fn is_kept(&self, index: u64) -> bool {
-        index >= self.lock().changes_after
+        self.lock().changes.after(index).is_some()
     }
 
-    /// The changes after `index`, in order; `None` when not all of them are kept any more.
-    pub fn changes_after(&self, index: u64) -> Option<Vec<Change>> {
+    /// The changes after `index` that are wanted, in order; `None` when not all of them are kept any more.
+    pub fn changes_after(&self, index: u64, is_wanted: impl Fn(&Changed) -> bool) -> Option<Vec<Change>> {
         let inner = self.lock();
-        if index < inner.changes_after {
-            return None;
-        }
-        let first = inner.changes.partition_point(|change| change.index <= index);
-        Some(inner.changes.iter().skip(first).cloned().collect())
+        Some(inner.changes.after(index)?.filter(|change| is_wanted(&change.what)).cloned().collect())
+    }
+
+    /// Keeps the changes after `index` for a watch.
+    pub fn hold(&self, index: u64) -> Hold {
+        self.lock().changes.hold(index)
     }
 
     /// A split has been counted. Nothing happens when the store, and with it the wheel, was replaced meanwhile: the wheel of
@@ -371,22 +338,13 @@ impl Inner {
                 Effect::Changed { namespace, id } => {
                     if !id.contains(' ') {
                         let what = Changed::Trigger { namespace, id };
-                        self.changed(Change { index: applied.index, what });
+                        self.changes.push(Change { index: applied.index, what });
                     }
                 }
                 effect => effects.push(effect),
             }
         }
         Fed { index: applied.index, watermark: applied.watermark, lanes, effects }
-    }
-
-    fn changed(&mut self, change: Change) {
-        if self.changes.len() == CHANGES_MAX
-            && let Some(oldest) = self.changes.pop_front()
-        {
-            self.changes_after = oldest.index;
-        }
-        self.changes.push_back(change);
     }
 
     /// Moves the wheel; returns the lanes in which something became due.

@@ -100,6 +100,8 @@ struct Shared {
     levels: Levels,
     gifts: Option<Setting>,
     drained: Drained,
+    /// A shutdown has begun; streams go on until `stopping`.
+    leaving: CancellationToken,
     stopping: CancellationToken,
     /// Nodes of the same process, this one among them: they share a virtual clock.
     companions: OnceLock<Vec<Weak<Shared>>>,
@@ -215,6 +217,16 @@ impl Node {
         self.0.stopping.cancelled().await;
     }
 
+    /// Whether a shutdown has begun.
+    pub fn is_leaving(&self) -> bool {
+        self.0.leaving.is_cancelled() || self.0.stopping.is_cancelled()
+    }
+
+    /// Whether load balancers should send calls here: it is neither drained nor shutting down.
+    pub fn wants_calls(&self) -> bool {
+        !self.is_leaving() && !self.0.drained.contains(self.0.raft.id())
+    }
+
     /// Off which nodes an operator took leadership.
     pub fn drained(&self) -> &Drained {
         &self.0.drained
@@ -271,6 +283,7 @@ impl Server {
             endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
             peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
         };
+        let zones = Zones::open(config.time_zone_database.as_deref())?;
         let recounter = Recounter::start()?;
         let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
         let raft = raft::Node::open(raft_config(&config, me.clone()), listeners.peers, {
@@ -302,10 +315,11 @@ impl Server {
             None => None,
         };
         let node = Node(Arc::new(Shared {
-            zones: Zones::system(),
+            zones,
             forwarder: Forwarder::new(keys.clone()),
             keys,
             drained,
+            leaving: CancellationToken::new(),
             stopping: CancellationToken::new(),
             companions: OnceLock::new(),
             config,
@@ -392,9 +406,10 @@ impl Server {
     }
 
     /// Stops: hands leadership over, refuses new commands, finishes calls, closes the log. Takes at most
-    /// `shutdown.grace` for each of the first and the last.
+    /// `shutdown.grace` for the hand-over, and again for the calls.
     pub async fn shutdown(self) {
         let grace = self.node.config().shutdown_grace;
+        self.node.0.leaving.cancel();
         tracing::info!("stops: hands leadership over");
         let alone = self.node.raft().members().len() <= 1;
         if !alone && !grace.is_zero() {
@@ -414,11 +429,11 @@ impl Server {
             partition.proposer().stop();
         }
         self.node.0.stopping.cancel();
-        // Streams end by themselves now; calls under way get a moment to be answered.
+        // Streams end by themselves now; calls under way are answered.
         for (what, (tasks, closing)) in [("calls", &self.serving), ("tasks", &self.working)] {
             tasks.close();
             closing.cancel();
-            if tokio::time::timeout(grace.min(Duration::from_secs(2)), tasks.wait()).await.is_err() {
+            if tokio::time::timeout(grace, tasks.wait()).await.is_err() {
                 tracing::info!("{what} were still under way");
             }
         }

@@ -1,7 +1,9 @@
 //! What requests may say: names, sizes, labels, ranges. Pure; errors name the path of the field.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
+use domain::text::CODE_POINTS_PER_CHAR;
 use sha2::{Digest, Sha256};
 
 use crate::error::{Error, Violation};
@@ -125,6 +127,38 @@ impl Violations {
         self.require(key.len() <= SHARD_KEY_BYTES_MAX, field, || {
             format!("expected at most {SHARD_KEY_BYTES_MAX} bytes, got {}", key.len())
         });
+    }
+
+    /// A name of so many characters, in the form in which it is stored. Empty if it is refused.
+    pub fn name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
+        self.text(field, given, chars, input::text::line)
+    }
+
+    /// As [`name`](Self::name), of a text that may have lines.
+    pub fn message(&mut self, field: &str, given: &str, chars_max: usize) -> String {
+        self.text(field, given, 0..=chars_max, input::text::lines)
+    }
+
+    fn text(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>, read: fn(&str) -> String) -> String {
+        let (min, max) = chars.into_inner();
+        let least = || if min == 0 { "at most".to_owned() } else { format!("{min} to") };
+        if given.len() > PAYLOAD_BYTES_MAX {
+            self.push(field, format!("expected {} {max} characters, got {} bytes", least(), given.len()));
+            return String::new();
+        }
+        let text = read(given);
+        let (count, points, points_max) = (input::text::count(&text), text.chars().count(), max * CODE_POINTS_PER_CHAR);
+        if !(min..=max).contains(&count) {
+            self.push(field, format!("expected {} {max} characters, got {count}", least()));
+        } else if points > points_max {
+            self.push(
+                field,
+                format!("expected fewer combined emoji or accents: at most {points_max} code points, got {points}"),
+            );
+        } else {
+            return text;
+        }
+        String::new()
     }
 
     /// Checks a payload.

@@ -5,7 +5,7 @@
 //! pages are HMAC-SHA-256 (RFC 2104), cut to 16 bytes. Each use has a key of its own, derived from the one in the file.
 
 use std::fs::OpenOptions;
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -56,11 +56,9 @@ impl Vault {
     /// The file cannot be read or made, or holds something else.
     pub fn open(path: &Path, create: bool) -> anyhow::Result<Vault> {
         let told = |error: std::io::Error| anyhow::anyhow!("gift.key_file = {}: {error}", path.display());
-        let mut text = String::new();
-        match std::fs::File::open(path) {
-            Ok(mut file) => {
-                file.read_to_string(&mut text).map_err(told)?;
-            }
+        let mut text;
+        match input::file::read(path) {
+            Ok(found) => text = found,
             Err(error) if error.kind() == ErrorKind::NotFound && create => {
                 text = hex::encode(&rand::random::<[u8; KEY_BYTES]>());
                 let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
@@ -77,7 +75,7 @@ impl Vault {
             }
             Err(error) => return Err(told(error)),
         }
-        let key = hex::decode_exactly(text.trim());
+        let key = hex::decode_exactly(&input::text::plain(&text));
         let key =
             key.ok_or_else(|| anyhow::anyhow!("gift.key_file = {}: expected 64 hexadecimal digits", path.display()))?;
         Ok(Vault::new(key))

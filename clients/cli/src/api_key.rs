@@ -80,7 +80,7 @@ pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
 
 /// The key in a file.
 pub fn read(path: &Path) -> Result<String, Failure> {
-    std::fs::read_to_string(path).map_err(|error| {
+    input::file::read(path).map(|text| input::text::plain(&text)).map_err(|error| {
         let message = format!("{}: {error}", path.display());
         Failure::usage("--api-key-file", message, "bosingak api-key new orders --role service")
     })

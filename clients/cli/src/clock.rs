@@ -17,7 +17,7 @@ pub enum Verb {
         /// How far, as in 30d.
         #[arg(value_parser = duration::parse, required_unless_present = "to", value_name = "LENGTH")]
         by: Option<Duration>,
-        /// To this moment (RFC 3339) instead.
+        /// To this day or time (Korean unless it names a zone) instead.
         #[arg(long, value_name = "TIME", conflicts_with = "by")]
         to: Option<String>,
     },
@@ -27,11 +27,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let Verb::Advance { by, to } = verb;
     let target = match (by, &to) {
         (Some(by), _) => Some(advance_clock_request::Target::By(duration::proto(by))),
-        (None, Some(to)) => {
-            let moment = when::moment("--to", to)?
-                .ok_or_else(|| Failure::usage("--to", format!("{to:?} is no moment"), "2027-02-13T15:00:00Z"))?;
-            Some(advance_clock_request::Target::To(moment))
-        }
+        (None, Some(to)) => Some(advance_clock_request::Target::To(when::resolved("--to", to)?)),
         (None, None) => None,
     };
     let answer = context.patient().advance_clock(AdvanceClockRequest { target }).await?;

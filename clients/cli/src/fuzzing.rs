@@ -33,7 +33,7 @@ fn a_moment(input: &[u8]) -> bool {
     match when {
         when::When::At(at) => {
             let shown = moment::show(Some(at));
-            assert_eq!(due::moment("--at", &shown).ok().flatten(), Some(at), "{shown} is the same moment");
+            assert_eq!(due::moment(&shown), Some(at), "{shown} is the same moment");
         }
         when::When::Local(local) => assert!(!local.time_zone.is_empty(), "a local time has a zone"),
         when::When::After(_) => panic!("--at is no length of time"),

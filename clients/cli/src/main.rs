@@ -136,7 +136,7 @@ async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
 /// Warnings of the client and the executor, on stderr. `BOSINGAK_LOG` says more or less.
 fn log(default: &str) {
     let filter = tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG");
-    let colour = std::env::var_os("NO_COLOR").is_none() && std::io::stderr().is_terminal();
+    let colour = output::wants_colour() && std::io::stderr().is_terminal();
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .with_ansi(colour)

@@ -42,6 +42,19 @@ pub fn both(moment: Option<Timestamp>) -> String {
     }
 }
 
+/// `2027-02-14 00:00 KST`: in UTC a Korean midnight reads as the day before.
+pub fn korean(moment: Option<Timestamp>) -> String {
+    let moment = moment.and_then(|moment| jiff::Timestamp::from_second(moment.seconds).ok());
+    moment
+        .map(|moment| jiff::tz::offset(9).to_datetime(moment).strftime("%Y-%m-%d %H:%M KST").to_string())
+        .unwrap_or_default()
+}
+
+/// As [`both`], and in Korean time.
+pub fn with_korean(moment: Option<Timestamp>) -> String {
+    moment.map(|_| format!("{} = {}", both(moment), korean(moment))).unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -53,6 +66,7 @@ mod tests {
         let moment = Timestamp { seconds: 1_802_530_800, nanos: 7_000_000 };
         assert_eq!(show(Some(moment)), "2027-02-13T15:00:00.007Z");
         assert_eq!(show(None), "");
+        assert_eq!(korean(Some(moment)), "2027-02-14 00:00 KST");
         assert!(relative(Some(Timestamp { seconds: 0, nanos: 0 })).ends_with(" ago"));
     }
 }

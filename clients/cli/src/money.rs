@@ -19,21 +19,12 @@ pub fn grouped(amount: i64) -> String {
 
 /// An amount as people type it: `4500`, `4,500`, `4,500원`, `₩4,500`.
 pub fn parse(text: &str) -> Result<u64, String> {
-    let number = text.trim().trim_start_matches('₩').trim_end_matches('원').trim_end_matches("won").trim();
-    let is_grouped_well = number.split(',').skip(1).all(|group| group.len() == 3);
-    let amount = number.replace(',', "").parse().ok().filter(|_| is_grouped_well);
-    amount.ok_or_else(|| "expected whole won, such as 4500 or 4,500".to_owned())
+    input::number::won(text).ok_or_else(|| "expected whole won, such as 4500 or 4,500".to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn amounts_are_read_as_people_type_them() {
-        assert_eq!(["4500", " 4,500 won", "4,500원", "₩4,500"].map(|text| parse(text).ok()), [Some(4_500); 4]);
-        assert_eq!(["", "45,00", "4.500", "-1"].map(|text| parse(text).ok()), [None; 4]);
-    }
 
     #[test]
     fn thousands_are_set_apart() {

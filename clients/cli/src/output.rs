@@ -30,7 +30,7 @@ pub struct Output {
 impl Output {
     pub fn new(format: Format) -> Self {
         let stdout = std::io::stdout().lock();
-        let colour = std::env::var_os("NO_COLOR").is_none() && stdout.is_terminal();
+        let colour = wants_colour() && stdout.is_terminal();
         Output { format, stdout: std::io::BufWriter::new(stdout), colour }
     }
 
@@ -110,5 +110,22 @@ pub fn remark(format: Format, text: &str) {
     if format == Format::Table {
         // Where stderr is gone, so are the people.
         let _ = writeln!(std::io::stderr(), "{text}");
+    }
+}
+
+/// Whether the user has not turned colours off.
+pub fn wants_colour() -> bool {
+    allows_colour(std::env::var_os("NO_COLOR"))
+}
+
+fn allows_colour(no_color: Option<std::ffi::OsString>) -> bool {
+    no_color.is_none_or(|value| value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_empty_no_color_is_not_set() {
+        assert_eq!([None, Some("".into()), Some("1".into())].map(super::allows_colour), [true, true, false]);
     }
 }

@@ -22,7 +22,7 @@ pub enum Verb {
     },
     /// Says where the money is. Exits with 5 when it does not add up.
     Reconcile {
-        /// As of this moment, in RFC 3339; of the newest that every partition has reached unless said.
+        /// As of this time, or the start of this day (Korean unless it names a zone); of the newest moment that every partition has reached unless said.
         #[arg(long, value_name = "TIME")]
         as_of: Option<String>,
         /// Also what each day changed.
@@ -40,7 +40,7 @@ pub enum Verb {
             long,
             default_value_t = 0,
             hide_default_value = true,
-            value_name = "WON",
+            value_name = "WON", value_parser = money::parse,
             conflicts_with = "not_captured"
         )]
         captured_won: u64,
@@ -151,7 +151,7 @@ fn refund(payment: &Payment) -> Option<&'static str> {
 }
 
 async fn reconcile(context: &mut Context, as_of: Option<String>, days: bool) -> Result<u8, Failure> {
-    let as_of = as_of.map(|text| moment_of(&text)).transpose()?;
+    let as_of = as_of.map(|text| when::resolved("--as-of", &text)).transpose()?;
     let mut report = context.client.reconcile(ReconcileRequest { as_of, ..Default::default() }).await?;
     if !days {
         report.days.clear();
@@ -168,11 +168,6 @@ async fn reconcile(context: &mut Context, as_of: Option<String>, days: bool) -> 
         }
     }
     Ok(if report.difference_won == 0 { 0 } else { failure::PARTIAL })
-}
-
-fn moment_of(text: &str) -> Result<prost_types::Timestamp, Failure> {
-    let wrong = || Failure::usage("--as-of", format!("{text:?} is no moment"), "--as-of 2027-02-13T15:00:00Z");
-    when::moment("--as-of", text)?.ok_or_else(wrong)
 }
 
 fn table(report: &ReconcileResponse) -> Table {
@@ -226,16 +221,5 @@ mod tests {
         let lines: Vec<_> = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).collect();
         assert_eq!(lines[1], ["2027-02-14", "4,500", "0", "0", "-4,500", "9,000", "0"]);
         assert_eq!(lines[2], ["in", "all", "4,500", "0", "0", "-4,500", "9,000", "0"]);
-    }
-
-    #[test]
-    fn a_moment_is_asked_for_by_its_flag() {
-        assert!(moment_of("2027-02-13T15:00:00Z").is_ok());
-        for text in ["", "yesterday", "2027-02-14"] {
-            let error = moment_of(text).expect_err("no moment");
-            assert!(error.message().starts_with("--as-of"), "{}", error.message());
-        }
-        let error = moment_of("2027-02-13T15:00:00.0001Z").expect_err("too fine");
-        assert!(error.message().starts_with("--as-of"), "{}", error.message());
     }
 }

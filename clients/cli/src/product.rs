@@ -40,11 +40,11 @@ pub struct PutOptions {
     #[arg(long)]
     brand: String,
     /// In won.
-    #[arg(long, value_name = "WON")]
+    #[arg(long, value_name = "WON", value_parser = money::parse)]
     price: u64,
     /// Days a gift of it can be used, the day it is sent not counted; 30 unless said.
-    #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "DAYS")]
-    valid_days: u32,
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..=3_653))]
+    valid_days: Option<u32>,
     /// A picture, https://.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "URL")]
     image_url: String,
@@ -54,9 +54,9 @@ pub struct PutOptions {
     /// It cannot be given for now.
     #[arg(long)]
     off_sale: bool,
-    /// Days before its end on which the recipient is reminded, falling; 3,1 unless said.
-    #[arg(long, value_delimiter = ',', value_name = "DAYS")]
-    remind_days: Vec<u32>,
+    /// Days before its end on which the recipient is reminded, falling; 3,1 unless said, "" for none.
+    #[arg(long, value_name = "DAYS", value_parser = days)]
+    remind_days: Vec<Days>,
     /// Hour of those days where the recipient is, 0 to 23; 10 unless said.
     #[arg(long, value_name = "HOUR")]
     remind_hour: Option<u32>,
@@ -104,6 +104,15 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     Ok(0)
 }
 
+/// One value of `--remind-days`.
+type Days = Vec<u32>;
+
+fn days(text: &str) -> Result<Days, &'static str> {
+    let text = input::text::plain(text);
+    let days = text.split([',', ' ']).filter(|day| !day.is_empty());
+    days.map(|day| day.parse().map_err(|_| "expected numbers of days such as 3,1")).collect()
+}
+
 fn request(options: PutOptions) -> PutProductRequest {
     let code_form = match options.code_form {
         Form::Base32 => CodeForm::Base32,
@@ -115,11 +124,15 @@ fn request(options: PutOptions) -> PutProductRequest {
         name: options.name,
         brand: options.brand,
         price_won: options.price,
-        valid_days: options.valid_days,
+        valid_days: options.valid_days.unwrap_or_default(),
         image_url: options.image_url,
         code_form: code_form.into(),
         on_sale: !options.off_sale,
-        remind_days: options.remind_days,
+        remind_days: if options.remind_days == [Days::new()] {
+            vec![proto::NONE]
+        } else {
+            options.remind_days.concat()
+        },
         remind_hour: options.remind_hour,
     };
     PutProductRequest { product: Some(product), expected_version: options.expected, ..Default::default() }

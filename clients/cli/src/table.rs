@@ -35,19 +35,15 @@ pub fn clean(text: &str) -> String {
 
 /// At most `columns` wide; what is cut off is marked.
 pub fn cut(text: &str, columns: usize) -> String {
-    let mut kept = String::new();
-    for c in text.chars() {
-        kept.push(c);
-        if kept.width() > columns {
-            kept.pop();
-            while kept.width() + 1 > columns {
-                kept.pop();
-            }
-            kept.push('…');
-            break;
-        }
+    if text.width() <= columns {
+        return text.to_owned();
     }
-    kept
+    let mut used = 0;
+    let fits = |character: &&str| {
+        used += character.width();
+        used < columns
+    };
+    input::text::characters(text).take_while(fits).chain(["…"]).collect()
 }
 
 impl fmt::Display for Table {

@@ -109,7 +109,7 @@ impl Update {
             initial_backoff: self.initial_backoff.map(duration::proto),
             max_backoff: self.max_backoff.map(duration::proto),
             multiplier_percent: self.multiplier.unwrap_or(0),
-            jitter_percent: self.jitter.unwrap_or(0),
+            jitter_percent: self.jitter.map_or(0, |percent| if percent == 0 { proto::NONE } else { percent }),
         });
         UpdateTopicRequest {
             name: self.name,

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use clap::Args;
-use jiff::civil;
 use prost_types::Timestamp;
 use proto::v1::{LocalTime, LocalTimePolicy, When, when};
 
 use crate::duration;
 use crate::failure::Failure;
+
+const EXAMPLES: &str = "\"2027-02-14T00:00 Asia/Seoul\" or 2027-02-13T15:00:00Z";
 
 /// `--at` or `--in`.
 #[derive(Args, Debug, Default)]
@@ -94,54 +95,41 @@ pub fn with_zone(argument: &str, text: &str) -> Result<when::When, Failure> {
 
 /// Reads what `argument` was given: a moment, or a local time whose zone may be left out.
 pub fn moment_or_local(argument: &str, text: &str) -> Result<when::When, Failure> {
-    let text = text.trim();
-    if let Some(moment) = moment(argument, text)? {
+    if let Some(moment) = moment(text) {
         return Ok(when::When::At(moment));
     }
-    let refuse =
-        |message: String| Failure::usage(argument, message, "\"2027-02-14T00:00 Asia/Seoul\" or 2027-02-13T15:00:00Z");
-    // "2027-02-14T00:00[Asia/Seoul]" is RFC 9557 without an offset.
-    let bracketed = text.strip_suffix(']').and_then(|text| text.split_once('['));
-    let (date_time, zone) = match bracketed {
-        Some(parts) => parts,
-        None => match text.rsplit_once(char::is_whitespace) {
-            // The last word is a zone, unless it is the time of a date.
-            Some((date_time, zone)) if zone.starts_with(|c: char| c.is_ascii_alphabetic()) => (date_time, zone),
-            _ => (text, ""),
-        },
-    };
-    let date_time = civil_text(date_time.trim())
-        .ok_or_else(|| refuse(format!("{text:?} is neither a moment nor a local time with its zone")))?;
-    Ok(when::When::Local(LocalTime { date_time, time_zone: zone.to_owned(), ..LocalTime::default() }))
+    let (date_time, time_zone) = local(argument, text)?;
+    Ok(when::When::Local(LocalTime { date_time, time_zone, ..LocalTime::default() }))
 }
 
-/// A moment with an offset; `None` when it is something else. What is wrong is said of `argument`.
-pub fn moment(argument: &str, text: &str) -> Result<Option<Timestamp>, Failure> {
-    let Ok(moment) = text.parse::<jiff::Timestamp>() else {
-        return Ok(None);
-    };
-    let nanos = moment.as_nanosecond();
-    if nanos % 1_000_000 != 0 {
-        let hint = format!("{moment:.3}");
-        return Err(Failure::usage(argument, format!("{text:?} is finer than a millisecond"), hint));
+/// For calls that take moments only: a local time is resolved here, and is Korean unless it names a zone.
+pub fn resolved(argument: &str, text: &str) -> Result<Timestamp, Failure> {
+    if let Some(moment) = moment(text) {
+        return Ok(moment);
     }
-    let seconds = i64::try_from(nanos.div_euclid(1_000_000_000));
-    let rest = i32::try_from(nanos.rem_euclid(1_000_000_000));
-    match (seconds, rest) {
-        (Ok(seconds), Ok(nanos)) => Ok(Some(Timestamp { seconds, nanos })),
-        _ => Ok(None),
-    }
+    let (date_time, name) = local(argument, text)?;
+    let zone = input::time::zone(if name.is_empty() { input::time::HOME } else { &name });
+    let zone = zone.ok_or_else(|| Failure::usage(argument, format!("no time zone is called {name:?}"), EXAMPLES))?;
+    let found = input::time::date_time(&date_time).and_then(|time| zone.to_timestamp(time).ok());
+    found
+        .and_then(whole_millisecond)
+        .ok_or_else(|| Failure::usage(argument, format!("{text:?} is too far away"), EXAMPLES))
 }
 
-/// A local date and time in the protocol's form. A date alone means its first minute.
-fn civil_text(text: &str) -> Option<String> {
-    if text.len() == 10
-        && let Ok(date) = text.parse::<civil::Date>()
-    {
-        return Some(format!("{date}T00:00"));
-    }
-    let text = text.replacen(' ', "T", 1);
-    text.parse::<civil::DateTime>().ok().map(|_| text)
+fn local(argument: &str, text: &str) -> Result<(String, String), Failure> {
+    let message = || format!("expected a day such as 2027-02-14, with or without a time such as 09:30, got {text:?}");
+    input::time::local(text).ok_or_else(|| Failure::usage(argument, message(), EXAMPLES))
+}
+
+/// A moment with an offset; `None` when it is something else.
+pub fn moment(text: &str) -> Option<Timestamp> {
+    input::time::moment(text).and_then(whole_millisecond)
+}
+
+/// Rounded up, as the server does: nothing is early.
+fn whole_millisecond(moment: jiff::Timestamp) -> Option<Timestamp> {
+    let up = jiff::TimestampRound::new().smallest(jiff::Unit::Millisecond).mode(jiff::RoundMode::Ceil);
+    Some(std::time::SystemTime::from(moment.round(up).ok()?).into())
 }
 
 #[cfg(test)]
@@ -171,10 +159,23 @@ mod tests {
 
     #[test]
     fn moments_are_moments() {
-        for text in ["2027-02-13T15:00:00Z", "2027-02-14T00:00:00+09:00", "2027-02-14T00:00+09:00"] {
+        for text in [
+            "2027-02-13T15:00:00Z",
+            "2027-02-14T00:00:00+09:00",
+            "2027-02-14T00:00+09:00",
+            "2027-02-13T14:59:59.999001Z",
+        ] {
             let Ok(when::When::At(moment)) = at(text) else { panic!("{text}") };
             assert_eq!((moment.seconds, moment.nanos), (1_802_530_800, 0), "{text}");
         }
+    }
+
+    #[test]
+    fn a_day_is_korean_unless_it_names_a_zone() {
+        for text in ["2027-02-14", "2027-02-14 Asia/Seoul", "2027-02-13 24:00", "2027-02-13 10:00 America/New_York"] {
+            assert_eq!(resolved("--as-of", text).ok(), moment("2027-02-13T15:00:00Z"), "{text}");
+        }
+        assert!(resolved("--as-of", "2027-02-14 09:00 PM").is_err());
     }
 
     #[test]
@@ -182,8 +183,17 @@ mod tests {
         let error = at("2027-02-14T00:00").expect_err("no zone").to_json();
         assert!(error["message"].as_str().is_some_and(|text| text.contains("names no time zone")));
         assert!(error["try"].as_str().is_some_and(|text| text.contains("2027-02-14T00:00 Asia/Seoul")));
-        for text in ["", "tomorrow", "2027-13-01 Asia/Seoul", "2027-02-30T00:00 UTC", "2027-02-13T15:00:00.0001Z"] {
-            assert!(at(text).is_err(), "{text}");
+        for text in [
+            "",
+            "tomorrow",
+            "2027-13-01 Asia/Seoul",
+            "2027-02-30T00:00 UTC",
+            "2027/02/14",
+            "2027. 2. 14.",
+            "2027-02-14 오전 9시",
+            "2027-02-14 9:30",
+        ] {
+            assert!(at(text).expect_err(text).message().contains("a day such as 2027-02-14"), "{text}");
         }
     }
 }

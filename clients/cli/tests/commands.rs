@@ -45,10 +45,15 @@ fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).expect("output is text")
 }
 
-fn fed(args: &[&str], stdin: &str) -> Output {
+/// As Windows PowerShell saves it.
+fn utf16(text: &str) -> Vec<u8> {
+    format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+fn fed(args: &[&str], stdin: impl AsRef<[u8]>) -> Output {
     let mut child =
         bosingak(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
-    child.stdin.take().expect("a pipe").write_all(stdin.as_bytes()).expect("it reads");
+    child.stdin.take().expect("a pipe").write_all(stdin.as_ref()).expect("it reads");
     child.wait_with_output().expect("it ends")
 }
 
@@ -287,7 +292,7 @@ fn exit_codes_tell_what_kind_of_failure_it_was() {
         (&["trigger", "schedule", "--topic", "t", "--in", "5"], 2, "no length of time"),
         (&["dead-letter", "drop", "x"], 2, "try: the same with --yes"),
         (&["gift", "cancel", "moved"], 4, "VERSION_MISMATCH"),
-        (&["gift", "edit", "gift-1"], 2, "say what is to be another"),
+        (&["gift", "edit", "gift-1"], 2, "say what to change"),
         (&["gift", "edit", "gift-1", "--at", "tomorrow"], 2, "--at: "),
         (&["gift", "open", "/"], 2, "LINK: expected a link"),
         (&["gift", "resolve", "gift-1", "--operator", "lee", "--yes"], 2, "--sent"),
@@ -359,7 +364,7 @@ fn a_terminal_proves_who_it_is_with_what_was_printed() {
     assert_eq!(text(&added.stdout), format!("{}\n", fake::shops::SECRET));
     assert!(text(&added.stderr).contains("not shown again"), "{}", text(&added.stderr));
     let file = tempfile::NamedTempFile::new().expect("a file");
-    std::fs::write(file.path(), &added.stdout).expect("written");
+    std::fs::write(file.path(), utf16(text(&added.stdout))).expect("written");
     let redeem = ["gift", "redeem", "digits", "--shop", "jongno", "--terminal", "till-1"];
     let path = file.path().to_str().expect("text");
     let by_file = run(&[&redeem[..], &["--terminal-secret-file", path]].concat());
@@ -412,9 +417,44 @@ fn batches_come_from_standard_input_and_fail_in_part() {
     assert!(text(&typo.stderr).contains("line 2: "), "{}", text(&typo.stderr));
     assert!(typo.stdout.is_empty(), "nothing was sent");
 
-    let cancelled = fed(&["trigger", "cancel", "-", "-o", "json"], "a\n\nb\n");
+    let cancelled = fed(&["trigger", "cancel", "-", "-o", "json"], utf16("a\n\nb\n"));
     let results: Value = serde_json::from_slice(&cancelled.stdout).expect("it is JSON");
     assert_eq!(results["results"].as_array().map(Vec::len), Some(2));
+}
+
+#[test]
+fn a_batch_is_read_as_it_was_saved() {
+    let line = "{\"topic\":\"t\", \"id\":\"a\", \"at\":null, \"in\":\"5m\"}\n";
+    let cp949 = b"{\"topic\":\"t\",\"id\":\"a\",\"in\":\"5m\",\"payloadText\":\"\xb0\xa1\"}\r".to_vec();
+    for saved in [utf16(line), format!("\u{feff}{line}\u{200b}\n").into(), line.replace(' ', "\u{a0}").into(), cp949] {
+        let output = fed(&["trigger", "schedule", "--batch", "-"], saved);
+        assert!(text(&output.stdout).starts_with("a is due"), "{}", text(&output.stderr));
+    }
+}
+
+#[test]
+fn a_product_is_read_as_it_is_typed() {
+    let put = |option, value| {
+        run(&["product", "put", "tea", "--name=차", "--brand=별", "--price=4,500원", "-ojson", option, value])
+    };
+    for (typed, days) in [("3, 1", vec![3, 1]), ("", vec![proto::NONE])] {
+        let sent: Value = serde_json::from_slice(&put("--remind-days", typed).stdout).expect("it is JSON");
+        assert_eq!((&sent["priceWon"], &sent["remindDays"]), (&"4500".into(), &days.into()));
+    }
+    assert_eq!(put("--valid-days", "0").status.code(), Some(2));
+}
+
+#[test]
+fn a_receiver_on_this_machine_is_called_without_the_proxy() {
+    // It is both, and tells them apart by the request: a proxy gets the whole URL.
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}/", listener.local_addr().expect("bound"));
+    let mut command = bosingak(&["executor", "run", "--topic", "t", "--http", &url]);
+    let mut child =
+        command.env("HTTP_PROXY", &url).env_remove("NO_PROXY").env_remove("no_proxy").spawn().expect("it starts");
+    let first = std::io::BufReader::new(listener.accept().expect("a call").0).lines().next();
+    child.kill().and_then(|()| child.wait()).expect("it ends");
+    assert_eq!(first.expect("a line").expect("text"), "POST / HTTP/1.1");
 }
 
 #[test]

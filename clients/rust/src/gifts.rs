@@ -5,7 +5,7 @@ use proto::gift::v1::{
     AcceptGiftRequest, AcceptGiftResponse, CancelGiftRequest, CancelGiftResponse, EditGiftRequest, EditGiftResponse,
     GetGiftRequest, Gift, ListAttentionRequest, ListAttentionResponse, ListGiftsRequest, ListGiftsResponse,
     OpenGiftRequest, OpenGiftResponse, RedeemGiftRequest, RedeemGiftResponse, ReserveRequest, ReserveResponse,
-    ResolveGiftRequest, TransferGiftRequest, WatchGiftRequest,
+    ResolveGiftRequest, SearchGiftsRequest, TransferGiftRequest, WatchGiftRequest,
 };
 
 use crate::call::Client;
@@ -38,6 +38,20 @@ impl Client {
                 let page = client.list_gifts(request.clone()).await?;
                 let token = page.next_page_token;
                 let next = ListGiftsRequest { page_token: token.clone(), ..request };
+                Ok((page.gifts, (!token.is_empty()).then_some(next)))
+            }
+        })
+    }
+
+    /// All gifts that meet the conditions, over all pages.
+    pub fn search_all_gifts(&self, request: SearchGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
+        let client = self.clone();
+        crate::pages::items(request, move |request| {
+            let client = client.clone();
+            async move {
+                let page = client.send(request.clone()).await?;
+                let token = page.next_page_token;
+                let next = SearchGiftsRequest { page_token: token.clone(), ..request };
                 Ok((page.gifts, (!token.is_empty()).then_some(next)))
             }
         })

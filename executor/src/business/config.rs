@@ -190,7 +190,7 @@ impl Config {
     /// When it cannot be read, is no TOML, or has a setting that is not known: its name and place.
     pub fn read(path: &Path) -> Result<Self, Error> {
         let text =
-            std::fs::read_to_string(path).map_err(|error| Error::new(path.display().to_string(), error.to_string()))?;
+            input::file::read(path).map_err(|error| Error::new(path.display().to_string(), error.to_string()))?;
         let mut config = Config::parse(&text)?;
         config.directory = path.parent().unwrap_or(Path::new("")).to_owned();
         Ok(config)
@@ -202,7 +202,7 @@ impl Config {
     ///
     /// As those of [`Config::read`].
     pub fn parse(text: &str) -> Result<Self, Error> {
-        toml::from_str(text)
+        input::file::parse(text, |text| toml::from_str(text))
             .map_err(|error: toml::de::Error| Error::new("settings", error.to_string().trim().to_owned()))
     }
 

@@ -30,7 +30,7 @@ pub(super) fn language(party: &Party) -> Language {
 /// The zone of a person, Korea's when there is none of that name.
 pub(super) fn zone(party: &Party) -> TimeZone {
     let name = if party.time_zone.is_empty() { HOME } else { &party.time_zone };
-    TimeZone::get(name).or_else(|_| TimeZone::get(HOME)).unwrap_or(TimeZone::UTC)
+    input::time::zone(name).or_else(|| input::time::zone(HOME)).unwrap_or(TimeZone::UTC)
 }
 
 #[cfg(test)]

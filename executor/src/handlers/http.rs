@@ -56,9 +56,9 @@ impl Http {
     pub fn new(url: &str) -> Result<Self, UrlError> {
         let url: Url = url.parse().map_err(|error| UrlError(format!("{url:?} is no URL: {error}")))?;
         let client = match url.scheme() {
-            "https" => outbound::client(Roots::System),
+            "https" => outbound::client(Roots::System, &url),
             // It may be redirected to https://. Where the system trusts nobody, it can still post in the clear.
-            "http" => outbound::client(Roots::System).or_else(|_| outbound::client(Roots::Nobody)),
+            "http" => outbound::client(Roots::System, &url).or_else(|_| outbound::client(Roots::Nobody, &url)),
             other => return Err(UrlError(format!("http:// or https:// expected, got {other}:"))),
         };
         Http::with(client.map_err(UrlError)?, url)

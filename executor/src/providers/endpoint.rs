@@ -71,7 +71,7 @@ impl Endpoint {
             (None, "https") => Roots::System,
             (None, _) => Roots::Nobody,
         };
-        let client = outbound::client(roots).map_err(|message| Error::new("ca_file", message))?;
+        let client = outbound::client(roots, &base).map_err(|message| Error::new("ca_file", message))?;
         let client = client
             .connect_timeout(config.timeout / 2)
             .timeout(config.timeout)

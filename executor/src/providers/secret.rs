@@ -25,16 +25,13 @@ impl Secret {
         if size > SECRET_BYTES_MAX {
             return Err(wrong(&format!("{size} bytes; at most {SECRET_BYTES_MAX} expected of a file with a secret")));
         }
-        let bytes = std::fs::read(path).map_err(|error| wrong(&error.to_string()))?;
-        let text = bytes.trim_ascii();
+        let text = input::file::read(path).map_err(|error| wrong(&error.to_string()))?;
+        let text = text.trim();
         if text.is_empty() {
             return Err(wrong("a secret expected, and the file is empty"));
         }
-        let is_plain = |byte: &u8| matches!(byte, b' '..=b'~' | b'\n' | b'\r');
-        match std::str::from_utf8(text) {
-            Ok(plain) if text.iter().all(is_plain) => Ok(Secret(plain.to_owned())),
-            _ => Err(wrong("printable ASCII expected, without a byte order mark")),
-        }
+        let is_plain = text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\n'));
+        if is_plain { Ok(Secret(text.to_owned())) } else { Err(wrong("printable ASCII expected")) }
     }
 
     /// The secret itself, to be sent and never to be shown.
@@ -61,15 +58,15 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_line_is_no_part_of_it() {
-        let secret = read(b"test_sk_1\n").expect("a secret");
+    fn what_an_editor_adds_is_no_part_of_it() {
+        let secret = read("\u{feff}test_sk_1\u{a0}\r\n".as_bytes()).expect("a secret");
         assert_eq!(secret.expose(), "test_sk_1");
         assert_eq!(format!("{secret:?}"), "Secret(…)");
     }
 
     #[test]
     fn what_is_no_secret_is_refused_without_being_told() {
-        for bytes in [&b""[..], b" \n", "\u{feff}test_sk_1".as_bytes(), b"test\0sk", b"\xff\xfe", "열쇠".as_bytes()] {
+        for bytes in [&b""[..], b" \n", b"test\0sk", b"\xff\xfe", "열쇠".as_bytes()] {
             let error = read(bytes).expect_err("no secret");
             assert_eq!(error.field, "secret_key_file");
             assert!(!error.message.contains("sk"), "{error}");

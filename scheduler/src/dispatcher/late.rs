@@ -110,6 +110,8 @@ pub struct FirstDelivery {
 pub fn cause_of_late_delivery(facts: &FirstDelivery) -> (LateCause, &'static str) {
     let FirstDelivery { due, fired, delivered, silence, behind, waited } = *facts;
     let fired = fired.clamp(due, delivered.max(due));
+    // A leader would not have fired it during a pause either.
+    let silence = if behind == Some(Cause::Paused) { (silence.0.max(fired), silence.1) } else { silence };
     let led = |from: Timestamp, to: Timestamp| to.since(from).as_millis() - overlap((from, to), silence).as_millis();
     let firing = match behind {
         Some(Cause::Paused) => (LateCause::RateLimit, "paused"),

@@ -250,7 +250,12 @@ impl Dispatcher {
                 session.topics.push(id);
             }
         }
-        let lane = |class| Lane::new(LaneId::new(id, class));
+        let behind = topic.settings.paused.then_some(Cause::Paused);
+        let lane = |class| {
+            let mut lane = Lane::new(LaneId::new(id, class));
+            lane.behind = behind;
+            lane
+        };
         let state = TopicState {
             info: Arc::new(topic),
             namespace,

@@ -44,6 +44,10 @@ impl Step<'_, '_> {
             let oldest_due = Timestamp::from_millis(sweep.oldest_due_ms);
             self.overlay.delete_range(&keys::fired(Timestamp::MIN), &keys::fired(oldest_due));
             meta.sweep = None;
+            if self.level >= LEVEL_CORRECTED {
+                let from = oldest_due.max(Timestamp::from_millis(meta.thinned_ms));
+                meta.thinned_ms = self.thin_fired(from)?.as_millis();
+            }
         }
         Ok(())
     }
@@ -91,7 +95,7 @@ impl Step<'_, '_> {
             if lane.class() == Class::High {
                 budget = budget.saturating_sub(self.note_idle(lane.topic())? * SEEK_COST);
             }
-            if let Some(due) = self.first_due(lane)? {
+            if let Some(due) = self.first_due(lane, Timestamp::MIN)? {
                 sweep.oldest_due_ms = sweep.oldest_due_ms.min(due.as_millis());
             }
             if !self.forget_runs(lane, &mut budget)? {
@@ -113,10 +117,10 @@ impl Step<'_, '_> {
         self.topics.topic(lane.topic()).map(|_| lane)
     }
 
-    /// When the first row of a lane is due.
-    fn first_due(&self, lane: LaneId) -> Result<Option<Timestamp>, StoreError> {
+    /// When the first row of a lane is due, of those due at `from` or later.
+    pub(super) fn first_due(&self, lane: LaneId, from: Timestamp) -> Result<Option<Timestamp>, StoreError> {
         let mut first = None;
-        let from = keys::due(lane, self.topics.lane(lane).floor);
+        let from = keys::due(lane, self.topics.lane(lane).floor.max(Position { due: from, ..Position::MIN }));
         self.overlay.scan(&from, &keys::lane_end(keys::DUE, lane), &mut |key, _| {
             first = keys::position_of(key).map(|position| position.due);
             ControlFlow::Break(())

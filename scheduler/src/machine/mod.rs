@@ -12,6 +12,7 @@ mod reschedule;
 mod run;
 mod schedule;
 mod step;
+mod thin;
 mod topic;
 mod topic_numbers;
 

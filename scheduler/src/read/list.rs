@@ -44,6 +44,8 @@ pub struct ListQuery {
     pub limit: usize,
     /// Bytes after which a page ends, at least one trigger on it.
     pub bytes: usize,
+    /// Retention is judged at this moment, if it is later than the watermark.
+    pub present: Timestamp,
 }
 
 /// Where a list goes on: after this place.
@@ -100,6 +102,7 @@ impl Default for ListQuery {
             labels: Vec::new(),
             limit: 100,
             bytes: usize::MAX,
+            present: Timestamp::MIN,
         }
     }
 }
@@ -146,8 +149,13 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
                 Some(cursor) if lane == cursor.lane => cursor.position.next().max(query.first(lane)),
                 _ => query.first(lane),
             };
+            // Many short lanes count like one long one. No trigger stands at the first position.
+            if rows >= ROWS_MAX {
+                page.next = Some(Cursor { lane, position: Position::MIN });
+                return Ok(page);
+            }
             loop {
-                let chunk = Chunk::read(store, topic, lane, watermark, from)?;
+                let chunk = Chunk::read(store, topic, lane, watermark, query.present.max(watermark), from)?;
                 rows += chunk.rows.max(1);
                 for (position, view) in chunk.views {
                     if query.is_past(lane, position) {
@@ -254,6 +262,7 @@ impl Chunk {
         topic: &Topic,
         lane: LaneId,
         watermark: Timestamp,
+        present: Timestamp,
         from: Position,
     ) -> Result<Self, StoreError> {
         let mut found: BTreeMap<Position, Found> = BTreeMap::new();
@@ -277,7 +286,7 @@ impl Chunk {
             if end.is_some_and(|end| position > end) {
                 break;
             }
-            if let Some(view) = found.view(store, topic, lane, marks, watermark, position, &mut facts)? {
+            if let Some(view) = found.view(store, topic, lane, marks, watermark, present, position, &mut facts)? {
                 views.insert(position, view);
             }
         }
@@ -294,6 +303,7 @@ impl Found {
         lane: LaneId,
         marks: Lane,
         watermark: Timestamp,
+        present: Timestamp,
         position: Position,
         facts: &mut FiredFacts<'_>,
     ) -> Result<Option<TriggerView>, StoreError> {
@@ -314,7 +324,7 @@ impl Found {
                 assemble(topic, &id, lane, position, created, Some(trigger), receipt).map(Some)
             }
             Found::Run { id, visible_until, receipt } => {
-                if visible_until <= watermark {
+                if visible_until <= present {
                     return Ok(None);
                 }
                 assemble(topic, &id, lane, position, Timestamp::MIN, None, receipt).map(Some)
@@ -324,7 +334,7 @@ impl Found {
                 let Some(record) = store.get(&keys::id(IdHash::of(&topic.namespace, id)))? else { return Ok(None) };
                 let record = IdRecord::decode(&record)?;
                 // The id may have been used again.
-                let same = record.position.generation == position.generation && record.visible_until > watermark;
+                let same = record.position.generation == position.generation && record.visible_until > present;
                 let Some(stored) = record.tail.ended.as_ref().filter(|_| same) else { return Ok(None) };
                 assemble(topic, id, lane, position, record.created, None, stored.receipt()?).map(Some)
             }

@@ -25,7 +25,7 @@ pub use dispatch::{DueRow, DueRows, due_positions, due_rows, ended_positions};
 pub(crate) use dispatch::{all_ended, completed, rows_between};
 pub use held::held_rows;
 pub use list::{Cursor, DeadPage, ListQuery, Page, dead_letters, list};
-pub use view::{TriggerView, get};
+pub use view::{TriggerView, first_reply, get, get_at};
 
 /// Watermark, applied index and the like.
 pub fn status(store: &dyn Read) -> Result<Meta, StoreError> {

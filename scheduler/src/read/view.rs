@@ -3,7 +3,7 @@
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::record::{IdRecord, Trigger, corrupt};
-use crate::reply::{Outcome, Receipt};
+use crate::reply::{Outcome, Receipt, Reply};
 use crate::standing::{self, Facts, Standing};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
@@ -61,12 +61,36 @@ impl TriggerView {
 
 /// A trigger by id, or `None` when there is none or its retention has passed.
 pub fn get(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<TriggerView>, StoreError> {
+    get_at(store, namespace, id, Timestamp::MIN)
+}
+
+/// As [`get`], with retention judged at `present` if that is later than the watermark: on an idle partition no entry moves it.
+pub fn get_at(
+    store: &dyn Read,
+    namespace: &str,
+    id: &str,
+    present: Timestamp,
+) -> Result<Option<TriggerView>, StoreError> {
     let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(None) };
     let record = IdRecord::decode(&value)?;
     let facts = Facts { watermark: status(store)?.watermark(), lane: lane(store, record.lane)?, known: None };
     let Some(standing) = standing::standing(store, facts, &record)? else { return Ok(None) };
+    if matches!(standing, Standing::Completed(_) | Standing::Ended)
+        && present > facts.watermark
+        && standing::standing(store, Facts { watermark: present, ..facts }, &record)?.is_none()
+    {
+        return Ok(None);
+    }
     let Some(topic) = topic(store, record.lane.topic())? else { return Err(corrupt("topic")) };
     view(store, &topic, id, &record, &standing).map(Some)
+}
+
+/// The fingerprint of the request that took an id, and the reply to a repeat of it.
+pub fn first_reply(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<(u64, Reply)>, StoreError> {
+    let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(None) };
+    let record = IdRecord::decode(&value)?;
+    let receipt = standing::first_receipt(&record);
+    Ok(Some((record.fingerprint, Reply::Scheduled { receipt, replayed: true, local: record.tail.local })))
 }
 
 /// The view of a trigger whose standing is known.

@@ -27,6 +27,9 @@ pub struct Meta {
     /// The round of forgetting under way, if one is.
     #[prost(message, optional, tag = "5")]
     pub sweep: Option<Sweep>,
+    /// Where the next round goes on to drop firing facts between triggers that wait; 0: at the oldest.
+    #[prost(uint64, tag = "6")]
+    pub thinned_ms: u64,
 }
 
 /// Where a round of forgetting has come to. It spans entries, so its state is replicated.
@@ -43,7 +46,7 @@ pub struct Sweep {
 impl Meta {
     /// Of a partition that has applied nothing.
     pub fn first() -> Self {
-        Meta { watermark_ms: 0, applied: 0, feature_level: 0, epoch: 1, sweep: None }
+        Meta { watermark_ms: 0, applied: 0, feature_level: 0, epoch: 1, sweep: None, thinned_ms: 0 }
     }
 
     /// Time of the newest entry applied.

@@ -699,3 +699,22 @@ fn ids_do_not_end_faster_than_they_are_forgotten() {
     let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::ENDED).count();
     assert!(kept <= 1_000, "{kept} ids are kept");
 }
+
+/// Triggers that nobody serves keep the moments at which they fired, and no others.
+#[test]
+fn waiting_triggers_keep_only_their_own_firing_facts() {
+    let mut replica = Replica::default();
+    // More than one round looks at, in two lanes.
+    let ids: Vec<String> = (0..600).map(|number| format!("id-{number}")).collect();
+    let waiting = |(id, number): (&String, u32)| {
+        Kind::Schedule(Schedule { priority: number % 2, ..schedule(id, (1_005 + number * 50).into()) })
+    };
+    replica.at(1_000, ids.iter().zip(0..).map(waiting).collect());
+    (1_000..40_000).step_by(10).for_each(|now| drop(replica.at(now, vec![])));
+    let views = |replica: &Replica| ids.iter().map(|id| replica.get(id).unwrap()).collect::<Vec<_>>();
+    let before = views(&replica);
+    (40_000..=3_600_000).step_by(1_000).for_each(|now| drop(replica.at(now, vec![])));
+    let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::FIRED).count();
+    assert!(kept < 900, "{kept} moments are kept");
+    assert_eq!(views(&replica), before);
+}

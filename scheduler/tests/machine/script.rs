@@ -549,6 +549,7 @@ fn list(words: &Words<'_>, store: &dyn Read) -> String {
         labels: label.map(|(key, value)| Label { key: key.into(), value: value.into() }).into_iter().collect(),
         limit: words.number("limit", 100) as usize,
         bytes: words.number("bytes", 1 << 20) as usize,
+        ..ListQuery::default()
     };
     let mut ids = Vec::new();
     let mut after = None;

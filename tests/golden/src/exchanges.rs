@@ -8,7 +8,7 @@ use serde_json::Value;
 /// A file of exchanges, played again one by one: `> ` begins a request, `< ` the answer in JSON below it; other lines are for readers.
 ///
 /// Fields may be added to answers. Nothing may be missing, or say something else. `GOLDEN=write` writes the answers that are missing, and
-/// changes none that are there.
+/// changes none that are there. Where the release was wrong, a line that begins with `! ` has the right answer below the kept one.
 #[derive(Debug)]
 pub struct Exchanges {
     path: PathBuf,
@@ -49,6 +49,7 @@ impl Exchanges {
         let request = self.lines[self.at - 1].clone();
         match self.lines.get(self.at).and_then(|line| line.strip_prefix("< ")) {
             Some(kept) => {
+                let kept = self.lines.get(self.at + 1).and_then(|line| line.strip_prefix("! ")).unwrap_or(kept);
                 let kept = serde_json::from_str(kept).unwrap_or_else(|error| panic!("{request}: {error}"));
                 let wrong = differences(self.any, "", &kept, today);
                 self.wrong.extend(wrong.into_iter().map(|what| format!("{request}\n    {what}")));

@@ -4,6 +4,7 @@ use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
 
 use crate::refusal::Refusal;
+use crate::text;
 
 use super::{Party, Reserve};
 
@@ -15,6 +16,8 @@ pub const SEND_AHEAD_MAX: Delay = Delay::from_days(366);
 pub const EDIT_BEFORE: Delay = Delay::from_secs(3_600);
 /// Unicode scalar values of a message.
 pub const MESSAGE_CHARS_MAX: usize = 500;
+/// Characters of the name of a person.
+pub const NAME_CHARS_MAX: usize = 60;
 
 fn require(holds: bool, field: &str, expected: &str) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(Refusal::invalid(field, expected)) }
@@ -53,7 +56,7 @@ pub(super) fn id(field: &str, id: &str) -> Result<(), Refusal> {
 }
 
 pub(super) fn message(message: &str) -> Result<(), Refusal> {
-    require(message.chars().count() <= MESSAGE_CHARS_MAX, "message", "at most 500 characters")
+    require(text::fits(message, MESSAGE_CHARS_MAX), "message", "at most 500 characters")
 }
 
 pub(super) fn send_at(send_at: u64, now: Timestamp) -> Result<(), Refusal> {
@@ -76,7 +79,7 @@ pub(super) fn local(local: Option<&LocalTime>) -> Result<(), Refusal> {
 pub fn check_party(field: &str, party: &Party) -> Result<(), Refusal> {
     let require = |holds: bool, name: &str, expected: &str| require(holds, &format!("{field}.{name}"), expected);
     require(party.id.len() <= 64, "id", "at most 64 bytes")?;
-    require(party.name.chars().count() <= 60, "name", "at most 60 characters")?;
+    require(text::fits(&party.name, NAME_CHARS_MAX), "name", "at most 60 characters")?;
     require(party.phone.is_empty() || is_e164(&party.phone), "phone", "E.164, such as +821012345678, or none")?;
     require(party.kakao.len() <= 64, "kakao", "at most 64 bytes")?;
     require(party.email.len() <= 254, "email", "at most 254 bytes")?;

@@ -27,7 +27,7 @@ mod untold;
 pub use crate::party::Party;
 pub use crate::secret::Secret;
 pub use address::{is_email, is_phone, is_push_token};
-pub use check::{EDIT_BEFORE, MESSAGE_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party};
+pub use check::{EDIT_BEFORE, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party};
 pub use command::{
     Accept, BeginSend, Cancel, Edit, Expire, Found, Redeem, Remind, Reserve, ResolveSend, SendLater, SendUnknown,
     SendWork, Sent, Transfer, Turn,
@@ -37,7 +37,7 @@ pub(crate) use given_up::given_up;
 pub(crate) use lifetime::{expire, remind};
 pub(crate) use manage::{cancel, edit};
 pub(crate) use owner::Gifts;
-pub use read::{by_code, by_link, get, list_attention, list_of_sender};
+pub use read::{by_code, by_link, get, list, list_attention, list_of_sender};
 pub(crate) use receive::{accept, redeem, transfer};
 pub use record::{Attempt, Draw, Event, Gift, Sending};
 pub(crate) use reserve::reserve;

@@ -43,6 +43,16 @@ fn led_to(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, 
     }
 }
 
+/// At most `max` gifts in the order of their ids, behind the id `after`.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
+    let (_, to) = keys::namespace_range(keys::GIFT, namespace);
+    stored::scan(rows, "gift", &[keys::gift(namespace, after), vec![0]].concat(), &to, max)
+}
+
 /// Gifts of a sender in this partition, the newest first, made before the command with number `before` (0: all): at most `max`.
 ///
 /// # Errors

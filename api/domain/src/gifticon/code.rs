@@ -20,7 +20,9 @@ pub struct Code {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodeError {
     /// Not 16 letters and digits, nor 20 digits.
-    #[error("expected 16 letters and digits, or 20 digits, with or without spaces and hyphens")]
+    #[error(
+        "expected 16 letters and digits, or 20 digits, with or without spaces and hyphens; a last * ~ $ = is part of the code"
+    )]
     Shape,
     /// The last character does not fit the others.
     #[error("expected another last character: a character is wrong, or two are swapped")]

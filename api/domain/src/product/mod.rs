@@ -7,6 +7,11 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::{keys, payment, stored};
 
+/// Characters of its name.
+pub const NAME_CHARS_MAX: usize = 100;
+/// Characters of its brand.
+pub const BRAND_CHARS_MAX: usize = 60;
+
 /// Longest validity of a gifticon, in days: ten years, and within what triggers can be scheduled ahead
 /// ([`scheduler::machine::HORIZON`]) with the rest of the day it is sent on.
 pub const VALID_DAYS_MAX: u32 = 3_650;
@@ -101,8 +106,12 @@ pub fn check(product: &Product) -> Result<(), Refusal> {
     };
     let id = product.id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     require(id && (1..=64).contains(&product.id.len()), "id", "1..64 characters of [A-Za-z0-9._-]")?;
-    require((1..=100).contains(&product.name.chars().count()), "name", "1..100 characters")?;
-    require((1..=60).contains(&product.brand.chars().count()), "brand", "1..60 characters")?;
+    require(!product.name.is_empty() && crate::text::fits(&product.name, NAME_CHARS_MAX), "name", "1..100 characters")?;
+    require(
+        !product.brand.is_empty() && crate::text::fits(&product.brand, BRAND_CHARS_MAX),
+        "brand",
+        "1..60 characters",
+    )?;
     require((1..=payment::WON_MAX).contains(&product.price_won), "price_won", "1..100,000,000")?;
     require((1..=VALID_DAYS_MAX).contains(&product.valid_days), "valid_days", "1..3,650")?;
     let web = product.image_url.is_empty() || product.image_url.starts_with("https://");

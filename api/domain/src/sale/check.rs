@@ -56,8 +56,7 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
         text(&field("id"), &item.id, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
         let is_first = !items[..place].iter().any(|other| other.id == item.id);
         require(is_first, &field("id"), || format!("every id once, got {:?} again", item.id))?;
-        let chars = item.name.chars().count();
-        require(chars <= 100, &field("name"), || format!("at most 100 characters, got {chars}"))?;
+        require(crate::text::fits(&item.name, 100), &field("name"), || "at most 100 characters".into())?;
         check_seats(item, &field("seats"))?;
         check_terms(item, &field(""))?;
         require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))?;

@@ -22,6 +22,9 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::{keys, stored};
 
+/// Characters of its name.
+pub const NAME_CHARS_MAX: usize = 60;
+
 /// A shop.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Shop {
@@ -76,7 +79,7 @@ pub(crate) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutShop) -> Result<
 /// [`Reason::Invalid`](crate::Reason::Invalid).
 pub fn check(id: &str, name: &str) -> Result<(), Refusal> {
     check_id("shop.id", id)?;
-    match (1..=60).contains(&name.chars().count()) {
+    match !name.is_empty() && crate::text::fits(name, NAME_CHARS_MAX) {
         true => Ok(()),
         false => Err(Refusal::invalid("shop.name", "1..60 characters")),
     }

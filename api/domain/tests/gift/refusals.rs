@@ -47,7 +47,7 @@ fn reservations() {
         ("sender", with(&|r| r.sender = None)),
         ("sender.id", with(&|r| r.sender = party(|p| p.id = String::new()))),
         ("sender.id", with(&|r| r.sender = party(|p| p.id = "김".into()))),
-        ("sender.name", with(&|r| r.sender = party(|p| p.name = long(61)))),
+        ("sender.name", with(&|r| r.sender = party(|p| p.name = long(241)))),
         ("recipient", with(&|r| r.recipient = None)),
         ("recipient.phone", with(&|r| r.recipient = party(|p| p.phone = "010-1234-5678".into()))),
         ("recipient.phone", with(&|r| r.recipient = party(|p| p.phone = "+0123456789".into()))),
@@ -59,13 +59,13 @@ fn reservations() {
         ("recipient.push_token", with(&|r| r.recipient = party(|p| p.push_token = "x".repeat(513)))),
         ("recipient.zone", with(&|r| r.recipient = party(|p| p.zone = "x".repeat(65)))),
         ("recipient.language", with(&|r| r.recipient = party(|p| p.language = "x".repeat(17)))),
-        ("message", with(&|r| r.message = long(501))),
+        ("message", with(&|r| r.message = long(2_001))),
         ("local", with(&|r| r.local = local(&"x".repeat(65)))),
         ("send_at", with(&|r| r.send_at = 0)),
         ("product", with(&|r| r.product = None)),
         ("product_id", with(&|r| r.product = made(|p| p.on_sale = false))),
         ("product.id", with(&|r| r.product = made(|p| p.id = "a b".into()))),
-        ("product.name", with(&|r| r.product = made(|p| p.name = long(101)))),
+        ("product.name", with(&|r| r.product = made(|p| p.name = long(401)))),
         ("product.brand", with(&|r| r.product = made(|p| p.brand = String::new()))),
         ("product.price_won", with(&|r| r.product = made(|p| p.price_won = 0))),
         ("product.price_won", with(&|r| r.product = made(|p| p.price_won = payment::WON_MAX + 1))),
@@ -200,4 +200,31 @@ fn products_have_versions() {
         found.into_iter().map(|product| product.id).collect::<Vec<_>>()
     };
     assert_eq!((ids("", 2), ids("b", 9)), (vec!["a".into(), "b".into()], vec!["coffee".into(), "d".into()]));
+}
+
+/// Red when this build takes, at level 1, a text that a node of the first release refuses: their rows would differ.
+#[test]
+fn texts_may_have_more_code_points_from_level_2_on() {
+    for (level, factor, over) in [(1, 1, 0), (1, 1, 1), (2, 4, 0), (2, 4, 1)] {
+        let text = |chars: usize| "가".repeat(chars * factor + over);
+        let named = || Some(Party { name: text(60), ..friend() });
+        let put = |product| Kind::PutProduct(PutProduct { product: Some(product), expected_version: 0 });
+        let mut world = World::at_level(level);
+        world.sent("sent");
+        world.paid("paid");
+        let (link, draw) = (world.link("sent"), Some(world.draw()));
+        for command in [
+            Kind::Reserve(Reserve { sender: party(|one| one.name = text(60)), ..world.reserve("a") }),
+            Kind::Reserve(Reserve { recipient: named(), ..world.reserve("b") }),
+            Kind::Reserve(Reserve { message: text(500), ..world.reserve("c") }),
+            Kind::Reserve(Reserve { product: Some(Product { name: text(100), ..coffee() }), ..world.reserve("d") }),
+            Kind::Edit(Edit { gift: "paid".into(), recipient: named(), ..Edit::default() }),
+            Kind::Edit(Edit { gift: "paid".into(), message: Some(text(500)), ..Edit::default() }),
+            Kind::Transfer(domain::gift::Transfer { link, draw, to: named(), ..Default::default() }),
+            put(Product { brand: text(60), ..coffee() }),
+            Kind::PutShop(domain::shop::PutShop { id: "a".into(), name: text(60), expected_version: 0 }),
+        ] {
+            assert_eq!(world.ask(command.clone()).is_ok(), over == 0, "level {level}: {command:?}");
+        }
+    }
 }

@@ -81,7 +81,7 @@ fn shops_are_made_and_named() {
         ("shop.id", "a b", "x"),
         ("shop.id", "a}b", "x"),
         ("shop.name", "a", ""),
-        ("shop.name", "a", &"가".repeat(61)),
+        ("shop.name", "a", &"가".repeat(241)),
     ] {
         let command = PutShop { id: id.into(), name: name.into(), expected_version: 0 };
         let refusal = world.ask(Kind::PutShop(command)).expect_err(field);

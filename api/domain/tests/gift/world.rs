@@ -510,6 +510,7 @@ pub fn list_all(store: &MemoryStore) -> Vec<TriggerView> {
         labels: Vec::new(),
         limit: 500,
         bytes: 1 << 24,
+        ..ListQuery::default()
     };
     let (mut found, mut after) = (Vec::new(), None);
     loop {

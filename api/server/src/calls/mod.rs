@@ -7,7 +7,6 @@
 mod grpc;
 
 use bytes::Bytes;
-use domain::gifticon;
 use futures::future::BoxFuture;
 use prost::Message;
 use proto::calls::{Place, Request};
@@ -122,7 +121,7 @@ impl Services {
         let partition = match message.place() {
             Place::Record(id) => self.node.partition_of(&namespace, id),
             Place::Code(code) => {
-                let code = gifticon::parse(code).map_err(|error| Error::invalid("code", error.to_string()))?;
+                let code = crate::codes::read(code)?;
                 self.node.partition_of_slot(code.slot)
             }
             Place::Link(token) => self.partition_of_link(&namespace, token)?,

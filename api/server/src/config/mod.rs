@@ -126,6 +126,10 @@ pub struct Config {
     pub gift_link_base: String,
     /// `gift.kakao_directory`.
     pub gift_kakao_directory: Option<PathBuf>,
+    /// `gift.id_length_min`.
+    pub gift_id_length_min: usize,
+    /// `time_zone.database`.
+    pub time_zone_database: Option<PathBuf>,
     /// `gift.page_rate`; `None`: without a limit.
     pub gift_page_rate: Option<NonZeroU32>,
     /// `limits.event_heartbeat`.
@@ -277,6 +281,8 @@ impl Config {
             gift_key_file: path(values, "gift.key_file")?,
             gift_link_base: link_base(values)?,
             gift_kakao_directory: path(values, "gift.kakao_directory")?,
+            gift_id_length_min: values.integer("gift.id_length_min")? as usize,
+            time_zone_database: path(values, "time_zone.database")?,
             gift_page_rate: u32::try_from(values.integer("gift.page_rate")?).ok().and_then(NonZeroU32::new),
             event_heartbeat: values.duration("limits.event_heartbeat")?,
             virtual_clock,
@@ -389,6 +395,18 @@ mod tests {
         let config = Config::check(&values).expect("allowed");
         assert_eq!(config.heartbeat, Duration::from_millis(100));
         assert_eq!(config.partitions, 4);
+    }
+
+    #[test]
+    fn a_file_is_read_as_it_was_saved() {
+        let text = "\u{feff}[node]\r\nid\u{a0}= 2 # 가\r\n";
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for saved in [text.as_bytes(), &utf16, b"[node]\r# \xb0\xa1\rid = 2"] {
+            let (file, mut values) = (tempfile::NamedTempFile::new().expect("a file"), Values::defaults());
+            std::fs::write(&file, saved).expect("written");
+            values.read_file(&file.path().to_string_lossy()).expect("read");
+            assert_eq!(Config::check(&values).expect("allowed").node, 2);
+        }
     }
 
     #[test]

@@ -275,6 +275,12 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "gift.id_length_min",
+        meaning: "shortest id of a new gift. Toss Payments refuses fewer than 6 characters; lower it only for payment executors of your own",
+        kind: Kind::Integer(1, 64),
+        default: "6",
+    },
+    Opt {
         key: "gift.page_rate",
         meaning: "how often in a second one client may ask a node for pages of gifts, over ten seconds; a client is an IPv4 address, or \
                   64 bits of an IPv6 address. 0: as often as it likes",
@@ -300,6 +306,12 @@ pub const OPTIONS: &[Opt] = &[
                   all nodes",
         kind: Kind::Duration(0, 600 * SECOND),
         default: "10s",
+    },
+    Opt {
+        key: "time_zone.database",
+        meaning: "directory of zone data, such as /usr/share/zoneinfo; it is used if it is newer than the built-in data",
+        kind: Kind::Text,
+        default: "",
     },
     Opt {
         key: "late.bound",

@@ -52,15 +52,14 @@ impl Values {
     ///
     /// The file cannot be read, is no TOML, or holds a key that is no option.
     pub fn read_file(&mut self, file: &str) -> Result<(), Error> {
-        let text = std::fs::read_to_string(file)
-            .map_err(|error| Error::File { file: file.into(), reason: error.to_string() })?;
+        let text =
+            input::file::read(file).map_err(|error| Error::File { file: file.into(), reason: error.to_string() })?;
         self.read_text(file, &text)
     }
 
     /// Like [`read_file`](Self::read_file), with the text of the file.
     pub fn read_text(&mut self, file: &str, text: &str) -> Result<(), Error> {
-        let table: toml::Table = text
-            .parse()
+        let table: toml::Table = input::file::parse(text, str::parse)
             .map_err(|error: toml::de::Error| Error::File { file: file.into(), reason: error.to_string() })?;
         let origin = Origin::File(file.into());
         for (section, values) in &table {

@@ -1,12 +1,11 @@
 //! Requests become commands here, checked field by field.
 
-use prost::Message;
 use proto::v1;
 use scheduler::command::{self, TopicSettings, When};
 use scheduler::lane::Class;
-use sha2::{Digest, Sha256};
 
 use super::scalars::{Range, delay_of, moment_of};
+use super::sent::Sent;
 use crate::error::Error;
 use crate::local_time::Zones;
 use crate::validate::Violations;
@@ -22,14 +21,8 @@ const DAY_MS: u64 = 86_400_000;
 pub struct Scheduled {
     /// The command.
     pub command: command::Schedule,
-}
-
-/// The hash of a request as it was sent: what makes a repeat the same request. The id is part of it only when the
-/// caller gave one.
-pub fn fingerprint(request: &v1::ScheduleRequest) -> u64 {
-    // Encoding is canonical: fields in order of number, labels in order of key.
-    let digest = Sha256::digest(request.encode_to_vec());
-    u64::from_le_bytes(digest[..8].try_into().expect("8 of 32 bytes"))
+    /// The request.
+    pub sent: Sent,
 }
 
 /// Checks a Schedule request. `prefix` begins the paths of fields, such as `items[3].`.
@@ -39,7 +32,7 @@ pub fn fingerprint(request: &v1::ScheduleRequest) -> u64 {
 /// [`Error::Invalid`] with everything that is wrong.
 pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<Scheduled, Error> {
     let mut v = Violations::under(prefix);
-    let fingerprint = fingerprint(&request);
+    let sent = Sent::of(&request);
     let namespace = v.namespace("namespace", request.namespace);
     v.not_reserved_namespace("namespace", &namespace);
     let id = if request.id.is_empty() { uuid::Uuid::now_v7().to_string() } else { request.id };
@@ -68,10 +61,10 @@ pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Re
         priority: priority as u32,
         retry,
         skip_when_later_ms,
-        fingerprint,
+        fingerprint: sent.fingerprint(),
         local,
     };
-    v.finish(Scheduled { command })
+    v.finish(Scheduled { command, sent })
 }
 
 /// Checks a Cancel request.
@@ -304,8 +297,8 @@ fn retry_of(v: &mut Violations, field: &str, given: &v1::RetryPolicy) -> command
     v.require(multiplier == 0 || (100..=1_000).contains(&multiplier), &path("multiplier_percent"), || {
         format!("expected 100 to 1000, or 0 for the topic's, got {multiplier}")
     });
-    v.require(given.jitter_percent <= 100, &path("jitter_percent"), || {
-        format!("expected 1 to 100, or 0 for the topic's, got {}", given.jitter_percent)
+    v.require(given.jitter_percent <= 100 || given.jitter_percent == proto::NONE, &path("jitter_percent"), || {
+        format!("expected at most 100, got {}", given.jitter_percent)
     });
     let initial = given.initial_backoff.as_ref().map(|d| delay_of(v, &path("initial_backoff"), d, Range(1, HOUR_MS)));
     let max = given.max_backoff.as_ref().map(|d| delay_of(v, &path("max_backoff"), d, Range(1, DAY_MS)));
@@ -314,8 +307,11 @@ fn retry_of(v: &mut Violations, field: &str, given: &v1::RetryPolicy) -> command
         initial_backoff_ms: initial.map_or(0, |delay| delay.as_millis()),
         max_backoff_ms: max.map_or(0, |delay| delay.as_millis()),
         multiplier_percent: multiplier,
-        // The public field cannot say "none" apart from "unset": 0 leaves it to the topic.
-        jitter_percent_plus_one: if given.jitter_percent == 0 { 0 } else { given.jitter_percent.min(100) + 1 },
+        jitter_percent_plus_one: match given.jitter_percent {
+            0 => 0,
+            proto::NONE => 1,
+            percent => percent.min(100) + 1,
+        },
     }
 }
 
@@ -386,6 +382,7 @@ mod tests {
             when: Some(v1::When { when: Some(v1::when::When::After(prost_types::Duration { seconds, nanos: 0 })) }),
             ..request()
         };
+        let fingerprint = |request: &v1::ScheduleRequest| Sent::of(request).fingerprint();
         assert_eq!(fingerprint(&delayed(5)), fingerprint(&delayed(5)));
         assert_ne!(fingerprint(&delayed(5)), fingerprint(&delayed(6)));
     }

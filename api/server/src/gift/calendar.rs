@@ -72,7 +72,7 @@ mod tests {
 
     #[test]
     fn thirty_days_are_thirty_days_of_the_recipient() {
-        let zones = Zones::system();
+        let zones = Zones::bundled();
         // 00:00 on 14 February in Seoul.
         let sent = at("2027-02-13T15:00:00Z");
         let seoul = moments(&zones, "Asia/Seoul", &product(), sent).expect("moments");
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn a_zone_nobody_knows_is_refused() {
-        let error = moments(&Zones::system(), "Mars/Base", &product(), at("2027-01-01T00:00:00Z"));
+        let error = moments(&Zones::bundled(), "Mars/Base", &product(), at("2027-01-01T00:00:00Z"));
         assert!(error.expect_err("refused").to_string().contains("recipient.time_zone"));
     }
 }

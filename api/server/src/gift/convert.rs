@@ -137,8 +137,7 @@ pub(crate) fn send_time(
         // The recipient's zone was refused already.
         Some(When::Local(local)) if local.time_zone.is_empty() && zone.is_empty() => (0, None),
         Some(When::Local(local)) => {
-            let date_alone = local.date_time.len() == "2027-02-14".len();
-            let date_time = if date_alone { format!("{}T00:00", local.date_time) } else { local.date_time };
+            let date_time = input::time::day(&local.date_time).map_or(local.date_time, |day| format!("{day}T00:00"));
             let zone = if local.time_zone.is_empty() { zone } else { &local.time_zone };
             match zones.resolve(&date_time, zone, local.policy) {
                 Ok(found) => {

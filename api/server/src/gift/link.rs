@@ -35,12 +35,13 @@ pub(crate) fn draw(slot: u16) -> String {
     }
 }
 
-/// Reads what a request has as token: the last part of a link, or its token alone, which is of the namespace that was asked for.
+/// Reads what a request has as token: a link, its last part, or its token alone, which is of the namespace that was asked for.
 ///
 /// # Errors
 ///
 /// [`Error::Domain`]: there is no such link.
 pub(crate) fn token(vault: &Vault, namespace: &str, given: &str) -> Result<Token, Error> {
+    let given = &input::link::token(given);
     let (of, bare) = take_apart(given);
     read(vault, namespace, if of == namespace { bare } else { given })
 }

@@ -5,9 +5,10 @@ use domain::gift::{self, Found, Gift};
 use proto::gift::v1;
 
 use super::receive::drawn;
-use super::reserve::{gift_id, note};
+use super::reserve::gift_id;
 use super::{convert, people};
 use crate::calls::{Anywhere, At, Lead};
+use crate::convert::local_time;
 use crate::error::Error;
 use crate::partition::Partition;
 use crate::product::not_found;
@@ -23,25 +24,6 @@ impl Lead<v1::GetGiftRequest> for Services {
     }
 }
 
-impl Anywhere<v1::ListGiftsRequest> for Services {
-    async fn anywhere(
-        &self,
-        namespace: &str,
-        message: v1::ListGiftsRequest,
-        _: Call,
-    ) -> Result<v1::ListGiftsResponse, Error> {
-        let mut v = Violations::new();
-        v.id("sender_id", &message.sender_id);
-        v.finish(())?;
-        let (gifts, next_page_token) = self.page(message.page_size, &message.page_token, |rows, before, most| {
-            let before = before.parse().unwrap_or_default();
-            let found = gift::list_of_sender(rows, namespace, &message.sender_id, before, most)?.into_iter();
-            Ok(found.map(|gift| (gift.made.to_string(), convert::shown(gift))).collect())
-        })?;
-        Ok(v1::ListGiftsResponse { gifts, next_page_token })
-    }
-}
-
 impl Lead<v1::EditGiftRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
         let setting = self.gifts()?;
@@ -54,11 +36,9 @@ impl Lead<v1::EditGiftRequest> for Services {
         let recipient = message.recipient.map(|given| {
             people::changed(&mut v, "recipient", given, now.recipient().clone(), zones, &setting.directory)
         });
-        if let Some(message) = &message.message {
-            note(&mut v, message);
-        }
+        let words = message.message.map(|given| v.message("message", &given, gift::MESSAGE_CHARS_MAX));
         let zone = recipient.as_ref().map_or(now.recipient().zone.clone(), |recipient| recipient.zone.clone());
-        let (send_at, local) = match message.send {
+        let (send_at, local) = match message.send.or_else(|| same_local_time(&now, &zone)) {
             Some(send) => convert::send_time(&mut v, Some(send), &zone, zones),
             None => (0, None),
         };
@@ -71,7 +51,7 @@ impl Lead<v1::EditGiftRequest> for Services {
             request,
             expected_version: message.expected_version,
             recipient,
-            message: message.message,
+            message: words,
             send_at,
             local,
             sender: message.sender_id,
@@ -80,6 +60,13 @@ impl Lead<v1::EditGiftRequest> for Services {
         let receipt = Some(convert::receipt(at.partition.number(), &reply));
         Ok(v1::EditGiftResponse { gift: reply.gift.map(convert::shown), receipt })
     }
+}
+
+/// A gift for the recipient's midnight is still for their midnight when they turn out to be in another zone.
+fn same_local_time(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
+    let local = gift.local.clone().filter(|local| local.zone == gift.recipient().zone && local.zone != zone)?;
+    let local = proto::v1::LocalTime { time_zone: zone.to_owned(), ..local_time(local) };
+    (gift.state() == gift::State::Reserved).then_some(v1::SendTime { when: Some(v1::send_time::When::Local(local)) })
 }
 
 impl Lead<v1::CancelGiftRequest> for Services {
@@ -121,16 +108,16 @@ impl Anywhere<v1::ListAttentionRequest> for Services {
 impl Lead<v1::ResolveGiftRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::ResolveGiftRequest) -> Result<v1::ResolveGiftResponse, Error> {
         check_id(&message.gift_id)?;
-        let named = (1..=64).contains(&message.operator.chars().count()) && message.operator != "provider";
         let mut v = Violations::new();
-        v.require(named, "operator", || "expected the name of who found out, 1 to 64 characters".into());
+        let by = v.name("operator", &message.operator, 1..=64);
+        v.require(by != "provider", "operator", || "expected the name of who found out".into());
         v.finish(())?;
         let found = if message.was_sent { Found::Sent } else { Found::NotSent };
         let command = Kind::ResolveSend(gift::ResolveSend {
             gift: message.gift_id,
             found: found.into(),
             provider_id: String::new(),
-            by: message.operator,
+            by,
         });
         let reply = self.business(at.partition, at.namespace, command).await?;
         Ok(v1::ResolveGiftResponse { gift: reply.gift.map(convert::shown) })

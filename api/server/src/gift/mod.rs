@@ -4,6 +4,7 @@ mod calendar;
 mod convert;
 mod deliver;
 mod link;
+mod list;
 mod manage;
 mod people;
 mod receive;

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use domain::gift::{Party, is_email, is_phone, is_push_token};
+use domain::gift::{NAME_CHARS_MAX, Party, is_email, is_phone, is_push_token};
+use input::text::plain;
+use input::time::HOME;
 use proto::gift::v1;
 
 use crate::local_time::Zones;
 use crate::validate::Violations;
 
-/// Where people are who do not say so.
-const ZONE: &str = "Asia/Seoul";
-/// What they speak.
+/// What people speak who do not say so.
 const LANGUAGE: &str = "ko";
 
 /// Who has which Kakao id: the id on the left, what messages are addressed to on the right. Cheap to clone.
@@ -28,8 +28,9 @@ impl Directory {
     pub fn open(path: Option<&Path>) -> anyhow::Result<Directory> {
         let Some(path) = path else { return Ok(Directory(None)) };
         let told = |error: String| anyhow::anyhow!("gift.kakao_directory = {}: {error}", path.display());
-        let text = std::fs::read_to_string(path).map_err(|error| told(error.to_string()))?;
-        let entries = toml::from_str(&text).map_err(|error| told(error.to_string()))?;
+        let text = input::file::read(path).map_err(|error| told(error.to_string()))?;
+        let entries =
+            input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| told(error.to_string()))?;
         Ok(Directory(Some(Arc::new(entries))))
     }
 
@@ -47,26 +48,26 @@ pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Z
     let phone = match phone(&given.phone) {
         Some(phone) => phone,
         None => {
-            let expected =
-                "expected a whole number: E.164 such as +821012345678, or one of Korea such as 010-1234-5678";
+            let expected = "expected a Korean number such as 010-1234-5678, with 8 digits after 010, or E.164 such as +821012345678";
             v.push(&path("phone"), expected);
             String::new()
         }
     };
-    let kakao = match given.kakao.as_str() {
+    let kakao = match given.kakao.trim() {
         "" => String::new(),
         id => directory.resolve(id).unwrap_or_else(|expected| {
             v.push(&path("kakao"), expected);
             String::new()
         }),
     };
-    v.require(given.email.is_empty() || is_email(&given.email), &path("email"), || {
-        "expected an address such as kim@example.com, or none".into()
+    let email = email(&given.email).unwrap_or_else(|| {
+        v.push(&path("email"), "expected an address such as kim@example.com, or none");
+        String::new()
     });
     v.require(given.push_token.is_empty() || is_push_token(&given.push_token), &path("push_token"), || {
         "expected at most 512 characters of printable ASCII, or none".into()
     });
-    let zone = if given.time_zone.is_empty() { ZONE } else { &given.time_zone };
+    let zone = if plain(&given.time_zone).is_empty() { HOME } else { &given.time_zone };
     let zone = match zones.zone(zone) {
         Ok((name, _)) => name,
         Err(error) => {
@@ -74,21 +75,16 @@ pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Z
             String::new()
         }
     };
-    let language = match given.language.as_str() {
-        "" => LANGUAGE,
-        "ko" | "en" => &given.language,
-        _ => {
-            v.push(&path("language"), "expected ko or en");
-            ""
-        }
-    };
-    let language = language.to_owned();
+    let language = Some(input::contact::language(&given.language))
+        .filter(|tag| !tag.is_empty())
+        .unwrap_or_else(|| LANGUAGE.into());
+    v.require(matches!(language.as_str(), "ko" | "en"), &path("language"), || "expected ko or en".into());
     let party = Party {
         id: given.id,
-        name: given.name,
+        name: v.name(&path("name"), &given.name, 0..=NAME_CHARS_MAX),
         phone,
         kakao,
-        email: given.email,
+        email,
         push_token: given.push_token,
         zone,
         language,
@@ -109,9 +105,8 @@ pub(crate) fn changed(
     zones: &Zones,
     directory: &Directory,
 ) -> Party {
-    let or = |given: String, known: String| if given.is_empty() { known } else { given };
-    let stays =
-        given.phone.is_empty() && given.kakao.is_empty() && given.email.is_empty() && given.push_token.is_empty();
+    let or = |given: String, known: String| if plain(&given).is_empty() { known } else { given };
+    let stays = [&given.phone, &given.kakao, &given.email, &given.push_token].iter().all(|one| plain(one).is_empty());
     // What was answered is what the directory had found, and no id any more.
     let kakao = if stays || given.kakao == known.kakao { known.kakao } else { String::new() };
     let given = v1::Party {
@@ -130,26 +125,12 @@ pub(crate) fn changed(
 
 /// A phone number in E.164; empty stays empty. Without a country it is one of Korea.
 fn phone(given: &str) -> Option<String> {
-    if given.is_empty() {
-        return Some(String::new());
-    }
-    if !given.chars().all(|c| c.is_ascii_digit() || matches!(c, '+' | ' ' | '-' | '.' | '(' | ')')) {
-        return None;
-    }
-    let digits: String = given.chars().filter(|c| c.is_ascii_digit() || *c == '+').collect();
-    let international = match digits.strip_prefix('+') {
-        // +82 010… is written by many and means +82 10….
-        Some(digits) => match digits.strip_prefix("820") {
-            Some(rest) => format!("82{rest}"),
-            None => digits.to_owned(),
-        },
-        None => {
-            let national = digits.strip_prefix('0').filter(|rest| !rest.starts_with('0'))?;
-            // 9 digits with the zero in Seoul, 10 or 11 elsewhere and of mobile phones.
-            (8..=10).contains(&national.len()).then(|| format!("82{national}"))?
-        }
-    };
-    Some(format!("+{international}")).filter(|phone| is_phone(phone))
+    input::contact::phone(given).filter(|phone| phone.is_empty() || is_phone(phone))
+}
+
+/// An e-mail address that can be written to; empty stays empty.
+fn email(given: &str) -> Option<String> {
+    input::contact::email(given).filter(|email| email.is_empty() || is_email(email))
 }
 
 /// How somebody can be reached, as one line in a form.
@@ -157,16 +138,14 @@ fn phone(given: &str) -> Option<String> {
 pub(crate) enum Contact {
     /// In E.164.
     Phone(String),
-    /// As it was typed.
+    /// In the case in which it was typed.
     Email(String),
 }
 
 /// Reads a phone number or an e-mail address; `None` when it is neither.
 pub(crate) fn contact(typed: &str) -> Option<Contact> {
-    if typed.contains('@') {
-        return is_email(typed).then(|| Contact::Email(typed.to_owned()));
-    }
-    phone(typed).filter(|phone| !phone.is_empty()).map(Contact::Phone)
+    let email = email(typed).filter(|email| !email.is_empty()).map(Contact::Email);
+    email.or_else(|| phone(typed).filter(|phone| !phone.is_empty()).map(Contact::Phone))
 }
 
 /// As the protocol shows it.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::gift::{self, Draw, Gift, Party, State};
-use domain::gifticon::{self, Code, Dice};
+use domain::gifticon::Code;
 use domain::product::CodeForm;
 use domain::{Kind, Reason};
 use proto::gift::v1;
@@ -109,17 +109,23 @@ impl Anywhere<v1::RedeemGiftRequest> for Services {
         call: Call,
     ) -> Result<v1::RedeemGiftResponse, Error> {
         let vault = &self.gifts()?.vault;
-        let message = v1::RedeemGiftRequest { namespace: namespace.to_owned(), ..message };
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
-        v.require((1..=64).contains(&message.shop.chars().count()), "shop", || "expected 1 to 64 characters".into());
-        let code = match gifticon::parse(&message.code) {
+        let (shop, terminal_secret) =
+            (v.name("shop", &message.shop, 1..=64), input::text::plain(&message.terminal_secret));
+        let code = match crate::codes::parse(&message.code) {
             Ok(code) => code,
             Err(error) => {
                 v.push("code", error.to_string());
-                v.finish(())?;
-                return Err(Error::Internal("a wrong code was not refused".into()));
+                return v.finish(v1::RedeemGiftResponse::default());
             }
+        };
+        let message = v1::RedeemGiftRequest {
+            namespace: namespace.to_owned(),
+            code: code.text.clone(),
+            shop,
+            terminal_secret,
+            ..message
         };
         let counted = terminal::check(&mut v, vault, &message, &code);
         v.finish(())?;
@@ -231,7 +237,7 @@ fn nonce_of(vault: &Vault, namespace: &str, gift: &Gift) -> String {
 pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> Draw {
     let slot = routing::slot(namespace, &gift.id);
     let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
-    let code = gifticon::code(form, slot, Dice(rand::random()));
+    let code = crate::codes::draw(form, slot);
     Draw {
         link: Some(link::sealed_token(vault, namespace, &gift.id, &link::draw(slot))),
         code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),

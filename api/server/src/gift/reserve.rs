@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use domain::Kind;
 use domain::gift::{self, Gift, State};
 use domain::payment::{self, Payment, PaymentState};
+use domain::{Kind, Reason, Reply};
 use prost::Message;
 use proto::gift::v1;
 use sha2::{Digest, Sha256};
@@ -26,14 +26,14 @@ impl Lead<v1::ReserveRequest> for Services {
         let At { partition, namespace, call } = at;
         let setting = self.gifts()?;
         let mut v = Violations::new();
-        gift_id(&mut v, &message.gift_id);
+        id_of_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
         v.id("product_id", &message.product_id);
         let sender = message.sender.clone().unwrap_or_default();
         v.id("sender.id", &sender.id);
         let sender = people::party(&mut v, "sender", sender, self.node.zones(), &setting.directory);
         let recipient = message.recipient.clone().unwrap_or_default();
         let recipient = people::party(&mut v, "recipient", recipient, self.node.zones(), &setting.directory);
-        note(&mut v, &message.message);
+        let words = v.message("message", &message.message, gift::MESSAGE_CHARS_MAX);
         let (send_at, local) = convert::send_time(&mut v, message.send.clone(), &recipient.zone, self.node.zones());
         let asked = message.payment.clone().unwrap_or_default();
         v.require(!asked.payment_key.is_empty(), "payment.payment_key", || {
@@ -50,20 +50,20 @@ impl Lead<v1::ReserveRequest> for Services {
             payment_key: asked.payment_key,
             amount_won: asked.amount_won,
         };
-        let command = Kind::Reserve(gift::Reserve {
+        let command = gift::Reserve {
             gift: message.gift_id.clone(),
             sender: Some(sender),
             recipient: Some(recipient),
-            message: message.message.clone(),
+            message: words,
             product: Some(product),
             send_at,
             local,
             fingerprint: fingerprint(&message),
             payment: Some(payment),
-        });
+        };
         // Before it is proposed, so that no change is missed.
         let waiting = partition.feed().records().wait_for(namespace, &gift::watched(&message.gift_id));
-        let reply = self.business(partition, namespace, command).await?;
+        let reply = self.reserve_once(at, command).await?;
         let receipt = convert::receipt(partition.number(), &reply);
         let settled = settled(partition, namespace, &message.gift_id, waiting);
         let waited = tokio::time::timeout(call.left().saturating_sub(ANSWER_MARGIN), settled).await;
@@ -82,6 +82,29 @@ impl Lead<v1::ReserveRequest> for Services {
             replayed: reply.replayed,
         })
     }
+}
+
+impl Services {
+    /// The log knows a repeat by the hash of the request as it was sent. One that is written another way is known by the gift that it asks for.
+    async fn reserve_once(&self, at: At<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
+        let answer = self.business(at.partition, at.namespace, Kind::Reserve(command.clone())).await;
+        if matches!(&answer, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
+            && let (Some(gift), Some(payment)) = read(at.partition, at.namespace, &command.gift)?
+            && asks_for(&command, &gift, &payment)
+        {
+            command.fingerprint = gift.fingerprint;
+            return self.business(at.partition, at.namespace, Kind::Reserve(command)).await;
+        }
+        answer
+    }
+}
+
+fn asks_for(command: &gift::Reserve, gift: &Gift, payment: &Payment) -> bool {
+    let paid = (&payment.payment_key, &payment.order_id, payment.amount_won);
+    (&command.sender, &command.recipient, &command.message, command.send_at)
+        == (&gift.sender, &gift.recipient, &gift.message, gift.send_at)
+        && command.product.as_ref().is_some_and(|product| product.id == gift.product().id)
+        && command.payment.as_ref().is_some_and(|ask| (&ask.payment_key, &ask.order_id, ask.amount_won) == paid)
 }
 
 /// Waits until the payment has come to something, if only to that nobody knows.
@@ -114,15 +137,12 @@ fn fingerprint(request: &v1::ReserveRequest) -> u64 {
 
 /// Checks the id of a gift.
 pub(crate) fn gift_id(v: &mut Violations, id: &str) {
-    let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-    v.require(allowed && (1..=64).contains(&id.len()), "gift_id", || {
-        "expected 1 to 64 characters of [A-Za-z0-9_-]".into()
-    });
+    id_of_length(v, id, 1);
 }
 
-/// Checks the words that go with a gift.
-pub(super) fn note(v: &mut Violations, message: &str) {
-    let count = message.chars().count();
-    let max = gift::MESSAGE_CHARS_MAX;
-    v.require(count <= max, "message", || format!("expected at most {max} characters, got {count}"));
+fn id_of_length(v: &mut Violations, id: &str, min: usize) {
+    let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    v.require(allowed && (min..=64).contains(&id.len()), "gift_id", || {
+        format!("expected {min} to 64 characters of [A-Za-z0-9_-]")
+    });
 }

@@ -3,30 +3,37 @@
 use axum::body::Bytes;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequest, FromRequestParts, Request};
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
 
 use super::problem::Problem;
 
 /// Largest body in bytes: a payload of 64 KiB, every character of it escaped, and some room.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 
-/// A body in JSON. Fields that are not known are refused. An empty body is `{}`.
+/// A body in JSON. An empty body is `{}`.
 ///
 /// The media type has to be JSON, with a body or without: the pages of other sites cannot make a browser send that, and so
 /// cannot change anything here.
-#[derive(Clone, Copy, Debug)]
-pub struct Json<T>(pub T);
+#[derive(Clone, Debug)]
+pub struct Json(pub Map<String, Value>);
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Json<T> {
+impl<S: Send + Sync> FromRequest<S> for Json {
     type Rejection = Problem;
 
     async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
-        if !is_json(request.headers()) {
+        let Some(charset) = json_charset(request.headers()) else {
             let expected = "expected application/json, also where there is no body";
             return Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Type", expected));
+        };
+        // Other values are passed over: some libraries put the character set there.
+        let coding = request.headers().get(CONTENT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        if ["gzip", "deflate", "br", "zstd", "compress"].iter().any(|name| coding.to_ascii_lowercase().contains(name)) {
+            let expected = format!("expected a body without compression, got {coding}");
+            return Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Encoding", expected));
         }
         let body = Bytes::from_request(request, state).await.map_err(|rejection| {
             let status = rejection.status();
@@ -36,23 +43,23 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequest<S> for Json<T> {
             };
             Problem::transport(status, "body", expected)
         })?;
-        let body: &[u8] = if body.trim_ascii().is_empty() { b"{}" } else { &body };
-        // A list would be taken for the fields in their order.
-        if !body.trim_ascii_start().starts_with(b"{") {
-            return Err(Problem::field("body", "expected an object in JSON"));
-        }
-        let mut reader = serde_json::Deserializer::from_slice(body);
-        let value = serde_path_to_error::deserialize(&mut reader)
-            .map_err(|error| wrong("body", error.path(), &error.inner().to_string()))?;
-        reader.end().map_err(|error| Problem::field("body", error.to_string()))?;
-        Ok(Json(value))
+        let text = input::file::in_charset(&body, &charset).ok_or_else(|| {
+            Problem::field(
+                "body",
+                "expected UTF-8; for another encoding say so, as in Content-Type: application/json; charset=euc-kr",
+            )
+        })?;
+        Ok(Json(protojson::object(&text)?))
     }
 }
 
-fn is_json(headers: &HeaderMap) -> bool {
-    let given = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let kind = given.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
-    kind == "application/json" || (kind.starts_with("application/") && kind.ends_with("+json"))
+/// The character set of a body in JSON, empty if none is named. `None`: it is no JSON.
+fn json_charset(headers: &HeaderMap) -> Option<String> {
+    let given = headers.get(CONTENT_TYPE)?.to_str().ok()?.to_ascii_lowercase();
+    let mut parts = given.split(';').map(str::trim);
+    let kind = parts.next()?.strip_prefix("application/")?;
+    let charset = parts.find_map(|part| part.strip_prefix("charset=")).unwrap_or_default();
+    (kind == "json" || kind.ends_with("+json")).then(|| charset.trim_matches('"').to_owned())
 }
 
 /// The part of the address after `?`. Names that are not known are refused; one may be given more than once where the field is

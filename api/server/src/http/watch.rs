@@ -48,8 +48,8 @@ struct Watched {
 ///
 /// Events are called `listed`, `synced` and `changed`, with a WatchResponse as data and the cursor as id: a browser that lost the
 /// connection continues where it was. Whatever ends the stream from this side is told by an event `problem`, with a Problem as
-/// data. A comment comes when nothing else has for a while (`limits.event_heartbeat`). A cursor that is too old is STALE_CURSOR,
-/// 410: begin anew, without it.
+/// data. A comment comes when nothing else has for a while (`limits.event_heartbeat`). With a cursor that is too old the
+/// stream begins anew, with `listed` and `synced`.
 #[utoipa::path(
     get,
     path = "/v1/namespaces/{namespace}/watch",
@@ -81,7 +81,8 @@ async fn watch(
     };
     let place = api.place_to_watch()?;
     let begun = api.services.begin_watch(message).map_err(|error| Problem::from(error).with_fields(of_query))?;
-    begun.check_cursor()?;
+    // An EventSource gives up for good after any other status than 200.
+    let begun = begun.or_anew();
     let path = format!("/v1/namespaces/{}/watch", begun.namespace());
     let events = begun.stream().map(move |event| {
         // It lives as long as the stream does.

@@ -4,8 +4,16 @@ use axum::http::Method;
 use proto::calls::CALLS;
 
 /// Open to everybody: what describes the API, and the pages of gifts, whose links are keys of their own.
-const OPEN: &[&str] =
-    &["/problems", "/problems/{reason}", "/openapi.json", "/docs", "/docs/", "/docs/{*rest}", "/g/{*rest}"];
+const OPEN: &[&str] = &[
+    "/problems",
+    "/problems/{reason}",
+    "/openapi.json",
+    "/docs",
+    "/docs/",
+    "/docs/{*rest}",
+    "//g/{token}",
+    "/g/{*rest}",
+];
 
 const WATCH_PLACE: &str = "/bosingak.sale.v1.SaleService/WatchPlace";
 

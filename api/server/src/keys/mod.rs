@@ -193,9 +193,10 @@ fn bearer(text: &str) -> Option<(&str, &str)> {
 
 fn read(path: &Path) -> anyhow::Result<KeyFile> {
     let wrong = |what: String| anyhow::anyhow!("api.keys_file = {}: {what}", path.display());
-    let text = std::fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
+    let text = input::file::read(path).map_err(|error| wrong(error.to_string()))?;
     // The text may hold secrets: the parser's message quotes the line it stumbled over.
-    let written: WrittenFile = toml::from_str(&text).map_err(|error| wrong(error.message().into()))?;
+    let written: WrittenFile =
+        input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| wrong(error.message().into()))?;
     check(written).map_err(wrong)
 }
 
@@ -246,7 +247,8 @@ mod tests {
             "n".repeat(40),
             hash_of("s3cret")
         );
-        file(&text).expect("right")
+        // As it is when copied from a web page and saved on Windows.
+        file(&format!("\u{feff}{}", text.replace('\n', "\u{a0}\r\n"))).expect("right")
     }
 
     #[test]

@@ -58,6 +58,7 @@ type Rows = (&'static str, &'static [(&'static str, &'static [Role])]);
 /// Who may call which method beside operators and nodes.
 #[rustfmt::skip]
 const METHODS: &[Rows] = &[
+    ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", ALL)]),
     ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", ALL)]),
     ("bosingak.v1.SchedulerService", &[
         ("BatchSchedule", SERVICE), ("ScheduleStream", SERVICE), ("BatchCancel", SERVICE), ("Watch", SERVICE),

@@ -15,7 +15,7 @@ impl Lead<v1::ResolvePaymentRequest> for Services {
         let mut v = Violations::new();
         v.id("id", &message.id);
         found(&mut v, &message);
-        operator(&mut v, &message.operator);
+        let by = operator(&mut v, &message.operator);
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
         let command = Kind::ResolvePayment(payment::Resolve {
@@ -23,7 +23,7 @@ impl Lead<v1::ResolvePaymentRequest> for Services {
             captured: message.was_captured,
             payment_key: message.payment_key,
             captured_won: message.captured_won,
-            by: message.operator,
+            by,
             request,
         });
         Ok(v1::ResolvePaymentResponse { payment: self.decide_payment(at, command).await? })
@@ -34,14 +34,11 @@ impl Lead<v1::ResolveRefundRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::ResolveRefundRequest) -> Result<v1::ResolveRefundResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
-        v.require((1..=payment::NOTE_CHARS_MAX).contains(&message.note.chars().count()), "note", || {
-            format!("expected by which means the money was given back, 1 to {} characters", payment::NOTE_CHARS_MAX)
-        });
-        operator(&mut v, &message.operator);
+        let note = v.name("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
+        let by = operator(&mut v, &message.operator);
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
-        let v1::ResolveRefundRequest { id, note, operator, .. } = message;
-        let command = Kind::ResolveRefund(payment::ResolveRefund { payment: id, note, by: operator, request });
+        let command = Kind::ResolveRefund(payment::ResolveRefund { payment: message.id, note, by, request });
         Ok(v1::ResolveRefundResponse { payment: self.decide_payment(at, command).await? })
     }
 }
@@ -50,11 +47,10 @@ impl Lead<v1::RetryRefundRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::RetryRefundRequest) -> Result<v1::RetryRefundResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
-        operator(&mut v, &message.operator);
+        let by = operator(&mut v, &message.operator);
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
-        let v1::RetryRefundRequest { id, operator, .. } = message;
-        let command = Kind::RetryRefund(payment::RetryRefund { payment: id, by: operator, request });
+        let command = Kind::RetryRefund(payment::RetryRefund { payment: message.id, by, request });
         Ok(v1::RetryRefundResponse { payment: self.decide_payment(at, command).await? })
     }
 }
@@ -76,10 +72,8 @@ fn found(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
     v.require(message.captured_won <= most, "captured_won", || format!("expected at most {most} won"));
 }
 
-fn operator(v: &mut Violations, name: &str) {
-    v.require((1..=payment::NAME_CHARS_MAX).contains(&name.chars().count()), "operator", || {
-        format!("expected the name of who decides, 1 to {} characters", payment::NAME_CHARS_MAX)
-    });
+fn operator(v: &mut Violations, name: &str) -> String {
+    v.name("operator", name, 1..=payment::NAME_CHARS_MAX)
 }
 
 #[cfg(test)]

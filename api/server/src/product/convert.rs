@@ -13,9 +13,10 @@ const REMIND_HOUR: u32 = 10;
 /// As it is stored, with what was left open filled in.
 pub(crate) fn stored(product: v1::Product) -> Product {
     let valid_days = if product.valid_days == 0 { VALID_DAYS } else { product.valid_days };
-    let remind_days = match product.remind_days.is_empty() {
-        true => REMIND_DAYS.into_iter().filter(|days| *days < valid_days).collect(),
-        false => product.remind_days,
+    let remind_days = match product.remind_days[..] {
+        [] => REMIND_DAYS.into_iter().filter(|days| *days < valid_days).collect(),
+        [proto::NONE] => Vec::new(),
+        _ => product.remind_days,
     };
     let code_form = match v1::CodeForm::try_from(product.code_form) {
         Ok(v1::CodeForm::Unspecified | v1::CodeForm::Base32) => CodeForm::Base32.into(),
@@ -54,6 +55,7 @@ pub(crate) fn shown(product: Product) -> v1::Product {
         valid_days: product.valid_days,
         image_url: product.image_url,
         on_sale: product.on_sale,
+
         remind_days: product.remind_days,
         remind_hour: Some(product.remind_hour),
     }

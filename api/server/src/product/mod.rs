@@ -15,7 +15,12 @@ use crate::validate::Violations;
 
 impl Lead<v1::PutProductRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::PutProductRequest) -> Result<v1::PutProductResponse, Error> {
-        let product = convert::stored(message.product.unwrap_or_default());
+        let mut product = convert::stored(message.product.unwrap_or_default());
+        let mut v = Violations::new();
+        product.name = v.name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
+        product.brand = v.name("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
+        product.image_url = product.image_url.trim().to_owned();
+        v.finish(())?;
         product::check(&product).map_err(invalid)?;
         // So that no gift is given whose page cannot show it.
         if !product.image_url.is_empty() {
@@ -69,8 +74,11 @@ impl Services {
             return Ok(found);
         }
         let message = v1::GetProductRequest { namespace: namespace.to_owned(), id: id.to_owned() };
-        let found = self.ask(message, call).await?;
-        Ok(convert::stored(found.product.unwrap_or_default()))
+        // A call of its own: the reservation may have been passed on already, to another leader than that of the product.
+        let found = self.ask(message, Call::within(call.left())).await?;
+        let found = found.product.unwrap_or_default();
+        // In an answer, no days are no reminders.
+        Ok(product::Product { remind_days: found.remind_days.clone(), ..convert::stored(found) })
     }
 }
 

@@ -1,6 +1,5 @@
 //! Codes of vouchers: drawn by the node that proposes the order, and found by their hash.
 
-use domain::gifticon::{self, Dice};
 use domain::product::CodeForm;
 use domain::sale::{Kind, Order};
 use domain::secret::Secret;
@@ -43,7 +42,7 @@ impl Services {
 
 /// Draws a code. It has the slot of the sale, so that a shop's question goes to one partition.
 fn draw(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> Secret {
-    let code = gifticon::code(CodeForm::Base32, routing::slot(namespace, sale), Dice(rand::random()));
+    let code = crate::codes::draw(CodeForm::Base32, routing::slot(namespace, sale));
     let sealed = vault.seal(&convert::names_of_code(namespace, sale, order), &code);
     Secret { hash: hash(vault, namespace, &code), sealed }
 }

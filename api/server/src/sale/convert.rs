@@ -4,7 +4,6 @@ use domain::sale::{Event, Order, VoucherState};
 use domain::{Answered, sale};
 use proto::sale::v1;
 use scheduler::time::Timestamp;
-use unicode_normalization::UnicodeNormalization;
 
 use crate::convert::moment;
 use crate::error::Error;
@@ -118,7 +117,7 @@ pub(super) fn count(count: u64) -> u32 {
 
 /// The name of a seat as it is stored. People write `A-03-12`, with blanks, in full width, or on a Mac.
 pub(super) fn seat(given: String) -> String {
-    let given: String = given.nfkc().collect();
+    let given = input::text::plain(&input::text::line(&given));
     let parts: Vec<&str> = given.split(['-', '‐', '–', '−']).map(str::trim).collect();
     let (section, numbers) = parts.split_at(usize::from(parts.len() > 1));
     let numbers =

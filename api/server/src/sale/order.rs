@@ -23,7 +23,7 @@ impl Lead<v1::PlaceOrderRequest> for Services {
             user: message.user_id,
             units: if message.units == 0 { convert::count(message.seats.len().max(1) as u64) } else { message.units },
             seats: message.seats.into_iter().map(convert::seat).collect(),
-            given_by: message.given_by,
+            given_by: input::text::line(&message.given_by),
             codes: Vec::new(),
         };
         sale::check_order(&order).map_err(invalid)?;

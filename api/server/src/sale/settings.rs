@@ -8,7 +8,6 @@ use domain::sale::{
 use proto::sale::v1;
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
-use unicode_normalization::UnicodeNormalization;
 
 use super::convert::{at, count, maybe_at};
 use crate::convert::{Range, delay, delay_of, local_time, moment, moment_of};
@@ -73,7 +72,7 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
     refund_steps.sort_by_key(|step| Reverse(step.days_before));
     Item {
         id: item.id,
-        name: item.name,
+        name: v.name(&format!("{field}.name"), &item.name, 0..=100),
         stock: if seats.is_empty() {
             item.stock
         } else {
@@ -102,7 +101,7 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
 fn stored_block(given: v1::SeatBlock) -> Block {
     let is_plain = given.section.is_empty() && given.rows == 0;
     Block {
-        section: given.section.trim().nfkc().collect(),
+        section: input::text::plain(&input::text::line(&given.section)),
         rows: given.rows,
         seats_per_row: or(given.seats_per_row, if is_plain { SEATS } else { 0 }),
         first_row: or(given.first_row, given.rows.min(1)),

@@ -1,7 +1,6 @@
 //! Vouchers: shown, used and returned by their codes.
 
 use domain::Answered;
-use domain::gifticon;
 use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
 use proto::sale::v1;
 
@@ -19,7 +18,7 @@ const SHOP_CHARS_MAX: usize = 64;
 impl Services {
     /// The hash of a code that somebody typed.
     fn voucher_hash(&self, namespace: &str, code: &str) -> Result<bytes::Bytes, Error> {
-        let code = gifticon::parse(code).map_err(|error| Error::invalid("code", error.to_string()))?;
+        let code = crate::codes::read(code)?;
         Ok(hash(&self.gifts()?.vault, namespace, &code.text))
     }
 
@@ -64,12 +63,10 @@ impl Lead<v1::UseVoucherRequest> for Services {
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected one with an amount: a repeat would spend more".into()
         });
-        let chars = message.shop.chars().count();
-        v.require(chars <= SHOP_CHARS_MAX, "shop", || format!("expected at most 64 characters, got {chars}"));
+        let shop = v.name("shop", &message.shop, 0..=SHOP_CHARS_MAX);
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
-        let command =
-            Kind::UseVoucher(UseVoucher { code, request, shop: message.shop, amount_won: message.amount_won });
+        let command = Kind::UseVoucher(UseVoucher { code, request, shop, amount_won: message.amount_won });
         let (shown, receipt, replayed) = self.change_voucher(at, command).await?;
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name } = shown;
         Ok(v1::UseVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })

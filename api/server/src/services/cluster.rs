@@ -61,6 +61,17 @@ impl ClusterService for Services {
     ) -> Result<Response<v1::RemoveNodeResponse>, Status> {
         let node = request.into_inner().node;
         self.known(node)?;
+        let has_no_other_voter = |partition: &Partition| {
+            let replicas = partition.group().status().replicas;
+            replicas.iter().filter(|replica| replica.voter).map(|replica| replica.node).eq([node])
+        };
+        if self.node.partitions().iter().any(has_no_other_voter) {
+            return Err(Error::invalid(
+                "node",
+                format!("expected another node than the last voter: add a node before you remove node {node}"),
+            )
+            .into());
+        }
         self.members_changed(move |this| async move { this.raft().remove_node(node).await }).await?;
         Ok(Response::new(v1::RemoveNodeResponse { partitions: self.partitions().await? }))
     }

@@ -7,7 +7,7 @@ use scheduler::read;
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 
-use super::list::PageToken;
+use super::list::{Listed, PageToken, fill};
 use super::scheduler::unexpected;
 use super::{Call, Services};
 use crate::answers::{LISTED_BYTES_MAX, Room};
@@ -51,6 +51,26 @@ impl Anywhere<v1::ListDeadLettersRequest> for Services {
         message: v1::ListDeadLettersRequest,
         call: Call,
     ) -> Result<v1::ListDeadLettersResponse, Error> {
+        let part = |page_size, page_token| {
+            self.dead_letters_part(
+                namespace,
+                v1::ListDeadLettersRequest { page_size, page_token, ..message.clone() },
+                call,
+            )
+        };
+        let (triggers, next_page_token) = fill(message.page_size, message.page_token.clone(), call, part).await?;
+        Ok(v1::ListDeadLettersResponse { triggers, next_page_token })
+    }
+}
+
+impl Services {
+    /// The part of a page that is in the partition of its token.
+    async fn dead_letters_part(
+        &self,
+        namespace: &str,
+        message: v1::ListDeadLettersRequest,
+        call: Call,
+    ) -> Result<Listed, Error> {
         let mut v = Violations::new();
         if !message.topic.is_empty() {
             v.topic("topic", &message.topic);
@@ -61,7 +81,7 @@ impl Anywhere<v1::ListDeadLettersRequest> for Services {
         v.finish(())?;
         let partition = self.node.partition(page.partition)?;
         if let Some(answer) = self.elsewhere(partition, &message, call).await? {
-            return Ok(answer);
+            return Ok((answer.triggers, answer.next_page_token));
         }
         let topic = Some(message.topic.as_str()).filter(|topic| !topic.is_empty());
         let found = partition
@@ -73,13 +93,7 @@ impl Anywhere<v1::ListDeadLettersRequest> for Services {
         let items = found.items.into_iter().map(|view| (view.position, convert::trigger(number, view)));
         let last = room.fill(&mut triggers, items);
         let next = if triggers.len() < count { last } else { found.next };
-        let next = match next {
-            Some(next) => Some(PageToken { partition: number, after: Some(next) }),
-            None if (number as usize) + 1 < partitions => Some(PageToken { partition: number + 1, after: None }),
-            None => None,
-        };
-        let next_page_token = next.map_or_else(String::new, |token| token.text(bytes_of));
-        Ok(v1::ListDeadLettersResponse { triggers, next_page_token })
+        Ok((triggers, page.next(next, partitions, bytes_of)))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use proto::v1;
 use scheduler::command::Label;
-use scheduler::read::{self, Cursor, ListQuery, TriggerView};
+use scheduler::read::{self, Cursor, ListQuery};
 
 use super::scheduler::states_of;
 use super::{Call, Services};
@@ -14,73 +14,72 @@ use crate::error::Error;
 use crate::hex;
 use crate::validate::Violations;
 
+/// The length of a token for the beginning of a partition.
+const PARTITION_CHARS: usize = 8;
+
+/// Triggers, and the token of the page behind them.
+pub(super) type Listed = (Vec<v1::Trigger>, String);
+
 /// From the leader of one partition after the other.
 impl Anywhere<v1::ListRequest> for Services {
     async fn anywhere(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<v1::ListResponse, Error> {
-        let mut v = Violations::new();
-        let limit = v.page_size("page_size", message.page_size);
-        let mut query = query_of(&mut v, namespace.to_owned(), message.filter.clone().unwrap_or_default());
-        query.limit = limit;
-        let page = PageToken::parse(&mut v, "page_token", &message.page_token, self.node.partitions().len(), |bytes| {
-            Cursor::from_bytes(bytes)
-        });
-        v.finish(())?;
-        let partition = self.node.partition(page.partition)?;
-        match self.elsewhere(partition, &message, call).await? {
-            Some(answer) => Ok(answer),
-            None => self.list_here(query, page).await,
+        let part = |page_size, page_token| {
+            self.list_part(namespace, v1::ListRequest { page_size, page_token, ..message.clone() }, call)
+        };
+        let (triggers, next_page_token) = fill(message.page_size, message.page_token.clone(), call, part).await?;
+        Ok(v1::ListResponse { triggers, next_page_token })
+    }
+}
+
+/// Fills a page with the parts that the leaders of partitions answer. It ends where a part ends within its partition: the page is full then, or
+/// as many rows were read as one call may.
+pub(super) async fn fill<F>(
+    size: u32,
+    mut token: String,
+    call: Call,
+    part: impl Fn(u32, String) -> F,
+) -> Result<Listed, Error>
+where
+    F: Future<Output = Result<Listed, Error>>,
+{
+    // The first part refuses a wrong size, together with whatever else is wrong.
+    let (mut room, mut page) = (Room::of(Violations::new().page_size("page_size", size)), Vec::new());
+    loop {
+        let (triggers, next) = part(room.items as u32, token.clone()).await?;
+        if !triggers.iter().all(|trigger| room.takes(trigger)) && !page.is_empty() {
+            // The next page begins with this part.
+            return Ok((page, token));
+        }
+        page.extend(triggers);
+        token = next;
+        // A node that passed the call on fills the page itself.
+        if room.items == 0 || token.len() != PARTITION_CHARS || call.forwarded {
+            return Ok((page, token));
         }
     }
 }
 
 impl Services {
-    /// Fills a page from the partitions that this node leads, beginning with the one of the token.
-    async fn list_here(&self, mut query: ListQuery, token: PageToken<Cursor>) -> Result<v1::ListResponse, Error> {
-        let mut triggers = Vec::new();
-        let mut room = Room::of(query.limit);
-        let mut token = Some(token);
-        while let Some(at) = token {
-            let partition = self.node.partition(at.partition)?;
-            // The first one is led here; others are passed on with the next page.
-            if at.after.is_none() && !triggers.is_empty() && !partition.proposer().is_leading() {
-                break;
-            }
-            query.limit = room.items;
-            query.bytes = room.bytes;
-            let page = partition.read(|rows| read::list(rows, &query, at.after)).await?;
-            let place = |view: &TriggerView| Cursor { lane: view.lane, position: view.position };
-            let count = page.items.len();
-            let places: Vec<Cursor> = page.items.iter().map(place).collect();
-            let shown = places.into_iter().zip(partition.shown(page.items).await);
-            let before = triggers.len();
-            let last = room.fill(&mut triggers, shown);
-            if triggers.len() - before < count {
-                token = Some(PageToken { partition: at.partition, after: last.or(at.after) });
-                break;
-            }
-            token = match page.next {
-                Some(next) => Some(PageToken { partition: at.partition, after: Some(next) }),
-                None if at.partition as usize + 1 < self.node.partitions().len() => {
-                    Some(PageToken { partition: at.partition + 1, after: None })
-                }
-                None => None,
-            };
-            if room.items == 0 || room.bytes == 0 {
-                break;
-            }
-            // Without a match yet the answer is an empty page, so that no call scans without end.
-            if triggers.is_empty() && page.next.is_some() {
-                break;
-            }
-            if triggers.is_empty()
-                && let Some(next) = &token
-                && !self.node.partition(next.partition)?.proposer().is_leading()
-            {
-                break;
-            }
+    /// The part of a page that is in the partition of its token.
+    async fn list_part(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<Listed, Error> {
+        let mut v = Violations::new();
+        let limit = v.page_size("page_size", message.page_size);
+        let query = query_of(&mut v, namespace.to_owned(), message.filter.clone().unwrap_or_default());
+        let partitions = self.node.partitions().len();
+        let at = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
+        v.finish(())?;
+        let partition = self.node.partition(at.partition)?;
+        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+            return Ok((answer.triggers, answer.next_page_token));
         }
-        let next_page_token = token.map_or_else(String::new, |token| token.text(|cursor| cursor.to_bytes().to_vec()));
-        Ok(v1::ListResponse { triggers, next_page_token })
+        let query = ListQuery { limit, present: partition.present(), ..query };
+        let page = partition.read(|rows| read::list(rows, &query, at.after)).await?;
+        let places: Vec<Cursor> =
+            page.items.iter().map(|view| Cursor { lane: view.lane, position: view.position }).collect();
+        let (count, mut triggers) = (places.len(), Vec::new());
+        let last = Room::of(count).fill(&mut triggers, places.into_iter().zip(partition.shown(page.items).await));
+        let after = if triggers.len() < count { last } else { page.next };
+        Ok((triggers, at.next(after, partitions, |cursor| cursor.to_bytes().to_vec())))
     }
 }
 
@@ -99,8 +98,8 @@ pub(crate) fn query_of(v: &mut Violations, namespace: String, filter: v1::Trigge
         due_from: filter.due_from.map(|at| convert::moment_of(v, "filter.due_from", &at)),
         due_to: filter.due_to.map(|at| convert::moment_of(v, "filter.due_to", &at)),
         labels: filter.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
-        limit: 100,
         bytes: LISTED_BYTES_MAX,
+        ..ListQuery::default()
     }
 }
 
@@ -135,6 +134,12 @@ impl<C> PageToken<C> {
             v.push(field, "expected the next_page_token of an earlier answer");
             first
         })
+    }
+
+    /// The token behind a place of this partition, or else that of the next partition; empty behind the last.
+    pub fn next(self, after: Option<C>, partitions: usize, bytes: impl FnOnce(C) -> Vec<u8>) -> String {
+        let partition = self.partition + u32::from(after.is_none());
+        if (partition as usize) < partitions { PageToken { partition, after }.text(bytes) } else { String::new() }
     }
 
     /// Writes a token.

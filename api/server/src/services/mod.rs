@@ -7,6 +7,7 @@ mod complete;
 pub mod dead_letters;
 pub mod executor;
 pub mod forecast;
+mod health;
 pub mod list;
 pub mod poll;
 mod relay;
@@ -30,6 +31,8 @@ use crate::sale;
 pub struct Services {
     pub(crate) node: Node,
     pub(crate) sales: Arc<sale::Memory>,
+    /// Held while a topic is read and changed in partition 0.
+    topic_change: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// A stream of answers.
@@ -38,7 +41,7 @@ pub type Answers<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Sta
 impl Services {
     /// The services of this node.
     pub fn new(node: Node) -> Services {
-        Services { node, sales: Arc::default() }
+        Services { node, sales: Arc::default(), topic_change: Arc::default() }
     }
 
     /// Answers a unary gRPC call.

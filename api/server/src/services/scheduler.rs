@@ -67,10 +67,10 @@ impl Services {
         message: v1::ScheduleRequest,
         prefix: &str,
     ) -> Result<Scheduling, Error> {
-        let command = convert::schedule(message, self.node.zones(), prefix)?.command;
+        let convert::Scheduled { command, sent } = convert::schedule(message, self.node.zones(), prefix)?;
         let (namespace, id) = (command.namespace.clone(), command.id.clone());
         let awaited = partition.proposer().propose(Kind::Schedule(command))?;
-        Ok(Scheduling { partition: partition.number(), namespace, id, awaited })
+        Ok(Scheduling { partition: partition.clone(), sent, namespace, id, awaited })
     }
 
     async fn schedule_batch(
@@ -294,7 +294,8 @@ impl Lead<v1::GetRequest> for Services {
         let mut v = Violations::new();
         v.id("id", &message.id);
         v.finish(())?;
-        let found = at.partition.find(|rows| read::get(rows, at.namespace, &message.id)).await?;
+        let found =
+            at.partition.find(|rows| read::get_at(rows, at.namespace, &message.id, at.partition.present())).await?;
         let view = found.ok_or(Error::Refused { partition: at.partition.number(), refusal: Refusal::NotFound })?;
         Ok(v1::GetResponse { trigger: at.partition.shown(vec![view]).await.pop() })
     }
@@ -313,7 +314,8 @@ fn within(item: &str, error: Error) -> Error {
 
 /// A Schedule that is queued.
 struct Scheduling {
-    partition: u32,
+    partition: Partition,
+    sent: convert::Sent,
     namespace: String,
     id: String,
     awaited: Awaited,
@@ -321,10 +323,23 @@ struct Scheduling {
 
 impl Scheduling {
     async fn finish(self) -> Result<v1::ScheduleResponse, Error> {
-        match self.awaited.answer().await?.accepted(self.partition)? {
-            Reply::Scheduled { receipt, replayed, local } => {
-                Ok(convert::schedule_response(self.partition, self.namespace, self.id, &receipt, replayed, local))
-            }
+        let mut answer = self.awaited.answer().await?.accepted(self.partition.number());
+        if matches!(answer, Err(Error::Refused { refusal: Refusal::AlreadyExists(_), .. }))
+            && let Some((fingerprint, first)) =
+                self.partition.find_local(|rows| read::first_reply(rows, &self.namespace, &self.id))?
+            && self.sent.may_be(fingerprint)
+        {
+            answer = Ok(first);
+        }
+        match answer? {
+            Reply::Scheduled { receipt, replayed, local } => Ok(convert::schedule_response(
+                self.partition.number(),
+                self.namespace,
+                self.id,
+                &receipt,
+                replayed,
+                local,
+            )),
             other => Err(unexpected("Schedule", other)),
         }
     }

@@ -90,6 +90,8 @@ impl Services {
     ) -> Result<v1::Topic, Error> {
         let At { partition: meta, namespace, call } = at;
         check(namespace, name)?;
+        // The loop is still needed: the change of a call that was given up may be under way.
+        let turn = self.topic_change.lock().await;
         let (version, settings) = loop {
             let stored = self.stored(namespace, name).await?;
             let found = stored.as_ref().map_or(0, |topic| topic.version);
@@ -102,9 +104,15 @@ impl Services {
             match self.decide(meta, Kind::SetTopic(command.clone())).await {
                 // An equal version is answered as done: whether it is ours shows in what is stored.
                 Ok(Reply::Done) => match self.stored(namespace, name).await? {
-                    Some(topic) if topic.version == found + 1 && Some(&topic.settings) != command.settings.as_ref() => {
+                    Some(topic) if topic.version == found + 1 && Some(&topic.settings) == command.settings.as_ref() => {
+                        break (found + 1, settings);
                     }
-                    _ => break (found + 1, settings),
+                    Some(topic) if topic.version > found + 1 && expected_version != 0 => {
+                        return Err(Error::OutcomeUnknown {
+                            reason: "another leader changed the topic meanwhile".into(),
+                        });
+                    }
+                    _ => {}
                 },
                 Ok(other) => return Err(super::scheduler::unexpected("SetTopic", other)),
                 // Somebody else's change came in between: what was asked for is applied on top of it.
@@ -115,6 +123,7 @@ impl Services {
                 return Err(Error::OutcomeUnknown { reason: "other changes kept coming in between".into() });
             }
         };
+        drop(turn);
         let everywhere = self.node.partitions().iter().skip(1).map(|partition| {
             bring(&self.node, partition, set_topic(namespace, name, version, &settings, partition, &self.node))
         });

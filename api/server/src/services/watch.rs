@@ -1,7 +1,7 @@
 //! Watching triggers: what matches now, then every change.
 //!
 //! Any node answers, from its own replicas: what they applied is committed, so nothing is shown that could be undone,
-//! though a replica may be a moment behind. Changes by command are kept for a while by [`crate::feed`], which is what
+//! though a replica may be a moment behind. Changes by command are kept for a while by [`crate::changes`], which is what
 //! makes a watch resumable; a trigger that fires by time alone is found by looking at what fell due in between.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,9 +17,9 @@ use tonic::Status;
 
 use super::list::query_of;
 use super::{Answers, Services};
+use crate::changes::{Changed, Hold};
 use crate::convert;
 use crate::error::Error;
-use crate::feed::Changed;
 use crate::hex;
 use crate::node::Node;
 use crate::partition::Partition;
@@ -49,6 +49,7 @@ struct Watch {
     query: ListQuery,
     partitions: Vec<Partition>,
     places: BTreeMap<u32, Place>,
+    holds: BTreeMap<u32, Hold>,
     events: Events,
 }
 
@@ -101,20 +102,23 @@ impl Begun {
         &self.namespace
     }
 
-    /// Says at once what the stream would say first: that the cursor is too old.
-    pub(crate) fn check_cursor(&self) -> Result<(), Error> {
-        let kept = |partition: &Partition| match self.places.get(&partition.number()) {
-            Some(place) => partition.feed().is_kept(place.index),
-            None => true,
+    /// Lists anew if the cursor is too old, where the stream would end with STALE_CURSOR.
+    pub(crate) fn or_anew(self) -> Begun {
+        let is_kept = |partition: &Partition| {
+            self.places.get(&partition.number()).is_none_or(|place| partition.feed().is_kept(place.index))
         };
-        if self.partitions.iter().all(kept) { Ok(()) } else { Err(Error::StaleCursor) }
+        if self.partitions.iter().all(is_kept) {
+            self
+        } else {
+            Begun { resumed: false, places: BTreeMap::new(), ..self }
+        }
     }
 
     /// The events.
     pub(crate) fn stream(self) -> Answers<v1::WatchResponse> {
         let Begun { node, namespace, id, query, partitions, places, resumed } = self;
         let (events, stream) = mpsc::channel(EVENTS_AHEAD);
-        let watch = Watch { namespace, id, query, partitions, places, events: events.clone() };
+        let watch = Watch { namespace, id, query, partitions, places, holds: BTreeMap::new(), events: events.clone() };
         tokio::spawn(async move {
             let result = tokio::select! {
                 result = watch.run(resumed) => result,
@@ -132,7 +136,11 @@ impl Begun {
 
 impl Watch {
     async fn run(mut self, resumed: bool) -> Result<(), Error> {
-        if !resumed {
+        if resumed {
+            for partition in self.partitions.clone() {
+                self.reach(&partition, self.places[&partition.number()]);
+            }
+        } else {
             for at in 0..self.partitions.len() {
                 self.list(at).await?;
             }
@@ -158,9 +166,10 @@ impl Watch {
         // Before the rows are read: what changes in between is told twice rather than never.
         let progress = *partition.feed().progress().borrow();
         let place = Place { index: progress.index, watermark: progress.watermark };
-        self.places.insert(partition.number(), place);
+        self.reach(&partition, place);
+        self.query.present = partition.present();
         if let Some(id) = self.id.clone() {
-            let found = partition.read_local(|rows| read::get(rows, &self.namespace, &id))?;
+            let found = self.get(&partition, &id)?;
             if let Some(view) = found.filter(|view| self.matches(view)) {
                 self.tell(v1::WatchEventKind::Listed, Some((partition.number(), view))).await?;
             }
@@ -189,33 +198,61 @@ impl Watch {
             // A cursor from a node that was ahead of this one.
             return Ok(());
         }
-        let changes = partition.feed().changes_after(place.index).ok_or(Error::StaleCursor)?;
+        let ids = match &self.id {
+            Some(id) => self.has_changed(&partition, id, place, now.index)?.then(|| id.clone()).into_iter().collect(),
+            None => self.changed_ids(&partition, place, now.watermark)?,
+        };
+        // Events carry the old place, so that each can be resumed after: what is told twice is harmless, what is not told is not.
+        for id in ids {
+            if let Some(view) = self.get(&partition, &id)?.filter(|view| self.matches(view)) {
+                self.tell(v1::WatchEventKind::Changed, Some((number, view))).await?;
+            }
+        }
+        self.reach(&partition, Place { index: now.index, watermark: now.watermark });
+        Ok(())
+    }
+
+    /// Everything up to a place is told, or about to be listed. Later changes are kept for a watch of many, however slow its reader is.
+    fn reach(&mut self, partition: &Partition, place: Place) {
+        self.places.insert(partition.number(), place);
+        if self.id.is_none() {
+            self.holds
+                .entry(partition.number())
+                .or_insert_with(|| partition.feed().hold(place.index))
+                .advance(place.index);
+        }
+    }
+
+    fn get(&self, partition: &Partition, id: &str) -> Result<Option<TriggerView>, Error> {
+        partition.find_local(|rows| read::get_at(rows, &self.namespace, id, partition.present()))
+    }
+
+    /// Whether one trigger has changed between a place and an index. Its receipt says which entry changed it last, so no other trigger is read.
+    fn has_changed(&self, partition: &Partition, id: &str, place: Place, index: u64) -> Result<bool, Error> {
+        Ok(self.get(partition, id)?.is_some_and(|view| (place.index + 1..=index).contains(&view.receipt.log_index)))
+    }
+
+    /// Triggers that a command has changed since a place, or that fired up to a watermark.
+    fn changed_ids(
+        &self,
+        partition: &Partition,
+        place: Place,
+        watermark: Timestamp,
+    ) -> Result<BTreeSet<String>, Error> {
+        let is_ours =
+            |what: &Changed| !matches!(what, Changed::Trigger { namespace, .. } if *namespace != self.namespace);
         let (mut ids, mut released) = (BTreeSet::new(), BTreeMap::new());
-        for change in changes {
+        for change in partition.feed().changes_after(place.index, is_ours).ok_or(Error::StaleCursor)? {
             match change.what {
-                Changed::Trigger { namespace, id } if namespace == self.namespace => drop(ids.insert(id)),
-                Changed::Trigger { .. } => {}
+                Changed::Trigger { id, .. } => drop(ids.insert(id)),
                 // The first of several begins the earliest.
                 Changed::Released { lane, after } => drop(released.entry(lane).or_insert(after)),
             }
         }
-        if now.watermark > place.watermark || !released.is_empty() {
-            let fired =
-                partition.read_local(|rows| self.fired_since(rows, place.watermark, now.watermark, &released))?;
-            ids.extend(fired);
+        if watermark > place.watermark || !released.is_empty() {
+            ids.extend(partition.read_local(|rows| self.fired_since(rows, place.watermark, watermark, &released))?);
         }
-        if let Some(id) = &self.id {
-            ids.retain(|changed| changed == id);
-        }
-        // Before the events, so that each can be resumed after: what is told twice is harmless, what is not told is not.
-        for id in ids {
-            let found = partition.read_local(|rows| read::get(rows, &self.namespace, &id))?;
-            if let Some(view) = found.filter(|view| self.matches(view)) {
-                self.tell(v1::WatchEventKind::Changed, Some((number, view))).await?;
-            }
-        }
-        self.places.insert(number, Place { index: now.index, watermark: now.watermark });
-        Ok(())
+        Ok(ids)
     }
 
     /// Triggers that fired between two watermarks, because time came to them or because their lane let them pass.

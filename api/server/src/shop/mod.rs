@@ -23,6 +23,9 @@ impl Services {
 impl Lead<v1::PutShopRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::PutShopRequest) -> Result<v1::PutShopResponse, Error> {
         let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
+        let mut v = Violations::new();
+        let name = v.name("shop.name", &name, 1..=shop::NAME_CHARS_MAX);
+        v.finish(())?;
         shop::check(&id, &name).map_err(invalid)?;
         let command = PutShop { id, name, expected_version: message.expected_version };
         let reply = self.shop(at, Kind::PutShop(command)).await?;

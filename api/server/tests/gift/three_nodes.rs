@@ -53,7 +53,7 @@ async fn a_gift_can_be_watched_at_any_node_as_soon_as_it_is_reserved() {
     });
     let mut watched = 0;
     for number in 0..GIFTS {
-        let id = format!("g-{number}");
+        let id = format!("gift-{number}");
         let wish = gift::ReserveRequest { send: Some(gift::SendTime { when: Some(send.clone()) }), ..wish(&id) };
         let mut request = Request::new(wish);
         request.set_timeout(AT_ONCE);

@@ -9,8 +9,8 @@ use raft::ReadRows;
 use scheduler::command::{Kind, SetTopic};
 use scheduler::read::{self, ListQuery};
 use server::canary::{NAMESPACE, TOPIC};
+use server::changes::Changed;
 use server::clock::Clock;
-use server::feed::Changed;
 use server::partition::Partition;
 use tonic::Code;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -66,7 +66,7 @@ async fn metric(one: &One, name: &str, partition: u32) -> Option<f64> {
     line.rsplit_once(' ')?.1.parse().ok()
 }
 
-/// Turns red when canaries count as come through once they are scheduled, when `report_health` leaves out the canaries, or
+/// Turns red when canaries count as come through once they are scheduled, when `health::status` leaves out the canaries, or
 /// when `canary_page` answers 200 all the same.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_age_rises_when_dispatch_stops_health_tells_and_recovers() {
@@ -128,7 +128,7 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
             comes_through(partition).await;
         }
         let index = partition.feed().progress().borrow().index;
-        let changes = partition.feed().changes_after(started.index).expect("kept");
+        let changes = partition.feed().changes_after(started.index, |_| true).expect("kept");
         let mut told = 0;
         for change in &changes {
             match &change.what {

@@ -5,6 +5,8 @@ mod clock;
 pub mod keys;
 mod late;
 mod metrics;
+mod protocol;
+mod reads;
 mod single_node;
 mod surface;
 mod three_nodes;

@@ -15,6 +15,7 @@ const CALLS: &[&str] = &[
     "GET /v1/forecast",
     "GET /v1/namespaces/{namespace}/attention",
     "GET /v1/namespaces/{namespace}/dead-letters",
+    "GET /v1/namespaces/{namespace}/gift-search",
     "GET /v1/namespaces/{namespace}/gifts",
     "GET /v1/namespaces/{namespace}/gifts/{id}",
     "GET /v1/namespaces/{namespace}/gifts/{id}/notifications",

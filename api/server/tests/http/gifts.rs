@@ -15,7 +15,7 @@ const REDEEM: &str = "/v1/namespaces/default/redeem";
 const HALF_A_DAY: i64 = 43_200;
 
 /// A coffee for the 14th of February, at the recipient's midnight.
-fn gift(id: &str) -> Value {
+pub fn gift(id: &str) -> Value {
     json!({
         "id": id, "productId": "coffee",
         "sender": { "id": "kim", "name": "김보신", "phone": "010-1111-2222" },
@@ -26,7 +26,7 @@ fn gift(id: &str) -> Value {
 }
 
 /// With one field set.
-fn with(mut body: Value, pointer: &str, value: Value) -> Value {
+pub fn with(mut body: Value, pointer: &str, value: Value) -> Value {
     let (parent, name) = pointer.rsplit_once('/').expect("a pointer");
     body.pointer_mut(parent).expect(parent)[name] = value;
     body

@@ -4,6 +4,7 @@ mod browser;
 mod calls;
 mod document;
 mod gifts;
+mod inputs;
 mod life;
 mod page;
 mod pages;

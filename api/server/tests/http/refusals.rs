@@ -180,9 +180,9 @@ async fn what_cannot_be_read_is_refused_with_the_path_of_the_field() {
         (r#"{"labels":{"a":1}}"#, "labels.a", "expected text"),
         (r#"{"retry":{"maxAttempts":-1}}"#, "retry.maxAttempts", "expected a whole number from 0"),
         (r#"{"payload":"not base64!"}"#, "payload", "expected base64"),
-        (r#"{"payload":"","payloadText":""}"#, "payload", "expected one of"),
+        (r#"{"payload":"","payloadText":"a"}"#, "payload", "expected one of"),
         ("{", "body", "EOF"),
-        ("[]", "body", "expected an object"),
+        ("[1]", "body", "expected an object"),
         ("{} {}", "body", "trailing"),
         ("\u{0}", "body", "expected an object"),
     ] {

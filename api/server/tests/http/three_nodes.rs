@@ -4,6 +4,8 @@ use serde_json::{Value, json};
 use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 
+use crate::http::gifts::{gift, with};
+use crate::http::inputs::ids;
 use crate::http::support::{Answer, Http, TRIGGERS, in_an_hour};
 use crate::support::{until, within};
 
@@ -60,5 +62,71 @@ async fn calls_are_passed_on_to_leaders_and_so_are_refusals() {
         }
         assert_eq!(ids.len(), 12);
     }
+    pages_are_filled_over_partitions(&nodes).await;
+    a_product_is_looked_for_at_its_leader(&nodes).await;
+    changes_of_a_topic_at_once_all_count(&nodes).await;
     within(cluster.shutdown()).await;
+}
+
+async fn pages_are_filled_over_partitions(nodes: &[Http]) {
+    for node in nodes {
+        for (list, count, is_last) in
+            [("triggers", 12, true), ("triggers?pageSize=11", 11, false), ("dead-letters", 0, true)]
+        {
+            let page = retried(async || node.get(&format!("/v1/namespaces/default/{list}")).await).await.json;
+            assert_eq!((ids(&page["triggers"]).len(), page["nextPageToken"] == ""), (count, is_last), "{list}");
+        }
+    }
+    // Rows that change while they are listed shift no page.
+    let (mut cancelled, mut token) = (0, String::new());
+    for _ in 0..3 {
+        let path = format!("{TRIGGERS}?state=scheduled&pageSize=5&pageToken={token}");
+        let page = retried(async || nodes[0].get(&path).await).await.json;
+        for id in ids(&page["triggers"]) {
+            retried(async || nodes[1].post(&format!("{TRIGGERS}/{id}/cancel"), json!({})).await).await;
+            cancelled += 1;
+        }
+        token = page["nextPageToken"].as_str().unwrap().into();
+    }
+    assert_eq!((cancelled, token.as_str()), (12, ""));
+}
+
+/// The leader of the gift asks that of the product, although the call was passed on once already.
+async fn a_product_is_looked_for_at_its_leader(nodes: &[Http]) {
+    let product = json!({ "name": "차", "brand": "별", "priceWon": 4_500, "onSale": false });
+    retried(async || nodes[0].put("/v1/namespaces/default/products/tea", product.clone()).await).await;
+    let send = json!({ "at": (jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24)).to_string() });
+    let reserve = async |node: &Http, id: &str, product: &str| {
+        let body = with(with(gift(id), "/send", send.clone()), "/productId", json!(product));
+        retried(async || node.post("/v1/namespaces/default/gifts", body.clone()).await).await
+    };
+    for (number, node) in (0..12).zip(nodes.iter().cycle()) {
+        assert_eq!(reserve(node, &format!("gift-{number}"), "nothing").await.reason(), (404, "NOT_FOUND"));
+        assert_eq!(reserve(node, &format!("gift-{number}"), "tea").await.fields(), ["productId"]);
+    }
+    // The payment provider would refuse it.
+    assert_eq!(reserve(&nodes[0], "abcd5", "tea").await.fields(), ["id"]);
+}
+
+async fn changes_of_a_topic_at_once_all_count(nodes: &[Http]) {
+    let path = "/v1/namespaces/default/topics/t";
+    for round in 1..=15 {
+        let (number, length) = (json!(round), json!(format!("{}s", 100 + round)));
+        let changes = [
+            ("/ratePerSecond", &number),
+            ("/maxConcurrency", &number),
+            ("/retry/maxAttempts", &number),
+            ("/lease", &length),
+            ("/retention", &length),
+        ];
+        let calls = changes.iter().zip(nodes.iter().cycle()).map(async |((field, value), node)| {
+            let body = json!({ "limits": with(json!({ "retry": {} }), field, (*value).clone()) });
+            assert_eq!(retried(async || node.patch(path, body.clone()).await).await.status, 200);
+        });
+        futures::future::join_all(calls).await;
+        let topic = retried(async || nodes[0].get(path).await).await.json;
+        for (field, value) in changes {
+            assert_eq!(topic["limits"].pointer(field), Some(value), "{field}");
+        }
+    }
 }

@@ -139,7 +139,7 @@ async fn a_quiet_stream_says_that_it_is_there_and_why_it_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cursor_that_is_too_old_or_none_is_refused_before_the_stream_begins() {
+async fn a_cursor_that_is_too_old_lists_anew_and_a_wrong_one_is_refused() {
     let one = One::start_with(|config| config.canary_interval = None).await;
     let http = Http::of(&one).await;
     // More than is kept, all in one partition.
@@ -150,8 +150,9 @@ async fn a_cursor_that_is_too_old_or_none_is_refused_before_the_stream_begins() 
     }
     let zero = "0000000000000000";
     let cursor = format!("00000000{zero}{zero}00000001{zero}{zero}");
-    let stale = http.send(http.request(Method::GET, WATCH).header("last-event-id", &cursor)).await;
-    assert_eq!(stale.reason(), (410, "STALE_CURSOR"));
+    let mut events = Events::open(&http, "topic=seen", &cursor).await;
+    events.expect(&http, "listed", Some("{same}-0-0")).await;
+    drop(events);
     for (query, field) in
         [("cursor=xyz", "cursor"), ("topic=a/b", "topic"), ("state=lost", "state[0]"), ("id=a%20b", "id")]
     {

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand};
 use futures::{Stream, TryStreamExt};
 use proto::gift::v1::{
     CancelGiftRequest, EditGiftRequest, GetGiftRequest, Gift, GiftReceipt, GiftState, ListAttentionRequest,
-    ListGiftsRequest, OpenGiftRequest, ResolveGiftRequest, WatchGiftRequest,
+    ListGiftsRequest, OpenGiftRequest, ResolveGiftRequest, SearchGiftsRequest, WatchGiftRequest,
 };
 
 use crate::confirm::Confirm;
@@ -17,7 +17,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Format, remark};
 use crate::table::{Table, clean, cut};
-use crate::{json, moment, money};
+use crate::{json, moment, money, when};
 
 /// What can be done with gifts.
 #[derive(Subcommand)]
@@ -31,11 +31,17 @@ pub enum Verb {
         #[command(flatten)]
         sender: OfSender,
     },
-    /// Lists the gifts of a sender, the newest first within each partition.
+    /// Lists gifts: all, or those of a sender, a shop or a day.
     List {
         /// Whose, by the id they were reserved with.
         #[arg(long, value_name = "ID")]
-        sender: String,
+        sender: Option<String>,
+        /// Only those that were used at this shop.
+        #[arg(long)]
+        shop: Option<String>,
+        /// Only those to be sent on this day in Korea, such as 2027-02-14.
+        #[arg(long, value_parser = day)]
+        day: Option<jiff::civil::Date>,
         /// At most this many; 0 is all.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
@@ -116,7 +122,7 @@ pub struct Found {
     not_sent: bool,
 }
 
-/// What is to be another.
+/// What to change.
 #[derive(Args)]
 pub struct EditOptions {
     /// Which.
@@ -144,10 +150,23 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let gift = context.client.get_gift(request).await?;
             whole(context, &gift)
         }
-        Verb::List { sender, limit } => {
-            let request = ListGiftsRequest { sender_id: sender, page_size: page(limit), ..Default::default() };
+        // Nodes of the first release answer this too.
+        Verb::List { sender: Some(sender_id), shop: None, day: None, limit } => {
+            let request = ListGiftsRequest { sender_id, page_size: page(limit), ..Default::default() };
+            list(context, context.client.clone().list_all_gifts(request), limit, show::table).await
+        }
+        Verb::List { sender, shop, day, limit } => {
+            let at = |time: &str| day.map(|day| when::resolved("--day", &format!("{day} {time}"))).transpose();
+            let request = SearchGiftsRequest {
+                sender_id: sender.unwrap_or_default(),
+                shop: shop.unwrap_or_default(),
+                send_from: at("00:00")?,
+                send_to: at("24:00")?,
+                page_size: page(limit),
+                ..Default::default()
+            };
             let client = context.client.clone();
-            list(context, client.list_all_gifts(request), limit, show::table).await
+            list(context, client.search_all_gifts(request), limit, show::table).await
         }
         Verb::Edit(options) => edit(context, *options).await,
         Verb::Cancel { id, sender, expected } => {
@@ -202,6 +221,10 @@ fn page(limit: usize) -> u32 {
     if limit == 0 { 1_000 } else { u32::try_from(limit).unwrap_or(1_000).min(1_000) }
 }
 
+fn day(text: &str) -> Result<jiff::civil::Date, &'static str> {
+    input::time::day(text).ok_or("expected a day such as 2027-02-14")
+}
+
 async fn list(
     context: &mut Context,
     found: impl Stream<Item = Result<Gift, client::Error>>,
@@ -235,8 +258,8 @@ async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure
     let recipient = options.recipient.party();
     let send = options.at.as_deref().map(people::send_time).transpose()?;
     if recipient.is_none() && options.message.is_none() && send.is_none() {
-        let hint = "--at 2027-02-14, --message TEXT or --to-phone NUMBER (what is not said of the recipient is empty)";
-        return Err(Failure::usage("--at", "say what is to be another", hint));
+        let hint = "--at 2027-02-14, --message TEXT or --to-phone NUMBER";
+        return Err(Failure::usage("--at", "say what to change", hint));
     }
     let request = EditGiftRequest {
         gift_id: options.id,
@@ -253,7 +276,7 @@ async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure
         return Ok(0);
     }
     let gift = answer.gift.unwrap_or_default();
-    let line = format!("{} is sent {}, version {}", clean(&gift.id), moment::both(gift.send_at), gift.version);
+    let line = format!("{} is sent {}, version {}", clean(&gift.id), moment::with_korean(gift.send_at), gift.version);
     context.out.line(&line)?;
     Ok(0)
 }
@@ -304,11 +327,11 @@ async fn open(context: &mut Context, link: &str) -> Result<u8, Failure> {
 
 /// The last part of a link.
 fn token(link: &str) -> Result<String, Failure> {
-    let token = link.trim().trim_end_matches('/').rsplit('/').next().unwrap_or_default();
+    let token = input::link::token(link);
     if token.is_empty() {
         return Err(Failure::usage("LINK", "expected a link to a gift, or its last part", "https://…/g/…"));
     }
-    Ok(token.to_owned())
+    Ok(token)
 }
 
 /// Everything about a gift.

@@ -63,7 +63,7 @@ fn secret(file: Option<&Path>, variable: Option<String>) -> Result<String, Failu
     let (argument, text) = match (file, variable) {
         (Some(file), _) => {
             let argument = "--terminal-secret-file";
-            let read = std::fs::read_to_string(file);
+            let read = input::file::read(file);
             (argument, read.map_err(|error| refused(argument, format!("{}: {error}", file.display())))?)
         }
         (None, Some(text)) => (SECRET_VARIABLE, text),
@@ -72,7 +72,7 @@ fn secret(file: Option<&Path>, variable: Option<String>) -> Result<String, Failu
             return Err(refused("--terminal", message));
         }
     };
-    match text.trim() {
+    match input::text::plain(&text).as_str() {
         "" => Err(refused(argument, "there is no secret in it".to_owned())),
         secret => Ok(secret.to_owned()),
     }

@@ -14,7 +14,7 @@ use crate::{moment, money};
 /// Who gives what to whom, when, and how it was paid.
 #[derive(Args)]
 pub struct Options {
-    /// 1 to 64 characters of [A-Za-z0-9_-], also the order's id at the payment provider: the same again is answered like the first.
+    /// 6 to 64 characters of [A-Za-z0-9_-], also the order's id at the payment provider: the same again is answered like the first.
     id: String,
     /// Id of the product.
     #[arg(long, value_name = "ID")]
@@ -44,7 +44,7 @@ pub struct Options {
     #[arg(long, value_name = "KEY")]
     payment_key: String,
     /// What was paid, in won; the price of the product unless said.
-    #[arg(long, value_name = "WON")]
+    #[arg(long, value_name = "WON", value_parser = money::parse)]
     amount: Option<u64>,
     /// Payment provider; the cluster's own unless said.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "NAME")]
@@ -98,7 +98,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
                 clean(&gift.id),
                 show::state(&gift),
                 money::price(payment.captured_won),
-                moment::both(gift.send_at),
+                moment::with_korean(gift.send_at),
             ),
         };
         context.out.line(&line)?;

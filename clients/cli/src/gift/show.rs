@@ -12,7 +12,7 @@ pub fn state(gift: &Gift) -> String {
 
 /// One per line.
 pub fn table(gifts: &[Gift]) -> Table {
-    let mut table = Table::new(&["ID", "STATE", "PRODUCT", "PRICE", "TO", "SEND AT", "EXPIRES"]);
+    let mut table = Table::new(&["ID", "STATE", "PRODUCT", "PRICE", "TO", "SEND AT", "EXPIRES", "SEND AT IN KOREA"]);
     for gift in gifts {
         let product = gift.product.clone().unwrap_or_default();
         table.row([
@@ -23,6 +23,7 @@ pub fn table(gifts: &[Gift]) -> Table {
             cut(&person(gift.recipient.as_ref()), 40),
             moment::show(gift.send_at),
             moment::show(gift.expires_at),
+            moment::korean(gift.send_at),
         ]);
     }
     table
@@ -56,10 +57,10 @@ pub fn detail(gift: &Gift) -> Vec<(&'static str, String)> {
         ("FROM", person(gift.sender.as_ref())),
         ("TO", person(gift.recipient.as_ref())),
         ("MESSAGE", clean(&gift.message)),
-        ("SEND AT", moment::both(gift.send_at)),
+        ("SEND AT", moment::with_korean(gift.send_at)),
         ("LOCAL TIME", clean(&local.unwrap_or_default())),
         ("CHANNEL", channel(gift.channel())),
-        ("EXPIRES", moment::both(gift.expires_at)),
+        ("EXPIRES", moment::with_korean(gift.expires_at)),
         ("PASSED ON", if gift.transferred { "yes".to_owned() } else { String::new() }),
         ("SHOP", clean(&gift.shop)),
         ("TROUBLE", clean(&gift.trouble)),
@@ -123,7 +124,7 @@ mod tests {
     fn a_gift_is_a_line() {
         let text = table(&[gift()]).to_string();
         let line = text.lines().nth(1).expect("a line");
-        let expected = "gift-1  RESERVED  아메리카노  4,500 won  이종각 +821012345678  2027-02-13T15:00:00Z  -";
+        let expected = "gift-1  RESERVED  아메리카노  4,500 won  이종각 +821012345678  2027-02-13T15:00:00Z  -        2027-02-14 00:00 KST";
         assert_eq!(line, expected);
     }
 

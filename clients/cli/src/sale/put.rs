@@ -30,7 +30,7 @@ pub struct PutOptions {
     #[arg(long, default_value = "", hide_default_value = true, requires = "item")]
     name: String,
     /// Units there are in all.
-    #[arg(long, value_name = "UNITS", required_unless_present_any = ["file", "seats", "seats_file"])]
+    #[arg(long, value_name = "UNITS", value_parser = units, required_unless_present_any = ["file", "seats", "seats_file"])]
     stock: Option<u32>,
     /// Named seats: 50 for the seats 1 to 50, or A:10x20 for section A with 10 rows of 20. Several blocks are separated by commas.
     #[arg(long, value_name = "BLOCKS", value_delimiter = ',', value_parser = seats::block, conflicts_with = "stock")]
@@ -112,11 +112,17 @@ pub(super) fn sale(options: PutOptions) -> Result<Sale, Failure> {
     Ok(Sale { id: options.id, opens_at, opens_at_local, closes_at, closes_at_local, items, line, ..Sale::default() })
 }
 
+fn units(text: &str) -> Result<u32, &'static str> {
+    input::number::whole(text)
+        .and_then(|units| units.try_into().ok())
+        .ok_or("expected a whole number such as 1000 or 1,000")
+}
+
 fn from_file(file: &Path) -> Result<Sale, Failure> {
     let wrong = |error: String| Failure::usage("--file", error, "what `bosingak sale get ID -o json` prints");
     let text = text_file::read(file).map_err(wrong)?;
-    let value = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
-    json::message(value).map_err(wrong)
+    let value = protojson::object(&text).map_err(|error| wrong(error.to_string()))?;
+    json::message(value.into()).map_err(wrong)
 }
 
 /// A moment, or a local time with its zone.
@@ -156,9 +162,11 @@ mod tests {
             (5, "2027-03-01T12:00")
         );
         assert_eq!(read(&json::value(&sale).expect("shown").to_string()).expect("read again"), sale);
-        for (text, said) in
-            [("{", "--file: EOF"), ("{\"stok\": 5}", "--file: stok: no such field"), ("[]", "expected an object")]
-        {
+        for (text, said) in [
+            ("{", "--file: expected JSON"),
+            ("{\"stok\": 5}", "--file: stok: no such field"),
+            ("[1]", "expected an object"),
+        ] {
             let failure = read(text).expect_err(said);
             assert!(failure.message().contains(said), "{}", failure.message());
         }

@@ -74,8 +74,11 @@ fn from_record(record: &csv::StringRecord, columns: [Option<usize>; 4]) -> Resul
         return Err(format!("line {line}: expected a section, got {section:?}: remove the row with the sums"));
     }
     let number = |name: &str, text: &str, least: u32| {
-        let whole = text.strip_suffix(".0").or_else(|| text.strip_suffix(".00")).unwrap_or(text);
-        let number = if text.is_empty() { Some(0) } else { whole.parse().ok() };
+        let number = if text.is_empty() {
+            Some(0)
+        } else {
+            input::number::whole(text).and_then(|number| number.try_into().ok())
+        };
         number
             .filter(|number| *number >= least)
             .ok_or_else(|| format!("line {line}, {name}: expected a whole number such as 20, got {text:?}"))

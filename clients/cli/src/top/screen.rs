@@ -39,7 +39,7 @@ pub async fn run(mut poll: Poll, interval: Duration) -> Result<u8, Failure> {
     let mut interrupted = signal(SignalKind::interrupt())?;
     let mut terminated = signal(SignalKind::terminate())?;
     let mut screen = Screen::take()?;
-    let colour = std::env::var_os("NO_COLOR").is_none();
+    let colour = crate::output::wants_colour();
     let mut view = View::new(interval);
     let mut keys = EventStream::new();
     let mut ticks = tokio::time::interval(interval);

@@ -1,6 +1,6 @@
 //! Commands about many triggers: each has its own result.
 
-use std::io::BufRead;
+use std::io::Read;
 
 use client::{Error, Reason};
 use proto::v1::CancelRequest;
@@ -69,14 +69,9 @@ pub async fn cancel(context: &mut Context, options: CancelOptions) -> Result<u8,
 }
 
 fn lines() -> Result<Vec<String>, Failure> {
-    let mut ids = Vec::new();
-    for line in std::io::stdin().lock().lines() {
-        let line = line?;
-        if !line.trim().is_empty() {
-            ids.push(line.trim().to_owned());
-        }
-    }
-    Ok(ids)
+    let mut bytes = Vec::new();
+    std::io::stdin().read_to_end(&mut bytes)?;
+    Ok(input::file::decode(&bytes)?.lines().map(input::text::plain).filter(|id| !id.is_empty()).collect())
 }
 
 /// An answer, and the same for people.

@@ -24,10 +24,10 @@ pub struct Filter {
     /// Only with this label, as in customer=42; may be given more than once.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     pub labels: Vec<(String, String)>,
-    /// Only due at or after this moment (RFC 3339).
+    /// Only due at or after this day or time (Korean unless it names a zone).
     #[arg(long, value_name = "TIME")]
     pub due_from: Option<String>,
-    /// Only due before this moment (RFC 3339).
+    /// Only due before this day or time (Korean unless it names a zone).
     #[arg(long, value_name = "TIME")]
     pub due_to: Option<String>,
 }
@@ -87,12 +87,8 @@ pub fn label(text: &str) -> Result<(String, String), String> {
 impl Filter {
     /// As the protocol says it.
     pub fn to_proto(&self) -> Result<TriggerFilter, Failure> {
-        let moment = |flag: &str, text: &Option<String>| match text {
-            None => Ok(None),
-            Some(text) => when::moment(flag, text)?
-                .map(Some)
-                .ok_or_else(|| Failure::usage(flag, format!("{text:?} is no moment"), "2027-02-13T15:00:00Z")),
-        };
+        let moment =
+            |flag: &str, text: &Option<String>| text.as_ref().map(|text| when::resolved(flag, text)).transpose();
         Ok(TriggerFilter {
             topic: self.topic.clone().unwrap_or_default(),
             states: self.states.iter().map(|state| TriggerState::from(*state).into()).collect(),

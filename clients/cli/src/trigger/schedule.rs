@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::new_id;
 use proto::v1::{LatePolicy, Priority, RetryPolicy, ScheduleRequest, ScheduleResponse, When, when};
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -135,11 +135,11 @@ fn sentence(answer: &ScheduleResponse) -> String {
 
 async fn batch(context: &mut Context, file: &Path) -> Result<u8, Failure> {
     let text = read(file, "--batch")?;
-    let text = std::str::from_utf8(&text)
-        .map_err(|_| Failure::usage("--batch", "is not UTF-8 text", "one request in JSON on each line"))?;
+    let text = input::file::decode(&text)
+        .map_err(|error| Failure::usage("--batch", error.to_string(), "one request in JSON on each line"))?;
     let mut items = Vec::new();
     // All lines are read before the first is sent: a typo in the last should not schedule the others.
-    for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
+    for (number, line) in text.lines().enumerate().filter(|(_, line)| !input::text::plain(line).is_empty()) {
         items.push(item(line).map_err(|failure| {
             let message = format!("line {}: {}", number + 1, failure.message());
             Failure::usage("--batch", message, r#"{"topic":"orders","id":"order-1","in":"5m","payloadText":"hi"}"#)
@@ -169,10 +169,9 @@ async fn batch(context: &mut Context, file: &Path) -> Result<u8, Failure> {
 /// One line of a batch.
 fn item(line: &str) -> Result<ScheduleRequest, Failure> {
     let wrong = |message: String| Failure::error(message);
-    let mut object: Map<String, Value> =
-        serde_json::from_str(line).map_err(|error| wrong(format!("not an object of JSON: {error}")))?;
+    let mut object = protojson::object(line).map_err(|error| wrong(error.to_string()))?;
     let mut text = |key: &str| match object.remove(key) {
-        None => Ok(None),
+        None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text)),
         Some(other) => Err(wrong(format!("{key}: {other} is not text"))),
     };
@@ -194,7 +193,7 @@ fn item(line: &str) -> Result<ScheduleRequest, Failure> {
         request.when = Some(When { when });
     }
     if request.when.is_none() {
-        return Err(wrong("says not when it is due: at, in or when".to_owned()));
+        return Err(wrong("does not say when it is due: at, in or when".to_owned()));
     }
     if request.topic.is_empty() {
         return Err(wrong("topic: is missing".to_owned()));
@@ -235,8 +234,8 @@ mod tests {
     #[test]
     fn lines_that_are_wrong_say_how() {
         for (line, said) in [
-            ("[]", "not an object"),
-            (r#"{"topic":"t"}"#, "says not when"),
+            ("[1]", "expected an object"),
+            (r#"{"topic":"t"}"#, "does not say when"),
             (r#"{"in":"5m"}"#, "topic: is missing"),
             (r#"{"topic":"t","in":5}"#, "in: 5 is not text"),
             (r#"{"topic":"t","in":"5m","at":"2027-02-14 UTC"}"#, "exclude each other"),

@@ -137,7 +137,7 @@ fn short(text: &str, chars: usize) -> String {
     if text.chars().count() <= chars {
         return text.to_owned();
     }
-    let kept: String = text.chars().take(chars - 1).collect();
+    let kept = input::text::cut(text, chars - 1);
     format!("{}…", kept.trim_end())
 }
 
@@ -149,13 +149,13 @@ fn line(text: &str, chars: usize) -> String {
 
 /// As it was written, without what no text has.
 fn lines(text: &str, chars: usize) -> String {
-    let text = text.replace("\r\n", "\n");
-    let text: String = text.chars().filter(|c| *c == '\n' || !c.is_control()).take(chars).collect();
-    text.trim().to_owned()
+    let text = input::text::line_feeds(text).replace(|c: char| c != '\n' && c.is_control(), "");
+    short(text.trim(), chars)
 }
 
 fn name(text: &str, language: Language) -> String {
-    match line(text, 60) {
+    // Gifts of the first release have names as they were sent.
+    match line(&input::text::line(text), 60) {
         name if name.is_empty() => somebody(language).to_owned(),
         name => name,
     }
@@ -231,6 +231,21 @@ fn day(at: &jiff::Zoned, language: Language, length: Length) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_are_whole_and_can_be_seen() {
+        let decomposed = "\u{1100}\u{1175}\u{11b7}\u{1107}\u{1169}\u{1109}\u{1175}\u{11ab}";
+        let family = "보신👨\u{200d}👩\u{200d}👧\u{200d}👦";
+        for (given, long, brief) in [
+            (decomposed, "김보신", "김보신"),
+            (family, family, "보신"),
+            ("\u{3164}\u{200b}\u{2800}", "누군가", "누군가"),
+        ] {
+            let facts = Facts { sender: name(given, Language::Korean), ..Facts::default() };
+            assert_eq!((&*facts.sender, &*facts.shortened(Language::Korean).sender), (long, brief));
+        }
+        assert_eq!(short(family, 6), "보신…");
+    }
     use proto::gift::v1::Party;
 
     fn notice(zone: &str) -> Notice {

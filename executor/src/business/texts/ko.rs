@@ -95,8 +95,12 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Words {
             };
             ("선물을 예약했어요", format!("{recipient}님께 {product} 예약{send_at}"), "")
         }
-        Subject::Sent => ("선물을 보냈어요", format!("{recipient}님께 {product}을(를) 보냈어요."), ""),
-        Subject::Received => ("선물을 받았어요", format!("{recipient}님이 {product}을(를) 받았어요."), ""),
+        Subject::Sent => {
+            ("선물을 보냈어요", format!("{recipient}님께 {product}{} 보냈어요.", object_particle(product)), "")
+        }
+        Subject::Received => {
+            ("선물을 받았어요", format!("{recipient}님이 {product}{} 받았어요.", object_particle(product)), "")
+        }
         Subject::Failed => {
             ("선물을 보내지 못했어요", format!("{recipient}님께 선물을 못 보냈어요. {price} 환불 예정"), "")
         }
@@ -119,4 +123,21 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Words {
 
 fn or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {
     if text.is_empty() { otherwise } else { text }
+}
+
+/// 을 follows a final consonant and 를 a vowel. How a word in another script is spoken is not known here.
+fn object_particle(word: &str) -> &'static str {
+    match word.chars().rfind(|c| c.is_alphanumeric()) {
+        Some(last @ '가'..='힣') if (u32::from(last) - u32::from('가')).is_multiple_of(28) => "를",
+        Some('가'..='힣') => "을",
+        _ => "을(를)",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_particle_fits_the_word() {
+        assert_eq!(["아메리카노", "치킨 🍗", "라떼 Tall"].map(super::object_particle), ["를", "을", "을(를)"]);
+    }
 }

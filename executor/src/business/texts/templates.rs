@@ -59,7 +59,7 @@ impl Templates {
             let value = facts.field(field).unwrap_or_default();
             // A gap that is left empty makes Kakao refuse the message.
             let value = if value.is_empty() { "-" } else { value };
-            (gap.clone(), value.chars().take(VARIABLE_CHARS_MAX).collect())
+            (gap.clone(), input::text::cut(value, VARIABLE_CHARS_MAX).to_owned())
         });
         Some(Template { id: template.id.clone(), variables: variables.collect() })
     }

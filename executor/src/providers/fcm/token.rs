@@ -48,10 +48,9 @@ struct File {
 impl ServiceAccount {
     pub(super) fn from_file(path: &Path) -> Result<Self, Error> {
         let wrong = |what: String| Error::new("service_account_file", format!("{}: {what}", path.display()));
-        let text = std::fs::read(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
+        let text = input::file::read(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
         // Errors of serde name place and kind only; those of keys nothing at all.
-        let file: File =
-            serde_json::from_slice(&text).map_err(|error| wrong(format!("no service account: {error}")))?;
+        let file: File = serde_json::from_str(&text).map_err(|error| wrong(format!("no service account: {error}")))?;
         let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.:".contains(&b);
         if file.project_id.is_empty() || !file.project_id.bytes().all(plain) {
             return Err(wrong("project_id: letters, digits and hyphens are expected".into()));

@@ -186,6 +186,7 @@ impl World {
             labels: Vec::new(),
             limit: 500,
             bytes: 1 << 24,
+            ..ListQuery::default()
         };
         let (mut next, mut after) = (None::<u64>, None);
         loop {

@@ -62,14 +62,13 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
             "DELETE" => MethodFilter::DELETE,
             _ => MethodFilter::POST,
         };
-        let with_body = move |State(api): State<Api>,
-                              head: Head,
-                              Path(names): Path<Names>,
-                              Query(query): Query<Vec<(String, String)>>,
-                              key: IdempotencyKey,
-                              Json(body): Json<Map<String, Value>>| {
-            answer(api, served, head, names, query, key, body)
-        };
+        let with_body =
+            move |State(api): State<Api>,
+                  head: Head,
+                  Path(names): Path<Names>,
+                  Query(query): Query<Vec<(String, String)>>,
+                  key: IdempotencyKey,
+                  Json(body): Json| { answer(api, served, head, names, query, key, body) };
         let without = move |State(api): State<Api>,
                             head: Head,
                             Path(names): Path<Names>,
@@ -200,7 +199,8 @@ fn request(
             // Fields of the request itself may stand among those of its record, such as expectedVersion.
             let is_beside =
                 |name: &str| called(&of_field, name).is_none() && name != field && called(&descriptor, name).is_some();
-            let (beside, body): (Vec<_>, Vec<_>) = body.into_iter().partition(|(name, _)| is_beside(name));
+            let (beside, body): (Vec<_>, Vec<_>) =
+                unwrapped(call, body).into_iter().partition(|(name, _)| is_beside(name));
             let mut request = protojson::read(descriptor.clone(), beside.into_iter().collect())?;
             let body = body.into_iter().collect();
             request.set_field_by_name(field, Field::Message(protojson::read(of_field, body)?));
@@ -234,6 +234,18 @@ fn request(
         request.set_field(&field, protojson::scalar(&field, &name, text)?);
     }
     Ok(request)
+}
+
+/// Where GET answers a record among other things, as a shop with its terminals, that answer may be sent back: the record is meant.
+fn unwrapped(call: &Call, mut body: Map<String, Value>) -> Map<String, Value> {
+    let Some(Value::Object(record)) = body.get(call.body).cloned() else { return body };
+    let get = served().find(|other| other.call.verb == "GET" && route(other.call) == route(call));
+    if let Some(answer) = get.and_then(|get| protojson::describe(get.call.response).ok()) {
+        body.retain(|name, _| called(&answer, name).is_none());
+        // What stands beside the record was added by the caller, and wins.
+        return record.into_iter().chain(body).collect();
+    }
+    body
 }
 
 /// Puts the header Idempotency-Key where it belongs, and says the id of what is created; empty: nothing is.

@@ -48,15 +48,19 @@ struct Typed {
 impl Typed {
     /// `None`: it is no form of ours.
     fn of(form: Form) -> Option<Typed> {
-        Some(Typed { nonce: form.nonce?, name: form.name?, contact: form.contact? })
+        Some(Typed {
+            nonce: form.nonce?,
+            name: input::text::line(&form.name?),
+            contact: input::text::plain(&form.contact?),
+        })
     }
 
     /// Who is meant, or what is wrong.
     fn read(&self) -> Result<v1::Party, Vec<FieldError>> {
-        let (name, typed) = (self.name.trim(), self.contact.trim());
+        let (name, typed) = (self.name.as_str(), self.contact.as_str());
         let mut errors = Vec::new();
         let mut wrong = |field, problem| errors.push(FieldError { field, problem });
-        match name.chars().count() {
+        match input::text::count(name) {
             0 => wrong(Field::Name, Wrong::Missing),
             count if count > pages::NEW_NAME_MAX => wrong(Field::Name, Wrong::TooLong { max: pages::NEW_NAME_MAX }),
             _ => {}
@@ -149,8 +153,8 @@ pub(super) async fn look(State(pages): State<Pages>, visit: Visit, given: Form) 
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce,
-        name: typed.name.trim().to_owned(),
-        contact: typed.contact.trim().to_owned(),
+        name: typed.name,
+        contact: typed.contact,
     }))
 }
 
@@ -195,7 +199,13 @@ mod tests {
     use super::*;
 
     fn read(name: &str, contact: &str) -> Result<v1::Party, Vec<(Field, Wrong)>> {
-        let typed = Typed { nonce: String::new(), name: name.into(), contact: contact.into() };
+        let typed = Typed::of(Form {
+            nonce: Some(String::new()),
+            name: Some(name.into()),
+            contact: Some(contact.into()),
+            edit: None,
+        })
+        .expect("whole");
         typed.read().map_err(|errors| errors.into_iter().map(|error| (error.field, error.problem)).collect())
     }
 

@@ -58,6 +58,9 @@ pub(super) fn router(services: Services) -> Router {
     Router::new()
         .route(paths::GIFT, get(show))
         .route(&slashed(paths::GIFT), get(show))
+        // A base that ends in a slash was joined with a path that begins with one.
+        .route("//g/{token}", get(show))
+        .route("/g//{token}", get(show))
         .route(paths::ACCEPT, post(accept))
         .route(paths::TRANSFER, get(forms::empty).post(forms::look))
         .route(&slashed(paths::TRANSFER), get(forms::empty))
@@ -155,7 +158,7 @@ impl FromRequestParts<Pages> for Visit {
             let plain = link.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
             plain && (1..=LINK_CHARS_MAX).contains(&link.len())
         };
-        match link.ok().map(|axum::extract::Path(link)| link).filter(fits) {
+        match link.ok().map(|axum::extract::Path(link)| input::link::token(&link)).filter(fits) {
             Some(link) => Ok(Visit { link, language }),
             None => Err(failure(language, Failure::NotFound)),
         }

@@ -26,7 +26,7 @@ pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, now: Timestamp, 
         zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| ZONE.to_owned()),
         now: opened.now.as_ref().map_or_else(|| i64::try_from(now.as_millis()).unwrap_or(i64::MAX), millis),
         product: product(Some(&gift)),
-        sender_name: gift.sender.map(|sender| sender.name).unwrap_or_default(),
+        sender_name: gift.sender.map(|sender| input::text::line(&sender.name)).unwrap_or_default(),
         // Which part of a name is the given one nobody can tell, and a preview is seen by a whole chat room.
         sender_given_name: None,
         message: gift.message,

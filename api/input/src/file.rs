@@ -1,0 +1,72 @@
+//! Text files as people save them: UTF-8, UTF-16 with a byte order mark, or CP949 from a Korean Windows.
+
+use std::borrow::Cow;
+use std::io;
+use std::path::Path;
+
+use encoding_rs::{EUC_KR, Encoding, UTF_8};
+
+use crate::text::{is_blank, is_noise, line_feeds};
+
+/// The text of a file, as [`decode`] finds it.
+///
+/// # Errors
+///
+/// It cannot be read, or is no text.
+pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
+    decode(&std::fs::read(path)?)
+}
+
+/// The text in the bytes of a file, with LF for line ends.
+///
+/// # Errors
+///
+/// It is in another encoding, or no text.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    let text = in_charset(bytes, "cp949").filter(|text| !text.contains('\0'));
+    let wrong = || {
+        io::Error::new(io::ErrorKind::InvalidData, "expected text in UTF-8, CP949, or UTF-16 with a byte order mark")
+    };
+    text.map(|text| line_feeds(&text)).ok_or_else(wrong)
+}
+
+/// Text by its byte order mark, or else as UTF-8, or else in the named character set. The name comes last because libraries send their default
+/// with any bytes.
+pub fn in_charset<'a>(bytes: &'a [u8], charset: &str) -> Option<Cow<'a, str>> {
+    let is_korean = ["cp949", "ms949"].iter().any(|name| name.eq_ignore_ascii_case(charset));
+    // A set of single bytes would take any bytes, and garble them.
+    let named = if is_korean {
+        Some(EUC_KR)
+    } else {
+        Encoding::for_label(charset.as_bytes()).filter(|found| !found.is_single_byte())
+    };
+    let mut tries = [UTF_8].into_iter().chain(named).map(|encoding| encoding.decode(bytes));
+    tries.find(|(_, _, is_malformed)| !is_malformed).map(|(text, ..)| text)
+}
+
+/// Parses JSON or TOML. If that fails, parses it again with spaces for the blanks that web pages leave in copied text, outside of quotes.
+///
+/// # Errors
+///
+/// The second error of the parser.
+pub fn parse<T, E>(text: &str, parser: impl Fn(&str) -> Result<T, E>) -> Result<T, E> {
+    parser(text).or_else(|_| parser(&plain_blanks(text)))
+}
+
+fn plain_blanks(text: &str) -> String {
+    // What ends the string or the comment that has begun.
+    let (mut end, mut is_escaped) = (None, false);
+    let each = |c: char| {
+        match (end, c) {
+            _ if is_escaped => is_escaped = false,
+            (Some('"'), '\\') => is_escaped = true,
+            (Some(last), _) if last == c => end = None,
+            (None, '"' | '\'') => end = Some(c),
+            (None, '#') => end = Some('\n'),
+            (None, _) if !c.is_ascii() && (is_blank(c) || is_noise(c)) => return ' ',
+            _ => {}
+        }
+        c
+    };
+    text.chars().map(each).collect()
+}

@@ -1,0 +1,53 @@
+//! Moments, local times and zones.
+
+use jiff::Timestamp;
+use jiff::civil::{Date, DateTime};
+use jiff::tz::{TimeZone, TimeZoneDatabase};
+
+use crate::text::plain;
+
+/// Where people are who do not say so.
+pub const HOME: &str = "Asia/Seoul";
+
+/// A moment in RFC 3339. A blank before the offset is the plus that a query string has lost.
+pub fn moment(given: &str) -> Option<Timestamp> {
+    let given = plain(given);
+    given.parse().ok().or_else(|| {
+        let (time, offset) = given.split_once(' ').filter(|(time, offset)| time.contains('T') && offset.len() >= 4)?;
+        format!("{time}+{offset}").parse().ok()
+    })
+}
+
+/// A day, written as 2027-02-14.
+pub fn day(given: &str) -> Option<Date> {
+    let given = plain(given);
+    given.parse().ok().filter(|day: &Date| day.to_string() == given)
+}
+
+/// A day and a time without an offset, with a `T` or a blank between them. 24:00 is the end of the day.
+pub fn date_time(given: &str) -> Option<DateTime> {
+    let given = plain(given);
+    let (date, time) = given.split_once(['T', ' '])?;
+    if matches!(time, "24:00" | "24:00:00") {
+        return Some(day(date)?.tomorrow().ok()?.into());
+    }
+    // jiff also takes an hour alone and an offset, whose meaning here would be a guess.
+    let is_plain = time.contains(':') && time.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte));
+    Some(day(date)?.to_datetime(time.parse().ok().filter(|_| is_plain)?))
+}
+
+/// Splits `2027-02-14 09:00 Asia/Seoul` or `2027-02-14T09:00[Asia/Seoul]` into a text for [`date_time`] and a zone, which may be empty.
+/// A day alone is its first minute.
+pub fn local(given: &str) -> Option<(String, String)> {
+    let given = plain(given);
+    let bracketed = given.strip_suffix(']').and_then(|text| text.split_once('['));
+    let last_word = given.rsplit_once(' ').filter(|(_, word)| word.starts_with(char::is_alphabetic));
+    let (time, zone) = bracketed.or(last_word).unwrap_or((&given, ""));
+    let time = day(time).map_or_else(|| time.trim().replacen(' ', "T", 1), |day| format!("{day}T00:00"));
+    date_time(&time).map(|_| (time, zone.trim().to_owned()))
+}
+
+/// A zone of the built-in data, which has old names too. The system's data may be older, and is asked only for other names.
+pub fn zone(name: &str) -> Option<TimeZone> {
+    TimeZoneDatabase::bundled().get(name).or_else(|_| TimeZone::get(name)).ok().filter(|zone| !zone.is_unknown())
+}

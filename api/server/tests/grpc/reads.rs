@@ -1,0 +1,80 @@
+//! Reads of many triggers, and reads of a node on which nothing happens.
+
+use std::time::Duration;
+
+use proto::v1;
+use tonic::transport::Channel;
+
+use crate::support::{One, after, until, within};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+async fn schedule(one: &One, thousands: usize, request: impl Fn(usize) -> v1::ScheduleRequest) {
+    for batch in 0..thousands {
+        let items = (batch * 1_000..).take(1_000).map(&request).collect();
+        within(one.scheduler().batch_schedule(v1::BatchScheduleRequest { items })).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows() {
+    let one = One::start_with(|config| config.partitions = 1).await;
+    schedule(&one, 1, |id| v1::ScheduleRequest {
+        payload: vec![0; 2_000].into(),
+        ..after(&id.to_string(), "seen", HOUR)
+    })
+    .await;
+    // With a small window the listing waits for its reader.
+    let address = format!("http://{}", one.server.addresses().client);
+    let narrow = Channel::from_shared(address).unwrap().initial_stream_window_size(16_384).connect_lazy();
+    let filter = Some(v1::TriggerFilter { topic: "seen".into(), ..Default::default() });
+    let mut client = v1::scheduler_service_client::SchedulerServiceClient::new(narrow);
+    let mut events = client.watch(v1::WatchRequest { filter, ..Default::default() }).await.unwrap().into_inner();
+    within(events.message()).await.unwrap();
+    one.scheduler().cancel(v1::CancelRequest { id: "0".into(), ..Default::default() }).await.unwrap();
+    schedule(&one, 22, |id| after(&format!("other-{id}"), &format!("topic-{}", id % 50), HOUR)).await;
+    let changed = loop {
+        let event = within(events.message()).await.unwrap().unwrap();
+        if event.kind() == v1::WatchEventKind::Changed {
+            break event.trigger.unwrap();
+        }
+    };
+    assert_eq!((changed.id.as_str(), changed.state()), ("0", v1::TriggerState::Cancelled));
+
+    one.scheduler().cancel(v1::CancelRequest { id: "other-21999".into(), ..Default::default() }).await.unwrap();
+    let filter = Some(v1::TriggerFilter { states: vec![v1::TriggerState::Cancelled.into()], ..Default::default() });
+    let mut request = v1::ListRequest { filter, ..Default::default() };
+    for id in ["0", "other-21999"] {
+        let page = within(one.scheduler().list(request.clone())).await.unwrap().into_inner();
+        assert_eq!(page.triggers.iter().map(|trigger| &trigger.id).collect::<Vec<_>>(), [id]);
+        request.page_token = page.next_page_token;
+    }
+    assert_eq!(request.page_token, "");
+
+    // One trigger is read by its id, however much has happened to others since the cursor.
+    let request = v1::WatchRequest { id: "0".into(), cursor: "0".repeat(40), ..Default::default() };
+    let event = within(one.scheduler().watch(request).await.unwrap().into_inner().message()).await.unwrap().unwrap();
+    assert_eq!(event.trigger.unwrap().state(), v1::TriggerState::Cancelled);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn retention_ends_on_an_idle_node() {
+    let one = One::start_with(|config| (config.partitions, config.canary_interval) = (1, None)).await;
+    let limits =
+        Some(v1::TopicLimits { retention: Some(prost_types::Duration { seconds: 1, nanos: 0 }), ..Default::default() });
+    let mut topics = v1::topic_service_client::TopicServiceClient::new(one.channel.clone());
+    topics.update_topic(v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() }).await.unwrap();
+    one.scheduler().schedule(after("cancelled", "t", HOUR)).await.unwrap();
+    one.scheduler().cancel(v1::CancelRequest { id: "cancelled".into(), ..Default::default() }).await.unwrap();
+    one.scheduler().schedule(after("completed", "t", Duration::ZERO)).await.unwrap();
+    let mut work = one.work("worker", "t").await.remove(0);
+    let deliveries = work.deliveries().await;
+    work.report(deliveries.iter().map(crate::support::success).collect()).await;
+    for id in ["cancelled", "completed"] {
+        let gone =
+            until(async || one.scheduler().get(v1::GetRequest { id: id.into(), ..Default::default() }).await.err())
+                .await;
+        assert_eq!(gone.code(), tonic::Code::NotFound);
+    }
+    assert_eq!(one.scheduler().list(v1::ListRequest::default()).await.unwrap().into_inner().triggers, []);
+}
