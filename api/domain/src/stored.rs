@@ -14,8 +14,8 @@ const FORMAT: u8 = 1;
 pub fn encode(record: &impl Message) -> Vec<u8> {
     let mut value = Vec::with_capacity(1 + record.encoded_len());
     value.push(FORMAT);
-    // A Vec grows: encoding into one cannot fail.
-    let _ = record.encode(&mut value);
+    // `encode` would measure it again.
+    record.encode_raw(&mut value);
     value
 }
 

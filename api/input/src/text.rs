@@ -1,6 +1,8 @@
 //! Text: its one form, and its length as people count it.
 
-use unicode_normalization::UnicodeNormalization;
+use std::borrow::Cow;
+
+use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfc_quick};
 use unicode_segmentation::UnicodeSegmentation;
 
 /// A name: as [`lines`], with a space for every kind of blank or line end.
@@ -13,8 +15,8 @@ pub fn lines(given: &str) -> String {
     if given.chars().all(|c| is_blank(c) || is_noise(c) || is_joining(c)) {
         return String::new();
     }
-    let text: String = line_feeds(given).chars().filter(|c| !is_noise(*c)).nfc().collect();
-    text.trim_matches(is_blank).to_owned()
+    let text: String = line_feeds(given).chars().filter(|c| !is_noise(*c)).collect();
+    composed(&text).trim_matches(is_blank).to_owned()
 }
 
 /// A number, code or address, which is meant to be ASCII. Full-width forms, dashes and blanks become ASCII, and what cannot be seen is dropped.
@@ -30,6 +32,11 @@ pub fn plain(given: &str) -> String {
     };
     let text: String = given.chars().filter(|c| !is_noise(*c) && !is_joining(*c)).map(narrow).collect();
     text.trim().to_owned()
+}
+
+/// In NFC, which most text is already.
+pub fn composed(text: &str) -> Cow<'_, str> {
+    if is_nfc_quick(text.chars()) == IsNormalized::Yes { text.into() } else { text.nfc().collect() }
 }
 
 /// With LF in place of CRLF and CR.

@@ -72,6 +72,7 @@ impl raft::StateMachine for Adapter {
             answers.push(Answers { time: applied.watermark, replies });
             self.unpublished.push(applied);
         }
+        batch.reserve(overlay.bytes());
         overlay.each_change(|change| match change {
             Change::Put { key, value } => batch.put(key, value),
             Change::Delete { key } => batch.delete(key),

@@ -4,8 +4,9 @@
 //! SOLAPI refuses anything else ([status 1029](https://docs.solapi.com/api-reference/message-status-codes)). What `encoding_rs` calls EUC-KR
 //! is, as in browsers, Microsoft's extension of it (CP949), which has all 11,172 syllables: 똠 and 펲 are in the extension only.
 
+use std::sync::LazyLock;
+
 use encoding_rs::{EUC_KR, EncoderResult};
-use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::decompose_compatible;
 
 /// First bytes and second bytes of KS X 1001 in EUC-KR; those of the extension are lower.
@@ -27,8 +28,8 @@ pub(crate) fn carried(text: &str) -> String {
     let mut written = String::with_capacity(text.len());
     let mut is_whole = true;
     // Composed first: some devices write 가 as ㄱ and ㅏ.
-    for c in text.nfc() {
-        if is_carried(c) {
+    for c in input::text::composed(text).chars() {
+        if is_carried_syllable(c) || is_carried(c) {
             written.push(c);
         } else {
             let before = written.len();
@@ -60,6 +61,12 @@ fn is_carried(c: char) -> bool {
     let (result, _, written) =
         EUC_KR.new_encoder().encode_from_utf8_without_replacement(c.encode_utf8(&mut letter), &mut bytes, true);
     result == EncoderResult::InputEmpty && bytes[..written].iter().all(|byte| *byte >= COMPLETED)
+}
+
+/// From a table: the encoder searches for each.
+fn is_carried_syllable(c: char) -> bool {
+    static CARRIED: LazyLock<Vec<bool>> = LazyLock::new(|| ('가'..='힣').map(is_carried).collect());
+    u32::from(c).checked_sub(FIRST_SYLLABLE).is_some_and(|at| CARRIED.get(at as usize) == Some(&true))
 }
 
 fn write_otherwise(c: char, written: &mut String) {

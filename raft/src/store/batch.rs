@@ -15,6 +15,13 @@ fn check(key: &[u8]) {
 }
 
 impl Batch {
+    /// Makes room for so many bytes, if it is still empty. Growing step by step would copy them again and again.
+    pub fn reserve(&mut self, bytes: usize) {
+        if self.is_empty() {
+            self.inner = rocksdb::WriteBatch::with_capacity_bytes(bytes);
+        }
+    }
+
     /// Sets a value.
     pub fn put(&mut self, key: &[u8], value: &[u8]) {
         check(key);

@@ -203,6 +203,11 @@ impl<'a> Overlay<'a> {
         }
     }
 
+    /// About as many bytes as its changes have, with their keys.
+    pub fn bytes(&self) -> usize {
+        self.rows.values().map(|slot| if let Slot::Put(value) = slot { 64 + value.len() } else { 64 }).sum()
+    }
+
     fn removed(&self, key: &[u8]) -> bool {
         self.ranges.iter().any(|(from, to)| from.as_slice() <= key && key < to.as_slice())
     }
