@@ -73,6 +73,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.level() >= LEVEL_CORRECTED
     }
 
+    /// A name or note of so many characters, as it is kept: whole if the edge has let it pass.
+    pub(crate) fn kept(&self, text: String, chars_max: usize) -> String {
+        crate::text::cut(text, chars_max * if self.is_corrected() { crate::text::CODE_POINTS_PER_CHAR } else { 1 })
+    }
+
     /// Number of what is made now, unique in the partition.
     pub fn generation(&self) -> Generation {
         self.cx.generation()

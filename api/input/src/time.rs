@@ -9,13 +9,15 @@ use crate::text::plain;
 /// Where people are who do not say so.
 pub const HOME: &str = "Asia/Seoul";
 
-/// A moment in RFC 3339. A blank before the offset is the plus that a query string has lost.
+/// A moment in RFC 3339.
 pub fn moment(given: &str) -> Option<Timestamp> {
-    let given = plain(given);
-    given.parse().ok().or_else(|| {
-        let (time, offset) = given.split_once(' ').filter(|(time, offset)| time.contains('T') && offset.len() >= 4)?;
-        format!("{time}+{offset}").parse().ok()
-    })
+    plain(given).parse().ok()
+}
+
+/// A moment from a query string, where the plus of its offset has become a blank.
+pub fn with_plus(given: String) -> String {
+    let mended = given.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
+    mended.filter(|mended| moment(mended).is_some()).unwrap_or(given)
 }
 
 /// A day, written as 2027-02-14.

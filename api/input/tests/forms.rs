@@ -57,7 +57,7 @@ fn a_time_is_never_guessed() {
     ] {
         assert_eq!(time::local(given), None, "{given}");
     }
-    for given in ["2027-02-14 09:00", "2027-02-14 09:00 10:00", "2027-02-14T09:00 10"] {
+    for given in ["2027-02-14 09:00", "2027-02-14 09:00 10:00", "2027-02-14T09:00 10:00"] {
         assert_eq!(time::moment(given), None, "{given}");
     }
 }

@@ -15,7 +15,7 @@ use prost::Name;
 use prost_reflect::{DescriptorPool, DynamicMessage, MessageDescriptor, SerializeOptions};
 use serde_json::{Map, Value};
 
-pub use form::{Form, called, form, name};
+pub use form::{Form, called, form, name, unset_nones};
 pub use prost_reflect;
 pub use reader::{read, scalar};
 pub use syntax::object;

@@ -27,6 +27,7 @@ pub fn read(descriptor: MessageDescriptor, object: Map<String, Value>) -> Result
 
 /// A value in text, as queries have it.
 pub fn scalar(field: &FieldDescriptor, path: &str, text: String) -> Result<Field, Wrong> {
+    let text = if field.kind() == Kind::String { text } else { input::time::with_plus(text) };
     single(field, path, Value::String(text))
 }
 

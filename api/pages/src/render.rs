@@ -256,7 +256,8 @@ fn form_field<'a>(field: Field, value: &'a str, errors: &[FieldError], texts: &'
         errors.iter().filter(|error| error.field == field).map(|error| said(*error, texts)).collect();
     let described_by = (1..=errors.len()).map(|number| format!(" {id}-error-{number}")).collect::<String>();
     let (label, hint, max) = match field {
-        Field::Name => (texts.name, texts.name_hint, NEW_NAME_MAX),
+        // Browsers count UTF-16 units and cut a pasted text without a word. The server counts characters.
+        Field::Name => (texts.name, texts.name_hint, 4 * NEW_NAME_MAX),
         Field::Contact => (texts.contact, texts.contact_hint, CONTACT_MAX),
     };
     FormField { id, label, hint, max, value, described_by: format!("{id}-hint{described_by}"), errors }

@@ -28,6 +28,11 @@ impl Levels {
         self.lock().get(&node).copied()
     }
 
+    /// Whether another node is known to run the first release.
+    pub fn has_first_release(&self) -> bool {
+        self.lock().values().any(|level| *level == LEVEL_FIRST)
+    }
+
     /// The level at which this node's entries may be written in a partition of these other members.
     fn common(&self, others: impl Iterator<Item = u64>) -> u32 {
         let told = self.lock();

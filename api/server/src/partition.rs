@@ -263,6 +263,11 @@ impl Partition {
         self.leader_clock().map_or(Timestamp::MIN, |clock| clock.now()).max(self.0.feed.watermark())
     }
 
+    /// The present for reads of this replica. A follower has no log time but that of its newest entry, which may be old.
+    pub fn present_here(&self) -> Timestamp {
+        if self.leads() { self.present() } else { self.0.clock.wall().max(self.present()) }
+    }
+
     /// Reads rows after a barrier, so that everything acknowledged before is seen.
     ///
     /// # Errors

@@ -433,6 +433,14 @@ fn a_batch_is_read_as_it_was_saved() {
 }
 
 #[test]
+fn an_api_key_is_read_as_it_was_saved() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, utf16("orders.s3cret\u{200b} \n")).expect("written");
+    let output = run(&["topic", "list", "--api-key-file", file.path().to_str().expect("text")]);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+}
+
+#[test]
 fn a_product_is_read_as_it_is_typed() {
     let put = |option, value| {
         run(&["product", "put", "tea", "--name=차", "--brand=별", "--price=4,500원", "-ojson", option, value])

@@ -10,7 +10,6 @@ use crate::product::CodeForm;
 use crate::refusal::Refusal;
 use crate::repeat::{self, Asked, remember};
 use crate::reply::Reply;
-use crate::text::cut;
 use crate::triggers;
 
 use super::{
@@ -103,7 +102,7 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
     in_time(cx, &gift, State::Used)?;
     go(cx, &mut gift, State::Used, "used")?;
     remember(cx, &mut gift.requests, Asked::Redeem, &command.request)?;
-    gift.shop = cut(command.shop, 64);
+    gift.shop = cx.kept(command.shop, 64);
     // Nobody has to be reminded, and it does not expire.
     let clock = std::mem::take(&mut gift.clock_trigger);
     triggers::drop_quietly(cx, &clock)?;

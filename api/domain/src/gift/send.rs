@@ -312,11 +312,11 @@ pub(crate) fn resolve_send(cx: &mut Context<'_, '_, '_, '_>, command: ResolveSen
     let channel = gift.sending.as_ref().and_then(|sending| sending.begun.as_ref()).map(Attempt::channel);
     match command.found() {
         Found::Sent => {
-            note(cx, &mut gift, &format!("{} says that it was sent", cut(command.by, 64)));
+            note(cx, &mut gift, &format!("{} says that it was sent", cx.kept(command.by, 64)));
             has_arrived(cx, &mut gift, channel.unwrap_or(Channel::Unspecified), command.provider_id)?;
         }
         Found::NotSent => {
-            note(cx, &mut gift, &format!("{} says that it was not sent", cut(command.by, 64)));
+            note(cx, &mut gift, &format!("{} says that it was not sent", cx.kept(command.by, 64)));
             fail(cx, &mut gift, "it was not sent")?;
         }
         Found::Nothing => gift = super::needs_attention(cx, &command.gift, "nobody knows whether it was sent")?,

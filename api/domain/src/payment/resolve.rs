@@ -13,7 +13,6 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::repeat::Asked;
 use crate::reply::Reply;
-use crate::text::cut;
 
 /// Characters of an operator's name that are kept.
 pub const NAME_CHARS_MAX: usize = 64;
@@ -98,7 +97,7 @@ pub(crate) fn resolve(
         must_be_outside(&payment)?;
     }
     let was = if captured { "was captured" } else { "was not captured" };
-    let what = format!("{} says that the payment {was}", cut(by, NAME_CHARS_MAX));
+    let what = format!("{} says that the payment {was}", cx.kept(by, NAME_CHARS_MAX));
     owner.decided_by(cx, &id, Asked::ResolvePayment, &request, &what)?;
     let said = match (captured, captured_won) {
         (true, 0) => Settle { captured_won: payment.amount_won, ..of(&id, Outcome::Captured) },
@@ -133,7 +132,7 @@ pub(crate) fn resolve_refund(
     }
     must_have_failed(&payment, RefundState::Done)?;
     must_be_outside(&payment)?;
-    let (by, note) = (cut(by, NAME_CHARS_MAX), cut(note, NOTE_CHARS_MAX));
+    let (by, note) = (cx.kept(by, NAME_CHARS_MAX), cx.kept(note, NOTE_CHARS_MAX));
     owner.decided_by(cx, &id, Asked::ResolveRefund, &request, &format!("{by} gave the money back: {note}"))?;
     settle_refund(
         cx,
@@ -153,7 +152,7 @@ pub(crate) fn retry_refund(
         return Ok(Reply { payment: Some(payment), ..reply });
     }
     must_have_failed(&payment, RefundState::Requested)?;
-    let what = format!("{} has the provider asked for the money again", cut(by, NAME_CHARS_MAX));
+    let what = format!("{} has the provider asked for the money again", cx.kept(by, NAME_CHARS_MAX));
     let reply = owner.decided_by(cx, &id, Asked::RetryRefund, &request, &what)?;
     refund_again(cx, &mut payment)?;
     Ok(Reply { payment: Some(payment), ..reply })

@@ -155,7 +155,7 @@ pub fn check_order(order: &PlaceOrder) -> Result<(), Refusal> {
     text("item_id", &order.item, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
     check_user("user_id", &order.user)?;
     let (units, seats) = (order.units, &order.seats);
-    require(order.given_by.chars().count() <= 64, "given_by", || "at most 64 characters".into())?;
+    require(crate::text::fits(&order.given_by, 64), "given_by", || "at most 64 characters".into())?;
     require(seats.len() <= UNITS_MAX as usize, "seats", || format!("at most {UNITS_MAX}, got {}", seats.len()))?;
     for (place, seat) in seats.iter().enumerate() {
         require(seat.len() <= 64, "seats", || "names such as A-3-12".into())?;

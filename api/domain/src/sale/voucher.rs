@@ -11,7 +11,6 @@ use crate::context::Context;
 use crate::keys;
 use crate::refusal::{Detail, Refusal};
 use crate::secret::Secret;
-use crate::text::cut;
 
 /// Characters that are kept of where a voucher was used.
 const SHOP_CHARS_MAX: usize = 64;
@@ -82,7 +81,7 @@ pub(super) fn take(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Res
     if voucher.uses.len() >= USES_MAX {
         voucher.uses.remove(0);
     }
-    let shop = cut(shop, SHOP_CHARS_MAX);
+    let shop = cx.kept(shop, SHOP_CHARS_MAX);
     voucher.uses.push(Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won });
     change::save(cx, &mut found.order)?;
     Ok(Answered::now(found.answer()))

@@ -25,7 +25,7 @@ impl Sent {
     /// Whether the request has this fingerprint when its defaults are said or left out.
     pub fn may_be(&self, fingerprint: u64) -> bool {
         let mut forms: Vec<ScheduleRequest> = ScheduleRequest::decode(&self.0[..]).into_iter().collect();
-        let others = [other_namespace, other_priority, other_policy, other_seconds];
+        let others = [other_namespace, other_priority, other_policy, other_seconds, other_jitter];
         for other in others {
             for mut form in forms.clone() {
                 forms.extend(other(&mut form).map(|()| form));
@@ -59,4 +59,9 @@ fn other_seconds(request: &mut ScheduleRequest) -> Option<()> {
     let When::Local(local) = request.when.as_mut()?.when.as_mut()? else { return None };
     let minute = local.date_time.get(.."2027-02-14T00:00".len())?.to_owned();
     swap(&mut local.date_time, [format!("{minute}:00"), minute])
+}
+
+/// The first release read a 0 in JSON as "not set".
+fn other_jitter(request: &mut ScheduleRequest) -> Option<()> {
+    swap(&mut request.retry.as_mut()?.jitter_percent, [0, proto::NONE])
 }

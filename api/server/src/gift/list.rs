@@ -43,7 +43,8 @@ impl Anywhere<v1::SearchGiftsRequest> for Services {
         }
         v.finish(())?;
         let period = from.unwrap_or(0)..to.unwrap_or(u64::MAX);
-        let matches = |gift: &Gift| period.contains(&gift.send_at) && (shop.is_empty() || gift.shop == shop);
+        let matches =
+            |gift: &Gift| period.contains(&gift.send_at) && (shop.is_empty() || input::text::line(&gift.shop) == shop);
         let (gifts, next_page_token) =
             self.filtered_page(None, message.page_size, &message.page_token, |rows, after, most| {
                 let found = match sender.as_str() {

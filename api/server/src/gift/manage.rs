@@ -1,7 +1,7 @@
 //! What senders and operators do with gifts: look, change, take back, find out.
 
-use domain::Kind;
 use domain::gift::{self, Found, Gift};
+use domain::{Kind, Reason};
 use proto::gift::v1;
 
 use super::receive::drawn;
@@ -26,6 +26,19 @@ impl Lead<v1::GetGiftRequest> for Services {
 
 impl Lead<v1::EditGiftRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
+        loop {
+            match self.edit_gift_once(at, message.clone()).await {
+                Err(Error::Domain { refusal, .. })
+                    if refusal.reason() == Reason::VersionMismatch && message.expected_version == 0 => {}
+                answer => return answer,
+            }
+        }
+    }
+}
+
+impl Services {
+    /// What the request leaves out is taken from the gift as it is read here. The change counts only for that version, or it could undo another.
+    async fn edit_gift_once(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
         let setting = self.gifts()?;
         check_id(&message.gift_id)?;
         let now = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
@@ -49,7 +62,7 @@ impl Lead<v1::EditGiftRequest> for Services {
             draw,
             gift: message.gift_id,
             request,
-            expected_version: message.expected_version,
+            expected_version: if message.expected_version == 0 { now.version } else { message.expected_version },
             recipient,
             message: words,
             send_at,

@@ -112,14 +112,20 @@ pub(crate) fn changed(
     let given = v1::Party {
         id: or(given.id, known.id),
         name: or(given.name, known.name),
-        phone: if stays { known.phone } else { given.phone },
+        phone: given.phone,
         kakao: if kakao.is_empty() { given.kakao } else { String::new() },
-        email: if stays { known.email } else { given.email },
-        push_token: if stays { known.push_token } else { given.push_token },
+        email: given.email,
+        push_token: if stays { String::new() } else { given.push_token },
         time_zone: or(given.time_zone, known.zone),
         language: or(given.language, known.language),
     };
     let party = party(v, field, given, zones, directory);
+    // Addresses that stay are not checked again: they may be older than a rule.
+    let party = if stays {
+        Party { phone: known.phone, email: known.email, push_token: known.push_token, ..party }
+    } else {
+        party
+    };
     if kakao.is_empty() { party } else { Party { kakao, ..party } }
 }
 
@@ -248,6 +254,14 @@ mod tests {
         let phone = "+821055556666".to_owned();
         let somebody = change(v1::Party { phone: phone.clone(), ..v1::Party::default() });
         assert_eq!(somebody, Party { phone, kakao: String::new(), email: String::new(), ..known.clone() });
+    }
+
+    #[test]
+    fn an_address_of_the_first_release_does_not_stop_a_change_of_the_name() {
+        let known = Party { email: "hana..park@example.com".into(), ..Party::default() };
+        let (mut v, given) = (Violations::new(), v1::Party { name: "하나".into(), ..v1::Party::default() });
+        let party = changed(&mut v, "recipient", given, known.clone(), &Zones::bundled(), &Directory::default());
+        assert_eq!(v.finish(party).expect("allowed").email, known.email);
     }
 
     #[test]

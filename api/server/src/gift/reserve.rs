@@ -42,7 +42,11 @@ impl Lead<v1::ReserveRequest> for Services {
         v.require(asked.provider.is_empty() || asked.provider == PROVIDER, "payment.provider", || {
             format!("expected {PROVIDER}, or none")
         });
-        v.finish(())?;
+        if let Err(error) = v.finish(()) {
+            // The same request may have been taken, and paid, before a rule was there.
+            let found = partition.find_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
+            found.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
+        }
         let product = self.product_for_gift(namespace, &message.product_id, call).await?;
         let payment = payment::Ask {
             provider: PROVIDER.to_owned(),

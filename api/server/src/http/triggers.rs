@@ -2,6 +2,7 @@
 
 use axum::Json as Answer;
 use axum::extract::State;
+use input::time::with_plus;
 use proto::v1;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -58,7 +59,7 @@ pub(super) fn filter_of(
         }
     }
     v.finish(()).map_err(Problem::from)?;
-    let filter = json!({ "topic": topic, "states": states, "dueFrom": due.0, "dueTo": due.1, "labels": found });
+    let filter = json!({ "topic": topic, "states": states, "dueFrom": due.0.map(with_plus), "dueTo": due.1.map(with_plus), "labels": found });
     let Value::Object(filter) = filter else { return Ok(v1::TriggerFilter::default()) };
     protojson::message(filter).map_err(|wrong| Problem::from(wrong).with_fields(of_query))
 }

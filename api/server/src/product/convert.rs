@@ -14,7 +14,8 @@ const REMIND_HOUR: u32 = 10;
 pub(crate) fn stored(product: v1::Product) -> Product {
     let valid_days = if product.valid_days == 0 { VALID_DAYS } else { product.valid_days };
     let remind_days = match product.remind_days[..] {
-        [] => REMIND_DAYS.into_iter().filter(|days| *days < valid_days).collect(),
+        // With a version it is an answer that is sent back, and there no days are no reminders.
+        [] if product.version == 0 => REMIND_DAYS.into_iter().filter(|days| *days < valid_days).collect(),
         [proto::NONE] => Vec::new(),
         _ => product.remind_days,
     };

@@ -76,9 +76,7 @@ impl Services {
         let message = v1::GetProductRequest { namespace: namespace.to_owned(), id: id.to_owned() };
         // A call of its own: the reservation may have been passed on already, to another leader than that of the product.
         let found = self.ask(message, Call::within(call.left())).await?;
-        let found = found.product.unwrap_or_default();
-        // In an answer, no days are no reminders.
-        Ok(product::Product { remind_days: found.remind_days.clone(), ..convert::stored(found) })
+        Ok(convert::stored(found.product.unwrap_or_default()))
     }
 }
 

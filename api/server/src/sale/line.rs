@@ -137,7 +137,7 @@ impl Services {
 
     async fn shown_place(&self, at: At<'_>, standing: &Standing, seen: u32) -> Result<v1::Place, Error> {
         let place = standing.place.as_ref().ok_or_else(|| not_found(at.partition.number(), "place"))?;
-        let now = self.now_of(at.partition);
+        let now = at.partition.present_here();
         let left = self.sales.stock.left(at, &standing.sale.id, now).await?;
         // The replica that was asked before may be ahead of this one.
         let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });

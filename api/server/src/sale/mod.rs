@@ -18,7 +18,6 @@ mod watch;
 use domain::Answered;
 use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use proto::sale::v1;
-use scheduler::time::Timestamp;
 
 pub(crate) use figures::{attention, figures, payments};
 pub(crate) use readiness::readiness;
@@ -26,7 +25,6 @@ pub(crate) use watch::Watched;
 
 use crate::calls::{Anywhere, At, Lead};
 use crate::error::{Error, invalid};
-use crate::partition::Partition;
 use crate::product::not_found;
 use crate::services::{Call, Services};
 use crate::validate::Violations;
@@ -40,11 +38,6 @@ pub(crate) struct Memory {
 }
 
 impl Services {
-    /// The present for reads of this node's replica. A follower has no log time but that of its newest entry, which may be old.
-    fn now_of(&self, partition: &Partition) -> Timestamp {
-        if partition.leads() { partition.present() } else { self.node.clock().wall().max(partition.present()) }
-    }
-
     async fn sale(&self, at: At<'_>, kind: Kind) -> Result<Answered<sale::Answer>, Error> {
         self.own::<Sales>(at.partition, at.namespace, Command { kind: Some(kind) }).await
     }

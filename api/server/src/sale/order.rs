@@ -16,6 +16,7 @@ use crate::vault::Vault;
 impl Lead<v1::PlaceOrderRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::PlaceOrderRequest) -> Result<v1::PlaceOrderResponse, Error> {
         let vault = &self.gifts()?.vault;
+        let mut v = Violations::new();
         let order = PlaceOrder {
             sale: message.sale_id,
             id: message.id,
@@ -23,9 +24,10 @@ impl Lead<v1::PlaceOrderRequest> for Services {
             user: message.user_id,
             units: if message.units == 0 { convert::count(message.seats.len().max(1) as u64) } else { message.units },
             seats: message.seats.into_iter().map(convert::seat).collect(),
-            given_by: input::text::line(&message.given_by),
+            given_by: v.name("given_by", &message.given_by, 0..=64),
             codes: Vec::new(),
         };
+        v.finish(())?;
         sale::check_order(&order).map_err(invalid)?;
         let (sale, item) = (order.sale.clone(), order.item.clone());
         let answered = self.take_units(at, order, vault).await;

@@ -90,7 +90,7 @@ impl Anywhere<v1::ListSeatsRequest> for Services {
         let partition = self.node.partition_of(namespace, sale_id);
         let read = || {
             let plan =
-                partition.read_local(|rows| sale::plan(rows, namespace, sale_id, item_id, self.now_of(partition)))?;
+                partition.read_local(|rows| sale::plan(rows, namespace, sale_id, item_id, partition.present_here()))?;
             plan.map(shown).ok_or_else(|| not_found(partition.number(), "item"))
         };
         match self.sales.stock.plans.get(&[namespace, sale_id, item_id], read).await {

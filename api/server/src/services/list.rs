@@ -52,8 +52,8 @@ where
         }
         page.extend(triggers);
         token = next;
-        // A node that passed the call on fills the page itself.
-        if room.items == 0 || token.len() != PARTITION_CHARS || call.forwarded {
+        // A node that passed the call on fills the page itself. With many large partitions the caller must get a token in time.
+        if room.items == 0 || token.len() != PARTITION_CHARS || call.forwarded || call.left() < call.given / 2 {
             return Ok((page, token));
         }
     }

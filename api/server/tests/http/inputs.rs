@@ -1,6 +1,7 @@
 //! Input as people type, copy and save it. Each row is a request that differs in one field, and what comes of it.
 
 use proto::gift::v1::GiftState;
+use proto::product::v1::{GetProductRequest, PutProductRequest};
 use reqwest::Method;
 use serde_json::{Value, json};
 use unicode_normalization::UnicodeNormalization;
@@ -119,6 +120,16 @@ async fn a_day_is_that_of_the_recipient() {
             http.patch(&format!("{GIFTS}/{id}"), json!({ "recipient": { "timeZone": "America/New_York" } })).await;
         assert_eq!(moved.json["gift"]["sendAt"], at);
     }
+    // Whichever comes first, neither undoes the other.
+    let path = format!("{GIFTS}/gift-0");
+    for (day, zone, at) in [("10", "UTC", "10T00"), ("11", "Asia/Seoul", "10T15"), ("12", "UTC", "12T00")] {
+        tokio::join!(
+            http.patch(&path, json!({ "send": { "date": format!("2027-03-{day}") } })),
+            http.patch(&path, json!({ "recipient": { "timeZone": zone } }))
+        );
+        assert_eq!(http.get(&path).await.json["sendAt"], format!("2027-03-{at}:00:00Z"));
+    }
+    assert_eq!(http.post(&format!("{path}/cancel"), json!({ "senderId": null })).await.status, 200);
     let late = http.patch(&format!("{GIFTS}/gift-2"), json!({ "message": "" })).await.json.to_string();
     assert!(late.contains("can only be changed until an hour before it is sent"), "{late}");
     // The plus of an offset arrives as a blank.
@@ -152,6 +163,8 @@ async fn a_page_of_the_largest_gifts_fits_a_client() {
     request.page_token = first.next_page_token;
     let second = world.gifts().list_gifts(request).await.unwrap().into_inner();
     assert_eq!((first.gifts.len() + second.gifts.len(), &*second.next_page_token), (550, ""));
+    let client = crate::sale::client(&world.one).await;
+    assert_eq!(client.search_all_gifts(Default::default()).map(Result::unwrap).count().await, 550);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -176,6 +189,12 @@ async fn a_repeat_may_be_written_another_way() {
     ] {
         assert_eq!(http.post(GIFTS, with(gift("gift-1"), field, json!(given))).await.status, status, "{field} {given}");
     }
+    for (jitter, status) in [(None, 201), (Some(0), 200), (Some(1), 409)] {
+        assert_eq!(
+            http.post(TRIGGERS, with(in_an_hour("c"), "/retry", json!({ "jitterPercent": jitter }))).await.status,
+            status
+        );
+    }
     // Over gRPC the namespace is left out.
     let first = world.one.scheduler().schedule(after("a", "t", std::time::Duration::from_secs(3_600))).await.unwrap();
     let generation = json!(first.into_inner().generation.to_string());
@@ -196,7 +215,7 @@ async fn a_repeat_may_be_written_another_way() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn json_is_taken_where_it_has_one_meaning() {
-    let (_world, http) = start().await;
+    let (world, http) = start().await;
     let (tea, product) = (format!("{ROOT}/products/tea"), json!({ "name": "차", "brand": "별", "priceWon": 1 }));
     for (field, given, stored) in [
         ("/name", json!(nfd(&"찻".repeat(100))), json!("찻".repeat(100))),
@@ -206,6 +225,7 @@ async fn json_is_taken_where_it_has_one_meaning() {
         ("/remindHour", json!("11"), json!(11)),
         ("/onSale", json!("true"), json!(true)),
         ("/onSale", json!(null), json!(false)),
+        ("/imageUrl", json!(null), json!("")),
         ("/imageUrl", json!(" https://img.example/a.png\n"), json!("https://img.example/a.png")),
         ("/remindDays", json!([3.0]), json!([3])),
         ("/remindDays", json!(null), json!([3, 1])),
@@ -214,6 +234,12 @@ async fn json_is_taken_where_it_has_one_meaning() {
         let answer = http.put(&tea, with(product.clone(), field, given)).await;
         assert_eq!(answer.json.pointer(field), Some(&stored), "{field}: {}", refusal(&answer));
     }
+    let client = crate::sale::client(&world.one).await;
+    let read = client.send(GetProductRequest { id: "tea".into(), ..Default::default() }).await.unwrap().product;
+    assert_eq!(
+        client.put_product(PutProductRequest { product: read, ..Default::default() }).await.unwrap().remind_days,
+        [0_u32; 0]
+    );
     let zero = refusal(&http.put(&tea, with(product, "/validDays", json!(0))).await);
     assert!(zero.starts_with("400 validDays: expected 1 or more"), "{zero}");
 
@@ -347,4 +373,15 @@ async fn links_forms_and_codes_are_read_as_they_were_copied() {
     let short = refusal(&http.post(&format!("{ROOT}/redeem"), json!({ "code": "423JR1YX0TDW4ES", "shop": "a" })).await);
     assert!(short.contains("* ~ $ ="), "{short}");
     assert_eq!(ids(&http.get(&format!("{ROOT}/gift-search?shop=인사점")).await.json["gifts"]), ["gift-1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeat_is_answered_although_a_newer_rule_refuses_it() {
+    let world = World::start().await;
+    world.gifts().reserve(wish("abc")).await.unwrap();
+    let world =
+        World::open(world.one.stop().await, crate::world::NOON_BEFORE, |config| config.gift_id_length_min = 6).await;
+    world.get("abc").await;
+    assert!(world.gifts().reserve(wish("abc")).await.unwrap().into_inner().replayed);
+    assert_eq!(world.gifts().reserve(wish("abd")).await.unwrap_err().code(), tonic::Code::InvalidArgument);
 }

@@ -6,6 +6,7 @@ mod line;
 mod over_http;
 mod paid;
 
+use client::retry::Policy;
 use client::{Client, Error};
 use futures::future::try_join_all;
 use proto::sale::v1;
@@ -15,7 +16,7 @@ use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 
 use crate::http::support::Http;
-use crate::support::{One, until, within};
+use crate::support::{One, PATIENCE, until, within};
 
 pub const SALES: &str = "/v1/namespaces/default/sales";
 
@@ -69,11 +70,16 @@ impl Three {
         let mut values = Values::defaults();
         values.set("storage.free_space_min", "0B".into(), Origin::Flag);
         values.set("canary.interval", "0ms".into(), Origin::Flag);
+        // These tests count answers exactly, so a busy machine must cause no election and no second try.
+        values.set("raft.election_min", "4s".into(), Origin::Flag);
+        values.set("raft.election_max", "5s".into(), Origin::Flag);
         let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
         within(cluster.ready()).await;
         let addresses: Vec<String> = cluster.servers().iter().map(|one| one.addresses().client.to_string()).collect();
         let clients = addresses.iter().map(|address| Client::builder().endpoints([address]).routing(false).connect());
         let (clients, http) = (try_join_all(clients).await.expect("connected"), Http::at(&addresses[0]).await);
+        let policy = Policy { total: PATIENCE, attempt: PATIENCE, ..Policy::default() };
+        let clients = clients.iter().map(|client| client.with_policy(policy)).collect();
         // Until the leader knows what the builds of the others know.
         let put = until(async || {
             Some(http.put(&format!("{SALES}/spring"), sale.clone()).await).filter(|put| put.status != 503)

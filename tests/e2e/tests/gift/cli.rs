@@ -116,7 +116,7 @@ async fn a_code_of_digits_is_redeemed_at_a_terminal_by_command_line() {
     let send_at = format!("{:.0}", world.clock().now().await.expect("a time") + jiff::SignedDuration::from_hours(1));
     let key = world.pay("gift-tea", 4_500).expect("paid").payment_key;
     let reserve = ["gift", "reserve", "gift-tea", "--product", "tea", "--sender", "kim", "--to-phone", "010-2000-0000"];
-    json(&world, &[&reserve[..], &["--at", &send_at, "--payment-key", &key]].concat()).await;
+    json(&world, &[&reserve[..], &["--at", &send_at, "--payment-key", &key, "--amount", "4,500원"]].concat()).await;
     world.clock().advance_by(jiff::SignedDuration::from_hours(2)).await.expect("moved");
     world.until_state("gift-tea", GiftState::Sent).await.expect("sent");
     let code = world.accept(&world.links("010-2000-0000")[0]).await.expect("accepted");
@@ -127,6 +127,17 @@ async fn a_code_of_digits_is_redeemed_at_a_terminal_by_command_line() {
     let redeem = ["gift", "redeem", &code, "--shop", "jongno", "--terminal", "till-1", "--terminal-secret-file", path];
     let used = bosingak(&world, &redeem).await;
     assert!(used.code == 0 && used.out.contains("별다방 녹차 for 4,500 won"), "{}{}", used.out, used.error);
+    let day = jiff::tz::offset(9).to_datetime(send_at.parse().expect("a moment")).date().to_string();
+    for (option, value, count) in
+        [("--shop", "jongno", 1), ("--shop", "insa", 0), ("--day", &day, 1), ("--day", "2020-01-01", 0)]
+    {
+        assert_eq!(
+            bosingak(&world, &["gift", "list", option, value]).await.out.matches(" KST").count(),
+            count,
+            "{value}"
+        );
+    }
+    assert!(bosingak(&world, &["topic", "update", "t", "--jitter", "0"]).await.out.contains(", 0 % jitter"));
     let shop = json(&world, &["shop", "get", "jongno"]).await;
     assert_eq!((&shop["terminals"][0]["id"], &shop["terminals"][0]["failures"]), (&"till-1".into(), &0.into()));
     world.end().await.expect("ends");

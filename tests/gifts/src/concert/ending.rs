@@ -10,7 +10,12 @@ use crate::story::{self, ROWS, SALE, SEATS_PER_ROW};
 /// Prints them, and fails unless they agree.
 pub async fn tell(world: &World, seen: &Seen) -> Result<()> {
     let (end, books) = (world.sound_sale(SALE, seen).await?, world.books().await?);
-    let seats = story::plan(world).await?.seats;
+    let full_hall = || async {
+        let seats = story::plan(world).await?.seats;
+        ensure!(seats == "s".repeat((ROWS * SEATS_PER_ROW) as usize), "it is {seats}");
+        Ok(seats)
+    };
+    let seats = harness::wait::until("the plan of a full hall", std::time::Duration::from_secs(30), full_hall).await?;
     println!("\nThe plan (. free, h held, s sold)");
     for (row, seats) in (1..).zip(seats.as_bytes().chunks(SEATS_PER_ROW as usize)) {
         println!("  A-{row}  {}", String::from_utf8_lossy(seats));
@@ -25,7 +30,6 @@ pub async fn tell(world: &World, seen: &Seen) -> Result<()> {
     let [ours, theirs] = [books.ours.total.unwrap_or_default().delivered_won, books.theirs.0 - books.theirs.1]
         .map(|won| grouped(won.unsigned_abs()));
     println!("The books\n  {ours} won for tickets in the ledger, {theirs} won at the provider");
-    ensure!(seats == "s".repeat((ROWS * SEATS_PER_ROW) as usize), "the plan is not that of a full hall");
     ensure!(books.differences().is_empty() && ours == theirs, "the books differ: {:?}", books.differences());
     println!("\nGOOD: every seat has one owner, and no money was kept without a ticket.");
     Ok(())

@@ -120,6 +120,9 @@ async fn answer(
     let token = head.token.0.filter(|_| call.line_token);
     query.retain(|(name, _)| token.is_none() || name != "token");
     let mut request = request(served, &names, query, body)?;
+    if api.services.node.levels().has_first_release() {
+        protojson::unset_nones(&mut request);
+    }
     if let Some(token) = token {
         // Last, so that nothing else in the request takes the place of what let it in.
         request.set_field_by_name("token", Field::String(token));
