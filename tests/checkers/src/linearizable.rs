@@ -77,7 +77,7 @@ fn replay(trigger: &Key, operations: &[&Operation]) -> Option<Violation> {
     in_order.sort_by_key(|(operation, decided, replayed)| (decided.index, made(operation), *replayed));
     let mut state = State::Absent;
     for (operation, decided, _) in in_order {
-        match model::step(state, operation) {
+        match model::step(state, operation, 0) {
             Some(next) => state = next,
             None => {
                 return Some(Violation {

@@ -50,17 +50,18 @@ impl State {
 
 /// The state after `operation` took effect in `state`; `None` when its answer cannot come from there.
 ///
-/// An operation without an answer is taken to have been carried out if it could be.
+/// An operation without an answer is taken to have been carried out if it could be. Replicated time may be `clock_error_us` ahead of the
+/// clock of the recorder.
 #[must_use]
-pub fn step(state: State, operation: &Operation) -> Option<State> {
+pub fn step(state: State, operation: &Operation, clock_error_us: i64) -> Option<State> {
     match &operation.outcome {
-        Outcome::Ok(answer) => answered(state, operation, answer),
+        Outcome::Ok(answer) => answered(state, operation, answer, can_be_due(state, operation, clock_error_us)),
         Outcome::Fail { .. } => None,
         Outcome::Info { .. } => unanswered(state, &operation.request),
     }
 }
 
-fn answered(state: State, operation: &Operation, answer: &Answer) -> Option<State> {
+fn answered(state: State, operation: &Operation, answer: &Answer, is_due: bool) -> Option<State> {
     let request = &operation.request;
     match answer {
         Answer::Scheduled { generation, due_ms, replayed, .. } => match state {
@@ -82,8 +83,8 @@ fn answered(state: State, operation: &Operation, answer: &Answer) -> Option<Stat
             moved(state, request, *generation, due_ms)
         }
         Answer::Started { generation, .. } => moved(state, request, *generation, None),
-        Answer::Read { state: seen, generation, due_ms } => read(state, operation, *seen, *generation, *due_ms),
-        Answer::Refused(refusal) => refused(state, operation, *refusal),
+        Answer::Read { state: seen, generation, due_ms } => read(state, is_due, *seen, *generation, *due_ms),
+        Answer::Refused(refusal) => refused(state, operation, *refusal, is_due),
     }
 }
 
@@ -96,7 +97,7 @@ fn moved(state: State, request: &Request, generation: u64, due_ms: Option<i64>) 
     }
 }
 
-fn read(state: State, operation: &Operation, seen: Seen, generation: u64, due_ms: i64) -> Option<State> {
+fn read(state: State, is_due: bool, seen: Seen, generation: u64, due_ms: i64) -> Option<State> {
     let version = Some(generation);
     match seen {
         Seen::Absent => (state == State::Absent).then_some(state),
@@ -109,14 +110,14 @@ fn read(state: State, operation: &Operation, seen: Seen, generation: u64, due_ms
             _ => None,
         },
         Seen::Fired => match state {
-            State::Waiting { generation: now, .. } if same(now, generation) && can_be_due(state, operation) => {
+            State::Waiting { generation: now, .. } if same(now, generation) && is_due => {
                 Some(State::Fired { generation: version })
             }
             State::Fired { generation: now } if same(now, generation) => Some(State::Fired { generation: version }),
             _ => None,
         },
         Seen::Completed | Seen::DeadLettered => match state {
-            State::Waiting { generation: now, .. } if same(now, generation) && can_be_due(state, operation) => {
+            State::Waiting { generation: now, .. } if same(now, generation) && is_due => {
                 Some(State::Ended { generation: version })
             }
             State::Fired { generation: now } | State::Ended { generation: now } if same(now, generation) => {
@@ -133,18 +134,18 @@ fn read(state: State, operation: &Operation, seen: Seen, generation: u64, due_ms
     }
 }
 
-fn refused(state: State, operation: &Operation, refusal: Refusal) -> Option<State> {
+fn refused(state: State, operation: &Operation, refusal: Refusal, is_due: bool) -> Option<State> {
     let generation = state.generation();
     match refusal {
         Refusal::NotFound => (state == State::Absent).then_some(state),
         Refusal::AlreadyExists => (state != State::Absent).then_some(state),
         Refusal::AlreadyFired => match state {
-            State::Waiting { .. } if can_be_due(state, operation) => Some(State::Fired { generation }),
+            State::Waiting { .. } if is_due => Some(State::Fired { generation }),
             State::Fired { .. } | State::Ended { .. } => Some(state),
             _ => None,
         },
         Refusal::AlreadyEnded => match state {
-            State::Waiting { .. } if can_be_due(state, operation) => Some(State::Ended { generation }),
+            State::Waiting { .. } if is_due => Some(State::Ended { generation }),
             State::Fired { .. } => Some(State::Ended { generation }),
             State::Ended { .. } | State::Cancelled { .. } => Some(state),
             _ => None,
@@ -184,9 +185,11 @@ fn expected(request: &Request, generation: u64) -> bool {
 }
 
 /// Whether the due time had come before the operation was answered.
-fn can_be_due(state: State, operation: &Operation) -> bool {
+fn can_be_due(state: State, operation: &Operation, clock_error_us: i64) -> bool {
     match (state, operation.returned_us) {
-        (State::Waiting { due_ms: Some(due_ms), .. }, Some(returned_us)) => due_ms <= returned_us / 1_000,
+        (State::Waiting { due_ms: Some(due_ms), .. }, Some(returned_us)) => {
+            due_ms <= returned_us.saturating_add(clock_error_us) / 1_000
+        }
         _ => true,
     }
 }

@@ -30,7 +30,7 @@ pub struct Search {
 pub fn check(history: &History, options: &Options) -> Search {
     let mut search = Search::default();
     for (trigger, operations) in history.by_trigger() {
-        match explain(&operations, options.search_steps) {
+        match explain(&operations, options.search_steps, options.clock_error_us) {
             Explained::Yes => search.decided += 1,
             Explained::Unknown => search.undecided += 1,
             Explained::No => {
@@ -78,13 +78,13 @@ pub enum Explained {
 
 /// Looks for an order of `operations`, all on one id, visiting at most `steps` states.
 #[must_use]
-pub fn explain(operations: &[&Operation], steps: usize) -> Explained {
+pub fn explain(operations: &[&Operation], steps: usize, clock_error_us: i64) -> Explained {
     let calls: Vec<&Operation> =
         operations.iter().copied().filter(|operation| !matches!(operation.outcome, Outcome::Fail { .. })).collect();
     if calls.len() > OPERATIONS_MAX {
         return Explained::Unknown;
     }
-    let mut frame = Frame { calls: &calls, done: Done::default(), seen: HashSet::new(), steps };
+    let mut frame = Frame { calls: &calls, done: Done::default(), seen: HashSet::new(), clock_error_us, steps };
     frame.search(State::Absent)
 }
 
@@ -106,6 +106,7 @@ struct Frame<'a> {
     calls: &'a [&'a Operation],
     done: Done,
     seen: HashSet<(Done, State)>,
+    clock_error_us: i64,
     steps: usize,
 }
 
@@ -136,7 +137,7 @@ impl Frame<'_> {
             if self.done.has(at) || call.invoked_us > first_return_us {
                 continue;
             }
-            let Some(next) = model::step(state, call) else {
+            let Some(next) = model::step(state, call, self.clock_error_us) else {
                 continue;
             };
             self.done.flip(at);
@@ -156,7 +157,7 @@ mod tests {
     use crate::history::{Answer, Refusal, Request, State as Seen};
 
     fn explained(operations: &[Operation]) -> Explained {
-        explain(&operations.iter().collect::<Vec<_>>(), 10_000)
+        explain(&operations.iter().collect::<Vec<_>>(), 10_000, 0)
     }
 
     #[test]
@@ -209,6 +210,13 @@ mod tests {
         assert_eq!(explained(&[schedule(ID, 100, 105, DUE_MS, 10), refused]), Explained::No);
     }
 
+    #[test]
+    fn a_trigger_may_be_seen_fired_early_by_the_clock_error_and_no_more() {
+        let calls =
+            [&schedule(ID, 100, 105, DUE_MS, 10), &get(ID, DUE_MS - 70, DUE_MS - 65, Seen::Fired, GENERATION, DUE_MS)];
+        assert_eq!([64_000, 65_000].map(|error_us| explain(&calls, 100, error_us)), [Explained::No, Explained::Yes]);
+    }
+
     /// Red when two cancellations racing with one reschedule may both win against it.
     #[test]
     fn rejects_a_reschedule_after_the_cancellation() {
@@ -245,7 +253,7 @@ mod tests {
     #[test]
     fn gives_up_honestly() {
         let calls = [schedule(ID, 100, 105, DUE_MS, 10), cancel(ID, 110, 115, GENERATION, 11)];
-        assert_eq!(explain(&calls.iter().collect::<Vec<_>>(), 1), Explained::Unknown);
+        assert_eq!(explain(&calls.iter().collect::<Vec<_>>(), 1, 0), Explained::Unknown);
         let mut many = vec![schedule(ID, 100, 105, DUE_MS, 10)];
         many.extend((0..200).map(|at| get(ID, 110 + at, 111 + at, Seen::Scheduled, GENERATION, DUE_MS)));
         assert_eq!(explained(&many), Explained::Unknown);
