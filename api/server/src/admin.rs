@@ -51,6 +51,11 @@ pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle,
     }
 }
 
+/// `/metrics` alone, for the client port.
+pub(crate) fn metrics_router(node: Node, metrics: PrometheusHandle) -> Router {
+    Router::new().route("/metrics", get(metrics_page)).with_state(Admin { node, metrics })
+}
+
 async fn metrics_page(State(admin): State<Admin>) -> Response {
     metrics_process::Collector::default().collect();
     let mut page = admin.metrics.render();

@@ -59,6 +59,7 @@ impl Cluster {
             }
             let mut config = Config::check(&values)?;
             config.trial_page = true;
+            config.loopback_hosts_only = true;
             config.wallet_enabled |= values.is_default("wallet.enabled");
             let bound = Listeners::bind(&config).await?;
             let addresses = bound.addresses()?;

@@ -51,6 +51,12 @@ pub enum Error {
         /// `package.Service/Method`.
         method: String,
     },
+    /// The caller may call the method, but not about this. Nothing was tried.
+    #[error("{why}")]
+    Forbidden {
+        /// What the caller is limited to.
+        why: String,
+    },
     /// The caller does not know how a gift waits for an account. Somebody who does may ask next.
     #[error("no channel takes the gift until an account at a provider is mended")]
     WaitsForAccount,
@@ -189,6 +195,7 @@ impl Error {
             | Error::Refused { .. }
             | Error::Unauthenticated { .. }
             | Error::Denied { .. }
+            | Error::Forbidden { .. }
             | Error::NotConfigured { .. }
             | Error::WaitsForAccount
             | Error::NoSuchTopic { .. }

@@ -15,6 +15,9 @@ use crate::keys::{Credential, Keys};
 /// Metadata that says a call was passed on already; its receiver answers itself.
 const MARKER: &str = "bosingak-forwarded";
 
+/// Metadata with the id of the key that made the call. It is believed only beside a secret of nodes.
+pub(crate) const KEY_ID: &str = "bosingak-key-id";
+
 /// The largest answer taken from another node: more than any of them gives.
 pub const ANSWER_BYTES_MAX: usize = 80 << 20;
 

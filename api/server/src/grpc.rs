@@ -1,5 +1,6 @@
 //! The client port: every gRPC service, health and reflection, and HTTP/JSON beside them.
 
+use metrics_exporter_prometheus::PrometheusHandle;
 use proto::admin::v1::cluster_service_server::ClusterServiceServer;
 use proto::gift::v1::gift_service_server::GiftServiceServer;
 use proto::sale::v1::sale_service_server::SaleServiceServer;
@@ -11,10 +12,10 @@ use tonic::service::RoutesBuilder;
 use tonic_health::pb::health_server::HealthServer;
 
 use crate::services::Services;
-use crate::{accept, calls, http};
+use crate::{accept, admin, calls, http};
 
 /// Serves clients until `closing`, then finishes the calls under way.
-pub async fn serve(services: Services, listener: TcpListener, closing: CancellationToken) {
+pub async fn serve(services: Services, listener: TcpListener, metrics: PrometheusHandle, closing: CancellationToken) {
     let node = services.node.clone();
     let size = node.config().message_bytes_max;
     let reflection = || {
@@ -41,13 +42,10 @@ pub async fn serve(services: Services, listener: TcpListener, closing: Cancellat
         .routes()
         .into_axum_router()
         .merge(calls::router(&services))
-        .merge(http::router(services))
+        .merge(http::router(services.clone()))
+        .merge(admin::metrics_router(node.clone(), metrics))
         .fallback(http::fallback);
-    let merged = if node.keys().are_asked_for() {
-        merged.layer(axum::middleware::from_fn_with_state(node.keys().clone(), crate::keys::authenticate))
-    } else {
-        merged
-    };
+    let merged = crate::keys::authenticate(merged, services);
     // Around the keys: a browser asks for leave without one, and has to be able to read a refusal.
     let merged = http::allow_origins(merged, &node.config().allowed_origins);
     tokio::select! {

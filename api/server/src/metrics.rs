@@ -69,6 +69,8 @@ pub const CALLS: &str = "bosingak_calls_total";
 pub const CALL_SECONDS: &str = "bosingak_call_seconds";
 /// Calls passed on to the leader's node.
 pub const FORWARDED: &str = "bosingak_calls_forwarded_total";
+/// Calls that `api.anonymous` let in, on a node with a keys file.
+pub const CALLS_WITHOUT_KEY: &str = "bosingak_calls_without_key_total";
 /// Attempts of shops' terminals to redeem a code, by `result`: right, wrong_code, wrong_secret, locked.
 pub const TERMINAL_ATTEMPTS: &str = "bosingak_terminal_attempts_total";
 /// Terminals of shops that were locked, because they were wrong ten times within an hour.
@@ -171,6 +173,7 @@ fn describe() {
         (WHEEL_DRIFT, "Recounts that found another number than the wheel had"),
         (CALLS, "Answered calls"),
         (FORWARDED, "Calls passed on to the leader's node"),
+        (CALLS_WITHOUT_KEY, "Calls without an API key that api.anonymous let in"),
         (TERMINAL_ATTEMPTS, "Attempts of shops' terminals to redeem a code, by result"),
         (TERMINALS_LOCKED, "Terminals of shops that were locked"),
         (LEADER_CHANGES, "Times a leader was seen to change"),
@@ -219,6 +222,7 @@ fn start_at_zero() {
         GIVEN_UP,
         WHEEL_DRIFT,
         FORWARDED,
+        CALLS_WITHOUT_KEY,
         TERMINALS_LOCKED,
     ] {
         counter!(name).increment(0);
@@ -343,6 +347,11 @@ pub fn called(method: &'static str, code: tonic::Code, took: Duration) {
 /// A call was passed on.
 pub fn forwarded() {
     counter!(FORWARDED).increment(1);
+}
+
+/// `api.anonymous` let a call in.
+pub fn called_without_key() {
+    counter!(CALLS_WITHOUT_KEY).increment(1);
 }
 
 /// What became of an attempt of a shop's terminal to redeem a code.

@@ -355,7 +355,7 @@ impl Server {
         until_closing(Box::pin(figures(node.clone())));
         until_closing(Box::pin(guard_disk(node.clone())));
         until_closing(Box::pin(services::topics::reconcile(node.clone())));
-        serving.0.spawn(grpc::serve(services, listeners.client, serving.1.clone()));
+        serving.0.spawn(grpc::serve(services, listeners.client, metrics.clone(), serving.1.clone()));
         serving.0.spawn(admin::serve(node.clone(), listeners.admin, metrics, serving.1.clone()));
 
         let server = Server { node: node.clone(), addresses, serving, working };

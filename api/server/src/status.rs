@@ -134,6 +134,11 @@ impl Reason {
         self.entry().2
     }
 
+    /// Whether it is the reason of this error, which may come from another node.
+    pub(crate) fn is_of(self, error: &Error) -> bool {
+        reason_in(&rpc_status(error.clone())).as_deref() == Some(self.text())
+    }
+
     fn entry(self) -> &'static (Reason, &'static str, Code, &'static str) {
         // The macro lists the table in the order of the enum.
         &REASONS[self as usize]
@@ -180,6 +185,7 @@ pub fn rpc_status(error: Error) -> pb::Status {
             details.metadata("role", role);
             Reason::PermissionDenied
         }
+        Error::Forbidden { .. } => Reason::PermissionDenied,
         Error::NotConfigured { .. } => Reason::NotConfigured,
         Error::WaitsForAccount => Reason::WrongState,
         Error::NotLeader { partition, leader } => {

@@ -1,5 +1,6 @@
 //! All tests that need a server or its data, in one program: each program takes a while to link.
 
+mod access;
 mod gift;
 mod golden;
 mod grpc;

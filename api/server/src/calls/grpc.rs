@@ -15,6 +15,7 @@ use tower::Service;
 use super::{SERVED, Served};
 use crate::error::Error;
 use crate::forward::{self, ANSWER_BYTES_MAX, Passage};
+use crate::keys::Caller;
 use crate::services::Services;
 
 /// A route for each declared call.
@@ -67,7 +68,8 @@ impl Service<Request<Bytes>> for Unary {
         let Unary(Endpoint { services, served, .. }) = self;
         let (services, served) = (services.clone(), *served);
         Box::pin(async move {
-            let answer = async |message, call| served.answer(&services, message, call).await;
+            let caller = Caller::of(request.extensions());
+            let answer = async |message, call| served.answer(&services, &caller, message, call).await;
             services.answer(served.call.name, request, answer).await
         })
     }

@@ -14,6 +14,7 @@ use proto::calls::{Place, Request};
 pub(crate) use grpc::router;
 
 use crate::error::Error;
+use crate::keys::Caller;
 use crate::partition::Partition;
 use crate::services::{Call, Services};
 use crate::validate::Violations;
@@ -52,26 +53,38 @@ pub(crate) struct Served {
     /// What is declared.
     pub call: &'static proto::calls::Call,
     answer: for<'a> fn(&'a Services, Bytes, Call) -> BoxFuture<'a, Result<Bytes, Error>>,
+    namespace: fn(Bytes) -> Result<Option<String>, Error>,
 }
 
 impl Served {
-    /// Answers a request.
-    pub fn answer<'a>(
+    /// Answers a request, if the caller may make it.
+    pub async fn answer(
         &self,
-        services: &'a Services,
+        services: &Services,
+        caller: &Caller,
         message: Bytes,
         call: Call,
-    ) -> BoxFuture<'a, Result<Bytes, Error>> {
-        (self.answer)(services, message, call)
+    ) -> Result<Bytes, Error> {
+        caller.check_scope(self, &message)?;
+        (self.answer)(services, message, call.by(caller)).await
     }
+
+    /// The field `namespace` of a request, if it has one.
+    pub fn namespace(&self, message: &Bytes) -> Result<Option<String>, Error> {
+        (self.namespace)(message.clone())
+    }
+}
+
+fn namespace_field<R: Request>(message: Bytes) -> Result<Option<String>, Error> {
+    Ok(decoded::<R>(message)?.namespace().map(std::mem::take))
 }
 
 macro_rules! serve {
     ([$($led:ty),* $(,)?] [$($anywhere:ty),* $(,)?]) => {
         /// Every declared call.
         pub(crate) const SERVED: &[Served] = &[
-            $(Served { call: <$led as Request>::CALL, answer: led::<$led> },)*
-            $(Served { call: <$anywhere as Request>::CALL, answer: anywhere::<$anywhere> },)*
+            $(Served { call: <$led as Request>::CALL, answer: led::<$led>, namespace: namespace_field::<$led> },)*
+            $(Served { call: <$anywhere as Request>::CALL, answer: anywhere::<$anywhere>, namespace: namespace_field::<$anywhere> },)*
         ];
     };
 }

@@ -114,12 +114,16 @@ pub struct Config {
     pub connection_age_max: Option<Duration>,
     /// `api.keys_file`; `None`: nobody is asked.
     pub api_keys_file: Option<PathBuf>,
+    /// `api.anonymous`: callers without a key may do everything.
+    pub anonymous: bool,
     /// `api.allowed_origins`, as browsers send them.
     pub allowed_origins: Vec<String>,
     /// `wallet.enabled`.
     pub wallet_enabled: bool,
     /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
     pub trial_page: bool,
+    /// Whether requests for other hosts than loopback are refused. Only `bosingakd dev` sets it.
+    pub loopback_hosts_only: bool,
     /// `gift.key_file`; `None`: no gifts here.
     pub gift_key_file: Option<PathBuf>,
     /// `gift.link_base`.
@@ -275,9 +279,11 @@ impl Config {
             message_bytes_max: values.size("limits.message_bytes_max")? as usize,
             connection_age_max: Some(connection_age_max).filter(|age| !age.is_zero()),
             api_keys_file: path(values, "api.keys_file")?,
+            anonymous: values.text("api.anonymous")? == "true",
             allowed_origins: allowed_origins(values)?,
             wallet_enabled: values.text("wallet.enabled")? == "true",
             trial_page: false,
+            loopback_hosts_only: false,
             gift_key_file: path(values, "gift.key_file")?,
             gift_link_base: link_base(values)?,
             gift_kakao_directory: path(values, "gift.kakao_directory")?,

@@ -244,6 +244,12 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "api.anonymous",
+        meaning: "whether callers without a key may do everything: for a cluster that is open on purpose, or while callers get their keys",
+        kind: Kind::OneOf(&["false", "true"]),
+        default: "false",
+    },
+    Opt {
         key: "api.allowed_origins",
         meaning: "web sites whose pages may call the API and open its WebSockets (CORS), such as \"https://tickets.example.com\"",
         kind: Kind::List,

@@ -25,6 +25,7 @@ pub(crate) use reserve::gift_id;
 pub(crate) use results::done;
 
 use crate::error::Error;
+use crate::keys::Caller;
 use crate::services::{Answers, Services};
 use crate::vault::Vault;
 
@@ -45,6 +46,7 @@ impl GiftService for Services {
         &self,
         request: Request<v1::WatchGiftRequest>,
     ) -> Result<Response<Answers<v1::WatchGiftResponse>>, Status> {
+        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
         let gifts = self.watch_gift(request.into_inner()).map_err(Status::from)?;
         Ok(Response::new(answers(gifts)))
     }

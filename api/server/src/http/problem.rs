@@ -110,7 +110,7 @@ impl Problem {
 
     /// Adds what is known of the request.
     #[must_use]
-    pub(super) fn about(mut self, instance: &str, request_id: &str) -> Problem {
+    pub(crate) fn about(mut self, instance: &str, request_id: &str) -> Problem {
         if self.reason == Reason::InvalidField.text() && !self.errors.is_empty() {
             // In words the fields are called as they are here, too.
             let texts = self.errors.iter().map(|error| format!("{}: {}", error.field, error.expected));

@@ -21,6 +21,7 @@ use super::json::{Path, Query};
 use super::watch::with_json;
 use super::{Api, LineToken, Problem, origins};
 use crate::error::Error;
+use crate::keys::{Caller, cut_off};
 use crate::sale::Watched;
 
 /// The id of the last event. EventSource opens every stream again that ends, and is then told to stop.
@@ -52,6 +53,12 @@ struct Told {
     name: &'static str,
     data: Value,
     is_last: bool,
+}
+
+impl Told {
+    fn problem(error: Error, uri: &Uri) -> Told {
+        Told { name: "problem", data: json!(Problem::from(error).about(uri.path(), "")), is_last: false }
+    }
 }
 
 /// Watches an order.
@@ -137,6 +144,7 @@ async fn place_socket(
     Query(whose): Query<Whose>,
     uri: Uri,
     headers: HeaderMap,
+    caller: Caller,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
     let config = api.services.node.config();
@@ -145,7 +153,10 @@ async fn place_socket(
     if !origins::is_allowed(&headers, &config.allowed_origins) {
         return Err(Problem::field("Origin", "expected a site of api.allowed_origins"));
     }
-    let (told, heartbeat) = (places(&api, sale, whose, uri, &headers).await?, config.event_heartbeat);
+    let (mut told, heartbeat) = (places(&api, sale, whose, uri.clone(), &headers).await?, config.event_heartbeat);
+    if let Some(revoked) = api.services.revocation(&caller) {
+        told = cut_off(told, async move { Told::problem(revoked.await, &uri) }).boxed();
+    }
     let upgrade = upgrade
         .read_buffer_size(INCOMING_BYTES_MAX)
         .max_frame_size(INCOMING_BYTES_MAX)
@@ -185,9 +196,7 @@ async fn begin<T: Watched + prost::Name>(
         let _ = &permit;
         match change {
             Ok(now) => Told { name, data: protojson::answer(&now).unwrap_or_default(), is_last: now.is_last() },
-            Err(error) => {
-                Told { name: "problem", data: json!(Problem::from(error).about(uri.path(), "")), is_last: false }
-            }
+            Err(error) => Told::problem(error, &uri),
         }
     });
     Ok(told.boxed())

@@ -53,8 +53,17 @@ fn fits(pattern: &str, path: &str) -> bool {
     path.next().is_none()
 }
 
+/// The namespace in a path, as it is written.
+pub(super) fn namespace_of(path: &str) -> Option<&str> {
+    path.strip_prefix("/v1/namespaces/")?.split('/').next()
+}
+
 /// The method of a call; `None`: none that is known.
 pub(super) fn method_of(verb: &Method, path: &str) -> Option<&'static str> {
+    // Calls over gRPC skip the search.
+    if !path.starts_with("/v1/") {
+        return None;
+    }
     // HEAD is a GET without its body (RFC 9110, section 9.3.2).
     let verb = if verb == Method::HEAD { "GET" } else { verb.as_str() };
     let declared = CALLS.iter().map(|call| (call.verb, call.route, call.path));

@@ -9,15 +9,21 @@
 //! id = "orders"          # in logs; 1 to 64 of a-z, 0-9, - and _
 //! sha256 = "…"           # of the secret, 64 hexadecimal digits; `bosingak api-key new` prints it
 //! role = "service"       # operator, service, executor, shop or reader
+//! namespaces = ["shop"]  # optional: the only ones it may use; an executor's key may also list `topics`
 //! ```
 //!
 //! A caller shows `authorization: Bearer ID.SECRET`. Secrets are random (256 bits), so a plain hash of them cannot be guessed. The
 //! file is a secret all the same: whoever shows one of its `node_secrets` is taken for a node, which may call everything. It
-//! is read again when it changes; one with a mistake is reported and not taken. A key is not bound to a namespace.
+//! is read again when it changes; one with a mistake is reported and not taken.
 
+mod caller;
+mod host;
 mod http_routes;
 mod layer;
 mod roles;
+mod scope;
+mod streams;
+mod work;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -27,12 +33,16 @@ use std::time::Duration;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
+use tokio_util::sync::CancellationToken;
 use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+pub(crate) use caller::Caller;
 pub(crate) use layer::authenticate;
 pub use roles::Role;
+pub(crate) use scope::{Scope, or_default};
+pub(crate) use streams::cut_off;
 
 use crate::error::Error;
 use crate::hex;
@@ -57,25 +67,35 @@ impl std::fmt::Debug for Keys {
     }
 }
 
-/// Who calls.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Caller {
-    /// Id of the key.
-    pub id: String,
-    pub role: Role,
-}
-
 /// A file of keys that was found right.
 #[derive(Debug)]
 struct KeyFile {
     node_secrets: Vec<String>,
-    keys: HashMap<String, Key>,
+    keys: HashMap<String, Arc<Key>>,
 }
 
-#[derive(Debug)]
-struct Key {
+impl KeyFile {
+    /// Ends the streams of keys that had more rights in `old`. Other streams go on.
+    fn succeed(&mut self, old: &KeyFile) {
+        for (id, old) in &old.keys {
+            match self.keys.get_mut(id) {
+                Some(new) if (new.hash, new.role) == (old.hash, old.role) && new.scope.covers(&old.scope) => {
+                    Arc::make_mut(new).revoked = old.revoked.clone();
+                }
+                _ => old.revoked.cancel(),
+            }
+        }
+    }
+}
+
+/// A row of the file.
+#[derive(Clone, Debug)]
+pub(crate) struct Key {
+    id: &'static str,
     hash: [u8; 32],
-    role: Role,
+    pub role: Role,
+    scope: Scope,
+    revoked: CancellationToken,
 }
 
 #[derive(Deserialize)]
@@ -92,6 +112,8 @@ struct WrittenKey {
     id: String,
     sha256: String,
     role: Role,
+    namespaces: Option<Vec<String>>,
+    topics: Option<Vec<String>>,
 }
 
 impl Keys {
@@ -115,7 +137,8 @@ impl Keys {
     pub async fn keep_reading(&self) {
         let Some(held) = &self.0 else { return std::future::pending().await };
         let written = |path: &Path| std::fs::metadata(path).and_then(|about| about.modified()).ok();
-        let mut seen = written(&held.path);
+        // The file may have changed since it was opened.
+        let mut seen = None;
         loop {
             tokio::time::sleep(REREAD_EVERY).await;
             let now = written(&held.path);
@@ -124,18 +147,20 @@ impl Keys {
             }
             seen = now;
             match read(&held.path) {
-                Ok(file) => {
-                    tracing::info!(keys = file.keys.len(), "api.keys_file was read again");
-                    *held.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(file);
+                Ok(mut file) => {
+                    tracing::info!(keys = file.keys.len(), "api.keys_file was read");
+                    let mut current = held.current.write().unwrap_or_else(PoisonError::into_inner);
+                    file.succeed(&current);
+                    *current = Arc::new(file);
                 }
                 Err(error) => tracing::error!(%error, "api.keys_file is not taken, the keys of before stay"),
             }
         }
     }
 
-    /// Who shows this `authorization`. `None` without a file.
-    pub(crate) fn caller(&self, authorization: Option<&[u8]>) -> Result<Option<Caller>, Error> {
-        let Some(held) = &self.0 else { return Ok(None) };
+    /// Who shows this `authorization`. Without a file nobody is asked.
+    pub(crate) fn caller(&self, authorization: Option<&[u8]>) -> Result<Caller, Error> {
+        let Some(held) = &self.0 else { return Ok(Caller::Anonymous) };
         let unknown = |why| Error::Unauthenticated { why };
         let shown = authorization.ok_or(unknown("no authorization: expected `Bearer ID.SECRET`"))?;
         let shown = std::str::from_utf8(shown).ok().and_then(bearer);
@@ -146,15 +171,11 @@ impl Keys {
                 .node_secrets
                 .iter()
                 .fold(false, |known, one| known | bool::from(one.as_bytes().ct_eq(secret.as_bytes())));
-            return if known {
-                Ok(Some(Caller { id: NODE.into(), role: Role::Node }))
-            } else {
-                Err(unknown("the key is not known"))
-            };
+            return if known { Ok(Caller::Node("")) } else { Err(unknown("the key is not known")) };
         }
         let hash: [u8; 32] = Sha256::digest(secret.as_bytes()).into();
         match file.keys.get(id) {
-            Some(key) if bool::from(key.hash.ct_eq(&hash)) => Ok(Some(Caller { id: id.into(), role: key.role })),
+            Some(key) if bool::from(key.hash.ct_eq(&hash)) => Ok(Caller::Key(key.clone())),
             _ => Err(unknown("the key is not known")),
         }
     }
@@ -207,7 +228,7 @@ fn check(written: WrittenFile) -> Result<KeyFile, String> {
         return Err("node_secrets: expected at least one, each of 32 to 128 printable ASCII characters".into());
     }
     let mut keys = HashMap::new();
-    for (number, WrittenKey { id, sha256, role }) in written.keys.into_iter().enumerate() {
+    for (number, WrittenKey { id, sha256, role, namespaces, topics }) in written.keys.into_iter().enumerate() {
         let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'_';
         if id.is_empty() || id.len() > 64 || !id.bytes().all(plain) || id == NODE {
             return Err(format!("keys[{number}].id: expected 1 to 64 of a-z, 0-9, - and _, and not {NODE:?}"));
@@ -217,7 +238,9 @@ fn check(written: WrittenFile) -> Result<KeyFile, String> {
         if role == Role::Node {
             return Err(format!("keys[{number}].role: nodes have node_secrets"));
         }
-        if keys.insert(id, Key { hash, role }).is_some() {
+        let scope = Scope::new(role, namespaces, topics).map_err(|error| format!("keys[{number}].{error}"))?;
+        let key = Key { id: caller::intern(&id), hash, role, scope, revoked: CancellationToken::new() };
+        if keys.insert(id, Arc::new(key)).is_some() {
             return Err(format!("keys[{number}].id: expected every id once"));
         }
     }
@@ -255,11 +278,11 @@ mod tests {
     fn a_key_is_its_id_and_its_secret() {
         let keys = keys();
         let caller = |shown: &str| keys.caller(Some(shown.as_bytes()));
-        let orders = Caller { id: "orders".into(), role: Role::Service };
-        assert_eq!(caller("Bearer orders.s3cret").expect("known"), Some(orders.clone()));
-        assert_eq!(caller("bearer orders.s3cret").expect("known"), Some(orders));
+        for shown in ["Bearer orders.s3cret", "bearer orders.s3cret"] {
+            assert!(matches!(caller(shown), Ok(Caller::Key(key)) if (key.id, key.role) == ("orders", Role::Service)));
+        }
         for node in [SECRET, &"n".repeat(40)] {
-            assert_eq!(caller(&format!("Bearer node.{node}")).expect("known").expect("a caller").role, Role::Node);
+            assert!(matches!(caller(&format!("Bearer node.{node}")), Ok(Caller::Node(_))));
         }
         for wrong in [
             "",
@@ -274,7 +297,7 @@ mod tests {
         }
         assert!(matches!(keys.caller(None), Err(Error::Unauthenticated { .. })));
         assert!(matches!(keys.caller(Some(b"Bearer \xff")), Err(Error::Unauthenticated { .. })));
-        assert_eq!(Keys::default().caller(None).expect("nobody is asked"), None);
+        assert!(matches!(Keys::default().caller(None), Ok(Caller::Anonymous)));
     }
 
     #[test]
@@ -283,7 +306,7 @@ mod tests {
         let shown = Credential(keys.clone()).call(Request::new(())).expect("passed on");
         let shown = shown.metadata().get("authorization").expect("shown");
         assert!(shown.is_sensitive());
-        assert_eq!(keys.caller(Some(shown.as_bytes())).expect("taken").expect("a caller").role, Role::Node);
+        assert!(matches!(keys.caller(Some(shown.as_bytes())), Ok(Caller::Node(_))));
         let open = Credential(Keys::default()).call(Request::new(())).expect("passed on");
         assert!(open.metadata().is_empty());
     }
@@ -304,6 +327,10 @@ mod tests {
             (one("orders", "abc", "service"), "keys[0].sha256: expected 64"),
             (one("orders", &hash, "king"), "king"),
             (one("orders", &hash, "node"), "keys[0].role"),
+            (one("a", &hash, "service") + "namespaces = []", "keys[0].namespaces: expected one or more"),
+            (one("a", &hash, "service") + "namespaces = [\"*\"]", "keys[0].namespaces: expected 1 to"),
+            (one("a", &hash, "service") + "topics = [\"t\"]", "keys[0].topics: expected only with the role executor"),
+            (one("a", &hash, "executor") + "topics = [\"*.send\"]", "keys[0].topics: expected 1 to"),
             (
                 format!("{}[[keys]]\nid = \"a\"\nsha256 = \"{hash}\"\nrole = \"shop\"\n", one("a", &hash, "shop")),
                 "every id once",

@@ -74,9 +74,31 @@ const METHODS: &[Rows] = &[
 
 /// The roles that may call a method; `None`: it is not known.
 fn allowed(path: &str) -> Option<&'static [Role]> {
+    if path == "/metrics" {
+        return Some(&[Reader]);
+    }
     let (service, method) = path.strip_prefix('/')?.split_once('/')?;
     let (_, methods) = METHODS.iter().find(|(name, _)| *name == service)?;
     methods.iter().find(|(name, _)| *name == method).map(|(_, roles)| *roles)
+}
+
+/// Whether a key with `namespaces` may call it: the method checks the caller's namespaces itself, or tells nothing about any.
+pub(super) fn checks_namespace(path: &str) -> bool {
+    const BY_HAND: &[&str] = &[
+        "BatchSchedule",
+        "ScheduleStream",
+        "BatchCancel",
+        "Watch",
+        "Work",
+        "Poll",
+        "Complete",
+        "WatchGift",
+        "WatchOrder",
+        "WatchPlace",
+        "Leaders",
+        "ServerReflectionInfo",
+    ];
+    CALLS.iter().any(|call| call.path == path) || path.rsplit('/').next().is_some_and(|name| BY_HAND.contains(&name))
 }
 
 /// Whether the method exists, as far as this table knows.

@@ -12,6 +12,7 @@ use super::convert;
 use super::line::Asked;
 use crate::calls::At;
 use crate::error::{Error, invalid};
+use crate::keys::Caller;
 use crate::records::Waiting;
 use crate::services::{Answers, Call, Services};
 use crate::validate::Violations;
@@ -166,6 +167,7 @@ impl SaleService for Services {
         &self,
         request: Request<v1::WatchOrderRequest>,
     ) -> Result<Response<Answers<v1::WatchOrderResponse>>, Status> {
+        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
         let orders = self.orders(request.into_inner())?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) });
         Ok(Response::new(Box::pin(orders.err_into())))
     }
@@ -174,6 +176,7 @@ impl SaleService for Services {
         &self,
         request: Request<v1::WatchPlaceRequest>,
     ) -> Result<Response<Answers<v1::WatchPlaceResponse>>, Status> {
+        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
         let places = self.places(request.into_inner())?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) });
         Ok(Response::new(Box::pin(places.err_into())))
     }

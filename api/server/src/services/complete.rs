@@ -11,12 +11,14 @@ use super::{Call, Services};
 use crate::convert;
 use crate::dispatch::Event;
 use crate::error::Error;
+use crate::keys::Caller;
 use crate::validate::Violations;
 
 impl Services {
     pub(crate) async fn complete_all(
         &self,
         message: v1::CompleteRequest,
+        caller: &Caller,
         call: Call,
     ) -> Result<v1::CompleteResponse, Error> {
         let mut v = Violations::new();
@@ -28,7 +30,12 @@ impl Services {
         let sequences: Vec<u64> = message.outcomes.iter().map(|outcome| outcome.sequence).collect();
         let mut of_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
         for (place, outcome) in message.outcomes.into_iter().enumerate() {
-            of_partition.entry(outcome.partition).or_default().push((place, outcome));
+            if caller.scope().is_some() {
+                results[place] = self.refuse_outcome(caller, &outcome).await;
+            }
+            if results[place].is_none() {
+                of_partition.entry(outcome.partition).or_default().push((place, outcome));
+            }
         }
         let parts = of_partition
             .into_iter()

@@ -17,6 +17,7 @@ use crate::convert;
 use crate::dispatch::{self, Event, Handle, Outbound, Unread};
 use crate::error::Error;
 use crate::forward;
+use crate::keys::Caller;
 use crate::validate::Violations;
 
 /// Most deliveries an executor may hold at once.
@@ -34,26 +35,34 @@ impl ExecutorService for Services {
     ) -> Result<Response<Answers<v1::WorkResponse>>, Status> {
         // Passed on once, and only once.
         let may_pass_on = !forward::is_forwarded(request.metadata());
-        let mut inbound = request.into_inner();
+        let caller = Caller::of(request.extensions());
+        let mut inbound: Answers<v1::WorkRequest> = Box::pin(request.into_inner());
         use v1::work_request::Message;
-        let hello = match inbound.next().await {
+        let mut hello = match inbound.next().await {
             Some(Ok(v1::WorkRequest { message: Some(Message::Hello(hello)) })) => hello,
             Some(Err(status)) => return Err(status),
             _ => return Err(Error::invalid("message", "expected hello as the first message").into()),
         };
         let may_pass_on = may_pass_on && !hello.direct;
-        let stream = self.begin_work(hello, inbound, may_pass_on).await?;
-        Ok(Response::new(stream))
+        if caller.scope().is_none() {
+            return self.begin_work(hello, inbound, may_pass_on).await.map(Response::new);
+        }
+        caller.check_work(&hello.namespace, &hello.topics)?;
+        self.refuse_leases(&caller, &mut hello.held).await;
+        let (inbound, refusals) = self.screen(caller, inbound);
+        Ok(Response::new(refusals.among(self.begin_work(hello, inbound, may_pass_on).await?)))
     }
 
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
+        Caller::of(request.extensions()).check_work(&request.get_ref().namespace, &request.get_ref().topics)?;
         // Bounded by the wait it asks for rather than by the time of a unary call.
         let answer = self.poll_all(request).await.map_err(Status::from)?;
         Ok(Response::new(answer))
     }
 
     async fn complete(&self, request: Request<v1::CompleteRequest>) -> Result<Response<v1::CompleteResponse>, Status> {
-        self.answer("Complete", request, async |message, call| self.complete_all(message, call).await).await
+        let caller = Caller::of(request.extensions());
+        self.answer("Complete", request, async |message, call| self.complete_all(message, &caller, call).await).await
     }
 
     async fn leaders(&self, request: Request<v1::LeadersRequest>) -> Result<Response<v1::LeadersResponse>, Status> {
@@ -93,7 +102,7 @@ impl Services {
     async fn begin_work(
         &self,
         hello: v1::Hello,
-        inbound: Streaming<v1::WorkRequest>,
+        inbound: Answers<v1::WorkRequest>,
         may_pass_on: bool,
     ) -> Result<Answers<v1::WorkResponse>, Status> {
         let partition = self.node.partition(hello.partition)?.clone();
@@ -136,7 +145,7 @@ impl Services {
         self,
         session: Session,
         executor: Arc<str>,
-        inbound: Streaming<v1::WorkRequest>,
+        inbound: Answers<v1::WorkRequest>,
         mut outbox: Unread,
         first: v1::WorkResponse,
         answers: mpsc::Sender<Result<v1::WorkResponse, Status>>,
@@ -205,7 +214,7 @@ pub(crate) fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
 async fn listen(
     session: Session,
     executor: Arc<str>,
-    mut inbound: Streaming<v1::WorkRequest>,
+    mut inbound: Answers<v1::WorkRequest>,
     answers: mpsc::Sender<Result<v1::WorkResponse, Status>>,
 ) -> Error {
     while let Some(Ok(message)) = inbound.next().await {

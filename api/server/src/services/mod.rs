@@ -18,11 +18,12 @@ pub mod watch;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tonic::metadata::MetadataMap;
+use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Request, Response, Status};
 
 use crate::error::Error;
 use crate::forward;
+use crate::keys::Caller;
 use crate::node::Node;
 use crate::sale;
 
@@ -80,6 +81,7 @@ impl Services {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call {
     forwarded: bool,
+    key_id: &'static str,
     given: Duration,
     until: Instant,
 }
@@ -87,17 +89,27 @@ pub(crate) struct Call {
 impl Call {
     fn new(metadata: &MetadataMap, cap: Duration) -> Call {
         let given = forward::time_left(metadata, cap);
-        Call { forwarded: forward::is_forwarded(metadata), given, until: Instant::now() + given }
+        Call { forwarded: forward::is_forwarded(metadata), key_id: "", given, until: Instant::now() + given }
     }
 
     /// One that came to this node first, to be answered within `given`.
     pub(crate) fn within(given: Duration) -> Call {
-        Call { forwarded: false, given, until: Instant::now() + given }
+        Call { forwarded: false, key_id: "", given, until: Instant::now() + given }
     }
 
     /// Of a stream: each item has the time of a unary call.
     pub(crate) fn of_item(metadata: &MetadataMap, cap: Duration) -> Call {
-        Call { forwarded: forward::is_forwarded(metadata), given: cap, until: Instant::now() + cap }
+        Call { forwarded: forward::is_forwarded(metadata), key_id: "", given: cap, until: Instant::now() + cap }
+    }
+
+    /// The same call, made by this caller.
+    pub(crate) fn by(self, caller: &Caller) -> Call {
+        Call { key_id: caller.key_id(), ..self }
+    }
+
+    /// The id of the API key that made the call, also after forwarding. Empty without a key.
+    pub(crate) fn key_id(&self) -> &'static str {
+        self.key_id
     }
 
     /// The same call, its time beginning now.
@@ -120,6 +132,10 @@ impl Call {
 
     /// The request to pass on.
     pub(crate) fn passed_on<T>(&self, message: T) -> Request<T> {
-        forward::forwarded(message, self.left())
+        let mut request = forward::forwarded(message, self.left());
+        if !self.key_id().is_empty() {
+            request.metadata_mut().insert(forward::KEY_ID, MetadataValue::from_static(self.key_id()));
+        }
+        request
     }
 }

@@ -297,7 +297,7 @@ impl There {
         let (requests, outgoing) = mpsc::channel(1);
         requests.send(v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) }).await.ok()?;
         let opening = async {
-            let mut answers = services.work_at(&endpoint, ReceiverStream::new(outgoing)).await.ok()?;
+            let mut answers = services.work_at(&endpoint, ReceiverStream::new(outgoing).boxed()).await.ok()?;
             match answers.message().await.ok()??.message? {
                 v1::work_response::Message::Welcome(_) => Some(answers),
                 _ => None,

@@ -1,6 +1,7 @@
 //! Streams of executors for partitions that another node leads: that node answers, and this one hands on what either side says.
 
-use futures::stream::{self, Stream, StreamExt};
+use futures::FutureExt;
+use futures::stream::{self, BoxStream, StreamExt};
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::work_request::Message;
@@ -18,11 +19,12 @@ impl Services {
     pub(super) async fn work_at(
         &self,
         leader: &str,
-        requests: impl Stream<Item = v1::WorkRequest> + Send + 'static,
+        requests: BoxStream<'static, v1::WorkRequest>,
     ) -> Result<Streaming<v1::WorkResponse>, Error> {
         let channel = self.node.forwarder().channel(leader)?;
         let mut client = ExecutorServiceClient::new(channel).max_decoding_message_size(forward::ANSWER_BYTES_MAX);
-        let answers = client.work(forward::forwarded_stream(requests)).await;
+        // Boxed, or the compiler cannot see that it is `Send`.
+        let answers = client.work(forward::forwarded_stream(requests)).boxed().await;
         answers.map(Response::into_inner).map_err(forward::failed)
     }
 
@@ -31,13 +33,9 @@ impl Services {
         &self,
         leader: &str,
         hello: v1::Hello,
-        inbound: Streaming<v1::WorkRequest>,
+        inbound: Answers<v1::WorkRequest>,
     ) -> Result<Answers<v1::WorkResponse>, Error> {
-        let hello = v1::WorkRequest { message: Some(Message::Hello(hello)) };
-        // Either end of the executor's half ends the half there.
-        let rest = inbound.take_while(|message| std::future::ready(message.is_ok()));
-        let rest = rest.filter_map(|message| std::future::ready(message.ok()));
-        let mut there = match self.work_at(leader, stream::once(async { hello }).chain(rest)).await {
+        let mut there = match self.work_at(leader, requests(hello, inbound)).await {
             Ok(there) => there,
             // Whoever leads next is found by asking again.
             Err(Error::OutcomeUnknown { reason }) => {
@@ -67,6 +65,12 @@ impl Services {
         });
         Ok(Box::pin(ReceiverStream::new(stream)))
     }
+}
+
+/// What the leader is told. Either end of the executor's half ends the half there.
+fn requests(hello: v1::Hello, inbound: Answers<v1::WorkRequest>) -> BoxStream<'static, v1::WorkRequest> {
+    let hello = v1::WorkRequest { message: Some(Message::Hello(hello)) };
+    stream::iter([hello]).chain(tokio_stream::StreamExt::map_while(inbound, Result::ok)).boxed()
 }
 
 /// What the leader refused is for the executor to know. That the leader is gone is a reason to open the stream again.

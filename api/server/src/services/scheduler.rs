@@ -17,6 +17,7 @@ use super::{Answers, Call, Services};
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
+use crate::keys::Caller;
 use crate::partition::Partition;
 use crate::proposer::Awaited;
 use crate::status;
@@ -31,6 +32,8 @@ impl SchedulerService for Services {
         &self,
         request: Request<v1::BatchScheduleRequest>,
     ) -> Result<Response<v1::BatchScheduleResponse>, Status> {
+        let caller = Caller::of(request.extensions());
+        request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
         self.answer("BatchSchedule", request, async |message, call| self.schedule_batch(message, call).await).await
     }
 
@@ -45,10 +48,13 @@ impl SchedulerService for Services {
         &self,
         request: Request<v1::BatchCancelRequest>,
     ) -> Result<Response<v1::BatchCancelResponse>, Status> {
+        let caller = Caller::of(request.extensions());
+        request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
         self.answer("BatchCancel", request, async |message, call| self.cancel_batch(message, call).await).await
     }
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Answers<v1::WatchResponse>>, Status> {
+        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
         let stream = self.watch_triggers(request.into_inner()).map_err(Status::from)?;
         Ok(Response::new(stream))
     }
@@ -169,6 +175,7 @@ impl Services {
         request: Request<Streaming<v1::ScheduleStreamRequest>>,
     ) -> Answers<v1::ScheduleStreamResponse> {
         let call = Call::of_item(request.metadata(), self.node.config().call_timeout);
+        let caller = Caller::of(request.extensions());
         let mut items = request.into_inner();
         let services = self.clone();
         let (answers, stream) = mpsc::channel(STREAM_UNANSWERED_MAX);
@@ -189,7 +196,7 @@ impl Services {
                     // The caller ended or broke off; what is under way still gets its answers.
                     Some(Err(_)) | None => return,
                 };
-                services.schedule_item(item, call.renewed(), place);
+                services.schedule_item(item, &caller, call.renewed(), place);
             }
         });
         Box::pin(ReceiverStream::new(stream))
@@ -198,6 +205,7 @@ impl Services {
     fn schedule_item(
         &self,
         item: v1::ScheduleStreamRequest,
+        caller: &Caller,
         call: Call,
         place: mpsc::OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>,
     ) {
@@ -214,6 +222,9 @@ impl Services {
             answer(Err(Error::invalid("item", "expected a request, got none")));
             return;
         };
+        if let Err(error) = caller.check_namespace(&message.namespace) {
+            return answer(Err(error));
+        }
         let services = self.clone();
         tokio::spawn(async move {
             let result = tokio::time::timeout(call.left(), services.ask(message, call)).await;

@@ -24,12 +24,14 @@ use super::json::{Json, Path, Query};
 use super::{Api, LineToken, Problem};
 use crate::calls::{SERVED, Served};
 use crate::error::Error;
+use crate::keys::Caller;
 
 /// Names in a path, and what they are.
 type Names = BTreeMap<String, String>;
 
 /// What the head of any request may say.
 struct Head {
+    caller: Caller,
     deadline: Deadline,
     token: LineToken,
     if_none_match: Option<HeaderValue>,
@@ -40,6 +42,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Head {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Head, Problem> {
         Ok(Head {
+            caller: Caller::of(&parts.extensions),
             deadline: Deadline::from_request_parts(parts, state).await?,
             token: LineToken::of(&parts.headers, &parts.uri),
             if_none_match: parts.headers.get(header::IF_NONE_MATCH).cloned(),
@@ -128,7 +131,7 @@ async fn answer(
         request.set_field_by_name("token", Field::String(token));
     }
     let id = identified(served, &mut request, key)?;
-    let handle = async |message, call| served.answer(&api.services, message, call).await;
+    let handle = async |message, call| served.answer(&api.services, &head.caller, message, call).await;
     let answer = api.call(call.name, head.deadline, request.encode_to_vec().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_fields(|field| as_said(call, field)))?;
     let answer = DynamicMessage::decode(protojson::describe(call.response)?, answer).map_err(unreadable)?;

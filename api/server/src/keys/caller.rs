@@ -1,0 +1,97 @@
+//! Who calls. The node that receives a call checks its caller; the nodes it forwards to trust that check.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::{Arc, PoisonError, RwLock};
+
+use axum::extract::FromRequestParts;
+use http::Extensions;
+use http::request::Parts;
+
+use super::{Key, Scope};
+use crate::error::Error;
+
+/// Who calls. The layer puts it into the extensions of a request.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Caller {
+    /// Somebody who needs no key for this call.
+    #[default]
+    Anonymous,
+    Key(Arc<Key>),
+    /// Another node, on behalf of the key with this id; empty: of no key.
+    Node(&'static str),
+}
+
+impl Caller {
+    pub fn of(extensions: &Extensions) -> Caller {
+        extensions.get().cloned().unwrap_or_default()
+    }
+
+    /// Empty without a key.
+    pub fn key_id(&self) -> &'static str {
+        match self {
+            Caller::Key(key) => key.id,
+            Caller::Node(id) => id,
+            Caller::Anonymous => "",
+        }
+    }
+
+    /// The limits of its key, if there are any.
+    pub fn scope(&self) -> Option<&Scope> {
+        let Caller::Key(key) = self else { return None };
+        Some(&key.scope).filter(|scope| **scope != Scope::default())
+    }
+
+    /// Refuses a namespace that is not the caller's. The refusal is the same whether it exists or not.
+    pub fn check_namespace(&self, namespace: &str) -> Result<(), Error> {
+        match self.scope() {
+            Some(scope) if !scope.has_namespace(namespace) => Err(self.limited_to("namespaces", &scope.namespaces)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses a call about the whole cluster if the key lists namespaces.
+    pub fn check_all_namespaces(&self) -> Result<(), Error> {
+        self.check_namespace("*")
+    }
+
+    /// Refuses unless the key allows one of these topics.
+    pub fn check_any_topic(&self, topics: &[&str]) -> Result<(), Error> {
+        match self.scope() {
+            Some(scope) if !topics.iter().any(|topic| scope.has_topic(topic)) => {
+                Err(self.limited_to("topics", &scope.topics))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses an executor that asks for work beyond its key.
+    pub fn check_work(&self, namespace: &str, topics: &[String]) -> Result<(), Error> {
+        self.check_namespace(namespace)?;
+        topics.iter().try_for_each(|topic| self.check_any_topic(&[topic]))
+    }
+
+    fn limited_to(&self, what: &str, names: &[String]) -> Error {
+        tracing::warn!(key = self.key_id(), limit = what, "a call was denied");
+        Error::Forbidden { why: format!("the key {} is limited to these {what}: {}", self.key_id(), names.join(", ")) }
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Caller {
+    type Rejection = Infallible;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Caller, Infallible> {
+        Ok(Caller::of(&parts.extensions))
+    }
+}
+
+/// Keeps a key id for the life of the process, so that calls carry it without counting references. Ids come only from the keys files of nodes.
+pub(super) fn intern(id: &str) -> &'static str {
+    static IDS: RwLock<BTreeSet<&str>> = RwLock::new(BTreeSet::new());
+    if let Some(known) = IDS.read().unwrap_or_else(PoisonError::into_inner).get(id) {
+        return known;
+    }
+    let id: &'static str = id.to_owned().leak();
+    IDS.write().unwrap_or_else(PoisonError::into_inner).insert(id);
+    id
+}

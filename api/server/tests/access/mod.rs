@@ -1,0 +1,137 @@
+//! Who may do what: keys with limits, the audit log, and users.
+
+mod scopes;
+
+use std::path::PathBuf;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+use server::config::{Origin, Values};
+use server::dev::{Cluster, Options};
+use sha2::{Digest, Sha256};
+use tonic::Request;
+use tonic::transport::Channel;
+
+use crate::http::support::{Answer, with_json};
+use crate::support::{channel, until, within};
+
+/// Id, role and further fields of each key. The secret of all is `s`.
+const KEYS: &[(&str, &str, &str)] = &[
+    ("root", "operator", ""),
+    ("app", "service", ""),
+    ("monitor", "reader", ""),
+    ("worker", "executor", ""),
+    ("tenant", "operator", "namespaces = ['shop']"),
+    ("payer", "executor", "namespaces = ['shop']\ntopics = ['payment.*']"),
+];
+
+const SHOP: &str = "/v1/namespaces/shop";
+
+/// Nodes with those keys, and the product `coffee` and the sale `spring` in the namespace `shop`.
+struct Guarded {
+    cluster: Cluster,
+    http: reqwest::Client,
+    dir: tempfile::TempDir,
+}
+
+impl Guarded {
+    async fn start(nodes: u32, settings: &[(&str, &str)]) -> Guarded {
+        let dir = tempfile::tempdir().expect("a directory");
+        let keys = write_keys(&dir, &[]).display().to_string();
+        let mut values = Values::defaults();
+        let common = [
+            ("storage.free_space_min", "0B"),
+            ("cluster.partitions", "3"),
+            ("api.keys_file", &keys),
+            // Calls are not repeated here, so a busy machine must cause no election.
+            ("raft.election_min", "4s"),
+            ("raft.election_max", "5s"),
+        ];
+        for (key, value) in common.iter().chain(settings) {
+            values.set(key, (*value).to_owned(), Origin::Flag);
+        }
+        let options = Options { nodes, virtual_clock: false, data: dir.path().join("data"), port: 0 };
+        let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
+        within(cluster.ready()).await;
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let guarded = Guarded { cluster, http: reqwest::Client::new(), dir };
+        let partitions = || guarded.cluster.servers().iter().flat_map(|server| server.node().partitions());
+        let is_upgraded =
+            |partition: &server::partition::Partition| partition.proposer().is_leading() && partition.writes_at() >= 2;
+        until(async || (partitions().filter(|partition| is_upgraded(partition)).count() == 3).then_some(())).await;
+        guarded.ok("app.s", "PUT sales/spring", crate::sale::open(1_000)).await;
+        guarded
+            .ok(
+                "app.s",
+                "PUT products/coffee",
+                json!({ "name": "커피", "brand": "별다방", "priceWon": 4_500, "onSale": true }),
+            )
+            .await;
+        guarded
+    }
+
+    fn address(&self, node: usize) -> String {
+        self.cluster.servers()[node].addresses().client.to_string()
+    }
+
+    fn channel(&self, node: usize) -> Channel {
+        channel(&self.address(node))
+    }
+
+    /// `line` is a verb and a path; a path without a leading slash is below `shop`. An empty `bearer` shows nothing.
+    fn request(&self, node: usize, bearer: &str, line: &str) -> reqwest::RequestBuilder {
+        let (verb, path) = line.split_once(' ').expect("a verb and a path");
+        let path = if path.starts_with('/') { path.to_owned() } else { format!("{SHOP}/{path}") };
+        let request =
+            self.http.request(verb.parse::<Method>().expect("a verb"), format!("http://{}{path}", self.address(node)));
+        if bearer.is_empty() { request } else { request.bearer_auth(bearer) }
+    }
+
+    /// An answer that is no JSON comes as a JSON string.
+    async fn call(&self, node: usize, bearer: &str, line: &str, body: Value) -> Answer {
+        let request = self.request(node, bearer, line);
+        let response =
+            within(if body.is_null() { request } else { with_json(request, body) }.send()).await.expect("answered");
+        let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        let text = within(response.text()).await.expect("whole");
+        Answer { status, headers, json: serde_json::from_str(&text).unwrap_or(Value::String(text)) }
+    }
+
+    async fn ok(&self, bearer: &str, line: &str, body: Value) -> Value {
+        let answer = self.call(0, bearer, line, body).await;
+        assert!(answer.status < 300, "{line}: {}", answer.json);
+        answer.json
+    }
+
+    async fn counter(&self, name: &str) -> u64 {
+        let page = self.ok("monitor.s", "GET /metrics", Value::Null).await;
+        let line = page.as_str().expect("text").lines().find(|line| line.starts_with(name)).expect(name);
+        line.rsplit(' ').next().and_then(|count| count.parse().ok()).expect("a count")
+    }
+}
+
+fn write_keys(dir: &tempfile::TempDir, without: &[&str]) -> PathBuf {
+    let hash: String = Sha256::digest("s").iter().map(|byte| format!("{byte:02x}")).collect();
+    let mut text = format!("node_secrets = ['{}']\n", "n".repeat(32));
+    for (id, role, more) in KEYS.iter().filter(|(id, ..)| !without.contains(id)) {
+        text += &format!("[[keys]]\nid = '{id}'\nsha256 = '{hash}'\nrole = '{role}'\n{more}\n");
+    }
+    let path = dir.path().join("keys.toml");
+    std::fs::write(&path, text).expect("written");
+    path
+}
+
+/// A request over gRPC with a key or a token.
+fn by<T>(bearer: &str, message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    if !bearer.is_empty() {
+        request.metadata_mut().insert("authorization", format!("Bearer {bearer}").parse().expect("ASCII"));
+    }
+    request
+}
+
+/// A problem without what differs from request to request.
+fn comparable(mut answer: Answer) -> (u16, Value) {
+    (answer.json["requestId"], answer.json["instance"]) = (Value::Null, Value::Null);
+    (answer.status, answer.json)
+}
