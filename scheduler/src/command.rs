@@ -24,7 +24,7 @@ pub struct Entry {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
     pub kind: Option<Kind>,
 }
 
@@ -79,6 +79,12 @@ pub enum Kind {
     /// Removes rows that have ended above a lane's floor. From [`LEVEL_CORRECTED`](crate::upgrade::LEVEL_CORRECTED) on.
     #[prost(message, tag = "16")]
     Clear(Clear),
+    /// Pauses or resumes a namespace, or all of them. Since feature level 2.
+    #[prost(message, tag = "17")]
+    SetNamespace(SetNamespace),
+    /// An operator makes a dead letter of what waits in a paused topic. Since feature level 2.
+    #[prost(message, tag = "18")]
+    Skip(Skip),
 }
 
 /// When, before apply has resolved it.
@@ -415,6 +421,12 @@ pub struct TopicSettings {
     /// What `concurrency_max` is a share of; shown to whoever asks, and of no effect here.
     #[prost(uint32, tag = "8")]
     pub concurrency_total: u32,
+    /// Who paused the topic, when and why. Since feature level 2.
+    #[prost(message, optional, tag = "9")]
+    pub pause: Option<Pause>,
+    /// How late its work may be handed out; 0 is the server's default. Since feature level 2.
+    #[prost(uint64, tag = "10")]
+    pub target_ms: u64,
 }
 
 /// Brings a dead letter back to delivery as a new generation.
@@ -498,4 +510,46 @@ pub struct Business {
     /// In the domain's own schema.
     #[prost(bytes = "bytes", tag = "2")]
     pub body: Bytes,
+}
+
+/// Who paused something, when and why.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Pause {
+    /// What the operator said.
+    #[prost(string, tag = "1")]
+    pub reason: String,
+    /// Milliseconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub since: u64,
+    /// The id of the API key; empty without keys.
+    #[prost(string, tag = "3")]
+    pub key: String,
+}
+
+/// Replaces the settings of a namespace.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SetNamespace {
+    /// Its name, or `*` for all namespaces.
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// Counted from 1. A version that is not newer than the stored one changes nothing.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// Set while it is paused.
+    #[prost(message, optional, tag = "3")]
+    pub pause: Option<Pause>,
+}
+
+/// Makes a dead letter of a trigger that is due in a paused topic.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Skip {
+    /// Its namespace.
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// Its id.
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// The version that the operator saw.
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
 }

@@ -135,6 +135,13 @@ impl Grid {
 }
 
 impl Wheel {
+    /// What is due before `until`, by topic. A slot that begins before it counts whole.
+    pub fn by_topic(&self, until: Timestamp) -> BTreeMap<TopicId, u64> {
+        let mut counts = BTreeMap::new();
+        self.visit(until, |_, lane, count| *counts.entry(lane.topic()).or_insert(0) += count);
+        counts.into_iter().map(|(topic, count): (_, i64)| (topic, count.max(0) as u64)).collect()
+    }
+
     /// What this wheel knows of the cells of a grid, of one topic or of all.
     ///
     /// Triggers due before the grid's first cell are in no count; a grid that starts at the oldest watermark over the

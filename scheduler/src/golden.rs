@@ -61,6 +61,8 @@ fn settings() -> TopicSettings {
         retention_ms: 86_400_000,
         rate_per_second_total: 11,
         concurrency_total: 12,
+        pause: None,
+        target_ms: 0,
     }
 }
 
@@ -120,7 +122,8 @@ fn values_of_every_table(golden: &mut Golden) {
     golden.value("topic-name", TopicId(7), |id| encode_topic_number(*id), |kept| decode_topic_number(&kept).unwrap());
     let lanes = [Lane::default(); 5];
     let (id, namespace, name) = (TopicId(7), "shop".to_owned(), "mail".to_owned());
-    let topic = Topic { id, namespace, name, settings: settings(), version: 4, idle: false, lanes };
+    let topic =
+        Topic { id, namespace, name, settings: settings(), version: 4, idle: false, namespace_paused: false, lanes };
     golden.value("topic", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
     let marks = Lane { floor: position(), forgotten: Position { due: at(3), ..position() }, released: None };
     golden.value("lane", marks, Lane::encode, |kept| Lane::decode(&kept).unwrap());
@@ -319,6 +322,24 @@ fn commands_of_every_kind(golden: &mut Golden) {
     golden.value("entry-bare", bare, Entry::encode_to_vec, decode);
 }
 
+fn pauses(golden: &mut Golden) {
+    use crate::command::{Pause, SetNamespace, Skip};
+    use crate::record::Namespace;
+    let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, key: "kim".into() });
+    let row = Namespace { namespace: "shop".into(), version: 3, pause: pause.clone() };
+    golden.value("namespace", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
+    let settings = TopicSettings { pause: pause.clone(), target_ms: 60_000, ..settings() };
+    let (id, namespace, name, lanes) = (TopicId(7), "shop".into(), "mail".into(), Default::default());
+    let topic = Topic { id, namespace, name, settings, version: 4, idle: false, namespace_paused: true, lanes };
+    golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
+    let kinds = [
+        Kind::SetNamespace(SetNamespace { namespace: "*".into(), version: 3, pause }),
+        Kind::Skip(Skip { namespace: "shop".into(), id: "a".into(), generation: 4_097 }),
+    ];
+    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 2 };
+    golden.value("entry-pause-and-skip", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
+}
+
 /// Red when any field of any record, key or command changes its place, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
@@ -326,5 +347,6 @@ fn what_was_written_is_read_and_written_the_same() {
     keys_of_every_table(&mut golden);
     values_of_every_table(&mut golden);
     commands_of_every_kind(&mut golden);
+    pauses(&mut golden);
     golden.done();
 }

@@ -34,6 +34,8 @@ pub const ENDED: u8 = 0x17;
 pub const HISTORY: u8 = 0x18;
 /// Lane → counter of completions since the partition began.
 pub const DONE: u8 = 0x19;
+/// Name of a namespace, or `*` → its settings.
+pub const NAMESPACE: u8 = 0x1a;
 /// Tags from here on belong to the business domains.
 pub const DOMAIN_FIRST: u8 = 0x80;
 
@@ -94,6 +96,11 @@ pub fn topic_name(namespace: &str, topic: &str) -> Vec<u8> {
     key.push(0);
     key.extend_from_slice(topic.as_bytes());
     key
+}
+
+/// Settings of a namespace.
+pub fn namespace(name: &str) -> Vec<u8> {
+    [&[NAMESPACE], name.as_bytes()].concat()
 }
 
 /// Settings of a topic.

@@ -165,7 +165,16 @@ mod tests {
     fn topic(number: u32, namespace: &str, name: &str) -> Topic {
         let (settings, lanes) = (default_settings(), [Lane::default(); 5]);
         let (namespace, name) = (namespace.to_owned(), name.to_owned());
-        Topic { id: TopicId(number), namespace, name, settings, version: 0, idle: false, lanes }
+        Topic {
+            id: TopicId(number),
+            namespace,
+            name,
+            settings,
+            version: 0,
+            idle: false,
+            namespace_paused: false,
+            lanes,
+        }
     }
 
     /// Red when `rollback` leaves a name that was taken, or does not bring back the one before.

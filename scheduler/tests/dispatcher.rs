@@ -242,9 +242,9 @@ fn a_slow_topic_loses_no_turn_to_a_log_that_refuses() {
     assert_eq!(ids(&w.settle()), ["y"]);
 }
 
-/// Red when `fired_to` does not look at `released`.
+/// Red when `deliver_topic` does not look at the pause.
 #[test]
-fn a_paused_topic_delivers_what_had_fired_and_no_more() {
+fn a_paused_topic_delivers_nothing_not_even_what_had_fired() {
     let mut w = world();
     let topic = w.topic("shop", "send");
     w.schedule(topic, Class::Normal, 2_000, "before", "");
@@ -253,11 +253,11 @@ fn a_paused_topic_delivers_what_had_fired_and_no_more() {
     w.advance(2_000);
     w.pause(topic, true);
     w.advance(3_000);
-    assert_eq!(ids(&w.settle()), ["before"]);
+    assert!(w.settle().is_empty());
     assert_eq!(w.status().lanes[0].cause, Some(Cause::Paused));
     w.pause(topic, false);
     let delivered = w.settle();
-    assert_eq!((ids(&delivered)[0], delivered[0].1.waited), ("after", Some(Cause::Paused)));
+    assert_eq!((ids(&delivered), delivered[0].1.waited), (vec!["before", "after"], Some(Cause::Paused)));
 }
 
 /// Red when `deliver_topic` leaves `concurrency` out of `max`.

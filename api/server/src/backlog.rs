@@ -119,6 +119,7 @@ mod tests {
             left: Default::default(),
             polled: Default::default(),
             ready_bytes: 0,
+            in_grace: false,
             delivered: 0,
             polls: 0,
             expired: 0,

@@ -526,10 +526,9 @@ impl Runner {
         let Some(topic) = read::topic(&rows, id)? else { return Ok(()) };
         let now = self.now();
         self.known.insert(id);
-        self.dispatcher.set_topic(
-            now,
-            Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings: topic.settings },
-        );
+        let settings = topic.settings_in_force();
+        self.dispatcher
+            .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
         for class in [Class::High, Class::Normal, Class::Low, Class::Retry] {
             let lane = LaneId::new(id, class);
             let marks = read::lane(&rows, lane)?;

@@ -12,7 +12,7 @@ const BUSINESS_PLACES: usize = 4;
 /// schedule something in turn.
 pub(crate) fn places(kind: &Kind) -> usize {
     match kind {
-        Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) => BUSINESS_PLACES,
+        Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) | Kind::Skip(_) => BUSINESS_PLACES,
         Kind::Complete(command) if !command.business.is_empty() => BUSINESS_PLACES,
         _ => 1,
     }

@@ -176,7 +176,16 @@ mod tests {
     async fn a_topic_that_comes_while_topics_are_read_is_served() {
         let (settings, lanes) = (default_settings(), [Lane::default(); 5]);
         let (namespace, name) = ("shop".to_owned(), domain::triggers::INTERNAL.to_owned());
-        let topic = Topic { id: TopicId(0), namespace, name, settings, version: 0, idle: false, lanes };
+        let topic = Topic {
+            id: TopicId(0),
+            namespace,
+            name,
+            settings,
+            version: 0,
+            idle: false,
+            namespace_paused: false,
+            lanes,
+        };
         let (before, after, read) = (Arc::default(), Arc::new(vec![topic]), AtomicBool::new(false));
         let topics = || if read.swap(true, Ordering::Relaxed) { Arc::clone(&after) } else { Arc::clone(&before) };
         let (_progress, quiet) = watch::channel(Progress::default());

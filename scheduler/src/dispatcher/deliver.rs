@@ -139,6 +139,12 @@ impl Dispatcher {
         if topic.drained[priority] == self.round || !visit.lanes.iter().any(|&lane| topic.lanes[lane].backlog()) {
             return Ok(0);
         }
+        if topic.info.settings.paused {
+            for &place in visit.lanes {
+                topic.note(place, Cause::Paused);
+            }
+            return Ok(0);
+        }
         let concurrency = match topic.info.settings.concurrency_max {
             0 => usize::MAX,
             bound => bound.saturating_sub(topic.working) as usize,
@@ -219,7 +225,9 @@ impl Dispatcher {
                 let is_late = row.attempt == 1 && self.lateness.is_late(overdue);
                 if is_late {
                     let lane = &topic.lanes[place];
-                    self.lateness.late_delivery(&topic.info, &row, present, lane.behind, lane.cause);
+                    let mostly_paused = topic.resumed.since(row.fired.time) > present.since(topic.resumed);
+                    let waited = if mostly_paused { Some(Cause::Paused) } else { lane.cause };
+                    self.lateness.late_delivery(&topic.info, &row, present, lane.behind, waited);
                 }
                 if row.attempt == 1 && row.skip_when_later > Delay::ZERO && overdue > row.skip_when_later {
                     late.push((place, row));

@@ -8,6 +8,7 @@
 //! What it promises, whatever happens: in flight never exceeds an executor's credit · a row is handed out again only
 //! when its lease has run out and the log has counted that as an attempt, or under a new leader · in one lane the rows
 //! of a shard are first handed out in order of position · every row that has fired and not ended is handed out once
+//! its topic is not paused and
 //! there is an executor with credit for it, if need be another one than its shard's · memory is bounded by credit,
 //! look-ahead and `undecided_max`.
 //!
@@ -121,6 +122,8 @@ struct TopicState {
     bucket: limits::Bucket,
     /// The poll in which each priority was found to have no more to hand out.
     drained: [u64; 3],
+    /// When its last pause ended in this term.
+    resumed: Timestamp,
 }
 
 impl TopicState {
@@ -225,6 +228,9 @@ impl Dispatcher {
         if let Some(known) = self.topics.get_mut(&id) {
             let (namespace, name) = (known.info.namespace.clone(), known.info.name.clone());
             let settings = topic.settings;
+            if known.info.settings.paused && !settings.paused {
+                known.resumed = now.time;
+            }
             for lane in &mut known.lanes {
                 // What is delivered first after a pause has waited for it, however long ago it ended.
                 if settings.paused {
@@ -265,6 +271,7 @@ impl Dispatcher {
             in_flight: BTreeMap::new(),
             bucket: limits::Bucket::new(now.up),
             drained: [0; 3],
+            resumed: Timestamp::MIN,
         };
         self.topics.insert(id, state);
         self.regroup(id);

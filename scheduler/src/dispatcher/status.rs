@@ -12,6 +12,8 @@ use crate::time::{Now, Timestamp};
 /// A dispatcher at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
+    /// The term is so young that executors may hold work of which it does not know yet.
+    pub in_grace: bool,
     /// In order of opening.
     pub sessions: Vec<SessionStatus>,
     /// Lanes in which something waits or is under way, in order.
@@ -128,6 +130,7 @@ impl Dispatcher {
         });
         let lanes = self.topics.values().flat_map(|topic| (0..topic.lanes.len()).map(move |place| (topic, place)));
         Status {
+            in_grace: now.up < self.grace_end,
             sessions: sessions.collect(),
             lanes: lanes.filter_map(|(topic, place)| topic.lane_status(place)).collect(),
             undecided: self.undecided,
@@ -167,6 +170,7 @@ impl TopicState {
             () => None,
         };
         let delivery = lane.backlog().then(|| match self.shards.members() {
+            _ if self.info.settings.paused => Cause::Paused,
             [] => Cause::NoExecutor,
             _ => lane.cause.unwrap_or(Cause::Queued),
         });

@@ -349,8 +349,16 @@ fn run(domain: &dyn Domain, step: &mut Step<'_, '_>, kind: Kind, hash: Option<Id
         Kind::Drop(command) => step.drop_dead(command),
         Kind::RaiseFloor(command) => step.raise_floor(command),
         Kind::Clear(command) if step.level >= LEVEL_CORRECTED => step.clear(command),
+        Kind::SetNamespace(command) if step.level >= LEVEL_CORRECTED => step.set_namespace(command),
+        Kind::Skip(command) if step.level >= LEVEL_CORRECTED => {
+            let of = Some((command.namespace.clone(), command.id.clone()));
+            let reply = step.skip(command)?;
+            given_up(domain, step, of, reply)
+        }
         // What a build that knows no more than this level says.
-        Kind::Clear(_) => Err(Stop::Halt("of a kind that this feature level does not have".into())),
+        Kind::Clear(_) | Kind::SetNamespace(_) | Kind::Skip(_) => {
+            Err(Stop::Halt("of a kind that this feature level does not have".into()))
+        }
         Kind::Business(command) => {
             let body = domain.apply(&mut DomainContext::new(step), &command.namespace, &command.body).map_err(stop)?;
             Ok(Reply::Business(body))

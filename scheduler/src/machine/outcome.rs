@@ -1,6 +1,6 @@
-//! What executors report about one trigger: complete, retry, fail; and the leader's skip of what came too late.
+//! What executors report about one trigger: complete, retry, fail; and the skip of what came too late or is not wanted.
 
-use crate::command::{Complete, Fail, Report, Retry, SkipLate, Token};
+use crate::command::{Complete, Fail, Report, Retry, Skip, SkipLate, Token};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::planted::{self, Bug};
@@ -143,6 +143,25 @@ impl Step<'_, '_> {
             return Err(Refusal::Invalid { field: "generation", expected }.into());
         }
         let failure = Failure { error: "too late".to_owned(), executor: String::new(), token: None, attempt: 0 };
+        self.give_up(&command.namespace, found, attempted, failure).map(Reply::Ended)
+    }
+
+    /// Makes a dead letter of a trigger that is due in a paused topic. One that the pause held back fires with this entry.
+    pub(super) fn skip(&mut self, command: Skip) -> Result<Reply, Stop> {
+        let mut found = self.find(&command.namespace, &command.id)?;
+        super::cancel::expect(&found.record, command.generation)?;
+        match found.standing {
+            Standing::Fired(_) | Standing::Retrying => {}
+            Standing::Scheduled if found.record.position.due > self.now => return Err(not_fired()),
+            Standing::Scheduled => found.standing = Standing::Fired(Fired { time: self.now, index: self.index }),
+            _ => return Err(Refusal::AlreadyEnded(self.receipt(&found)?).into()),
+        }
+        if !self.topic_of(found.record.lane)?.is_paused() {
+            return Err(Refusal::Invalid { field: "topic", expected: "paused" }.into());
+        }
+        let attempted = self.attempted(&found)?;
+        let error = "skipped by an operator".to_owned();
+        let failure = Failure { error, executor: String::new(), token: None, attempt: 0 };
         self.give_up(&command.namespace, found, attempted, failure).map(Reply::Ended)
     }
 

@@ -195,8 +195,8 @@ impl Step<'_, '_> {
     /// Lets a rate-limited lane fire up to a position.
     pub(super) fn release_lane(&mut self, command: Release) -> Result<Reply, Stop> {
         let (lane, marks) = self.known_lane(command.lane)?;
-        let settings = &self.topic_of(lane)?.settings;
-        let lower = marks.released.filter(|_| settings.rate_milli_per_second > 0 && !settings.paused);
+        let topic = self.topic_of(lane)?;
+        let lower = marks.released.filter(|_| topic.settings.rate_milli_per_second > 0 && !topic.is_paused());
         let lower = lower.ok_or_else(|| invalid("lane", "rate-limited and not paused"))?;
         if command.due > self.now.as_millis() {
             return Err(invalid("due", "not after the watermark"));

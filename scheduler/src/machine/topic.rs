@@ -1,10 +1,12 @@
-//! Settings of topics: limits, pause and resume.
+//! Settings of topics and namespaces: limits, pause and resume.
 
-use crate::command::SetTopic;
+use crate::command::{SetNamespace, SetTopic};
 use crate::keys;
-use crate::lane::{Class, LaneId};
-use crate::record::Lane;
+use crate::lane::{Class, LaneId, Position, TopicId};
+use crate::read;
+use crate::record::{EVERY_NAMESPACE, Lane, Namespace};
 use crate::reply::{Refusal, Reply};
+use crate::upgrade::LEVEL_CORRECTED;
 
 use super::{Step, Stop, check};
 
@@ -19,7 +21,11 @@ impl Step<'_, '_> {
     pub(super) fn set_topic(&mut self, command: SetTopic) -> Result<Reply, Stop> {
         check::namespace(&command.namespace)?;
         check::topic_name(&command.topic)?;
-        let settings = command.settings.ok_or(Refusal::Invalid { field: "settings", expected: "present" })?;
+        let mut settings = command.settings.ok_or(Refusal::Invalid { field: "settings", expected: "present" })?;
+        if self.level < LEVEL_CORRECTED {
+            // The first release does not know these fields, and stores the row without them.
+            (settings.pause, settings.target_ms) = (None, 0);
+        }
         check::settings(&settings)?;
         if command.version == 0 {
             return Err(Refusal::Invalid { field: "version", expected: "counted from 1" }.into());
@@ -32,15 +38,44 @@ impl Step<'_, '_> {
         if command.version == found {
             return Ok(Reply::Done);
         }
-        let held = settings.paused || settings.rate_milli_per_second > 0;
+
         self.topics.change(id, |topic| {
             topic.settings = settings;
             topic.version = command.version;
         });
-        if let Some(topic) = self.topics.topic(id) {
-            self.overlay.put(&keys::topic(id), topic.encode());
+        self.store_topic(id, self.here());
+        Ok(Reply::Done)
+    }
+
+    /// Replaces the settings of a namespace, and holds or frees its topics.
+    pub(super) fn set_namespace(&mut self, command: SetNamespace) -> Result<Reply, Stop> {
+        let SetNamespace { namespace, version, pause } = command;
+        if namespace != EVERY_NAMESPACE {
+            check::namespace(&namespace)?;
         }
-        let here = self.here();
+        if version <= read::namespace(self.overlay, &namespace)?.version {
+            return Ok(Reply::Done);
+        }
+        self.overlay.put(&keys::namespace(&namespace), Namespace { namespace, version, pause }.to_value());
+        let mut changed = Vec::new();
+        for topic in self.topics.iter() {
+            let paused = read::paused_namespace(self.overlay, &topic.namespace, &topic.name)?.is_some();
+            if paused != topic.namespace_paused {
+                changed.push((topic.id, paused));
+            }
+        }
+        for (id, paused) in changed {
+            self.topics.change(id, |topic| topic.namespace_paused = paused);
+            self.store_topic(id, self.here());
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Writes a changed topic, and freezes or frees its lanes at `here`.
+    pub(super) fn store_topic(&mut self, id: TopicId, here: Position) {
+        let Some(topic) = self.topics.topic(id) else { return };
+        let held = topic.is_held();
+        self.overlay.put(&keys::topic(id), topic.encode());
         for class in HELD {
             let lane = LaneId::new(id, class);
             let marks = self.topics.lane(lane);
@@ -54,6 +89,5 @@ impl Step<'_, '_> {
             };
             self.set_lane(lane, Lane { released, ..marks });
         }
-        Ok(Reply::Done)
     }
 }

@@ -4,7 +4,7 @@
 //! namespaces that have many; they stay as they are until a new topic needs the number of one.
 
 use crate::keys;
-use crate::lane::{Class, LaneId, Position, TopicId};
+use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::read;
 use crate::record::{Lane, Topic, encode_topic_number, run_visible_until};
 use crate::reply::Refusal;
@@ -35,6 +35,7 @@ impl Step<'_, '_> {
                 found.ok_or(Refusal::TooManyTopics { max })?
             }
         };
+        let namespace_paused = corrected && read::paused_namespace(self.overlay, namespace, name)?.is_some();
         let topic = Topic {
             id,
             namespace: namespace.to_owned(),
@@ -42,15 +43,21 @@ impl Step<'_, '_> {
             settings: crate::record::default_settings(),
             version: 0,
             idle: false,
+            namespace_paused,
             lanes: [Lane::default(); 5],
         };
         if id.0 < number {
             self.take_number(topic);
-            return Ok(id);
+        } else {
+            self.overlay.put(&keys::topic(id), topic.encode());
+            self.overlay.put(&keys::topic_name(namespace, name), encode_topic_number(id));
+            self.topics.create(topic);
         }
-        self.overlay.put(&keys::topic(id), topic.encode());
-        self.overlay.put(&keys::topic_name(namespace, name), encode_topic_number(id));
-        self.topics.create(topic);
+        if namespace_paused {
+            // Just before this command: the trigger that makes the topic must not fire either.
+            let generation = Generation::from_number(self.generation().number() - 1);
+            self.store_topic(id, Position { due: self.now, generation });
+        }
         Ok(id)
     }
 
@@ -128,6 +135,9 @@ impl Step<'_, '_> {
             if class.is_first_attempt() {
                 self.overlay.delete_range(&keys::run_from(lane, Position::MIN), &keys::lane_end(keys::RUN, lane));
                 self.set_lane(lane, Lane { floor: here, forgotten: here, released: None });
+            } else if self.topics.lane(lane).released.is_some() {
+                // The namespace of the old topic is paused.
+                self.set_lane(lane, Lane { released: None, ..self.topics.lane(lane) });
             }
         }
     }

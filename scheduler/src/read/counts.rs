@@ -118,28 +118,36 @@ pub fn count_dues(
 
 /// How many dead letters a topic has.
 pub fn dead_letter_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreError> {
-    let value = store.get(&keys::live(LaneId::new(topic, Class::Dead)))?.map_or(0, |value| decode_counter(&value));
-    Ok(u64::try_from(value).unwrap_or(0))
+    Ok(lane_counts(store, LaneId::new(topic, Class::Dead))?.0)
+}
+
+/// The counters of a lane: triggers that have not ended, and completions since the partition began.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn lane_counts(store: &dyn Read, lane: LaneId) -> Result<(u64, u64), StoreError> {
+    let counter = |key: [u8; 5]| -> Result<u64, StoreError> {
+        let value = store.get(&key)?.map_or(0, |value| decode_counter(&value));
+        Ok(u64::try_from(value).unwrap_or(0))
+    };
+    Ok((counter(keys::live(lane))?, counter(keys::done(lane))?))
 }
 
 /// How many triggers of a topic are in which state. Costs a scan of what has fired and not ended.
 pub fn topic_counts(store: &dyn Read, topic: TopicId) -> Result<TopicCounts, StoreError> {
     let watermark = status(store)?.watermark();
     let mut counts = TopicCounts::default();
-    let counter = |key: [u8; 5]| -> Result<u64, StoreError> {
-        let value = store.get(&key)?.map_or(0, |value| decode_counter(&value));
-        Ok(u64::try_from(value).unwrap_or(0))
-    };
     for class in [Class::High, Class::Normal, Class::Low] {
         let lane = LaneId::new(topic, class);
         let marks = lane_marks(store, lane)?;
-        let live = counter(keys::live(lane))?;
+        let (live, done) = lane_counts(store, lane)?;
         let fired = if live == 0 { 0 } else { fired_and_open(store, lane, marks.floor, marks.fired_up_to(watermark))? };
         counts.fired += fired;
         counts.scheduled += live.saturating_sub(fired);
-        counts.completed_total += counter(keys::done(lane))?;
+        counts.completed_total += done;
     }
-    counts.retrying = counter(keys::live(LaneId::new(topic, Class::Retry)))?;
+    counts.retrying = lane_counts(store, LaneId::new(topic, Class::Retry))?.0;
     counts.dead_lettered = dead_letter_count(store, topic)?;
     Ok(counts)
 }

@@ -7,6 +7,7 @@ mod counts;
 mod dispatch;
 mod held;
 mod list;
+mod namespace;
 mod view;
 
 use std::ops::ControlFlow;
@@ -20,11 +21,12 @@ use crate::retention;
 use crate::store::{Read, StoreError};
 use crate::topics::Topics;
 
-pub use counts::{MinuteCount, TopicCounts, count_dues, dead_letter_count, minute_counts, topic_counts};
+pub use counts::{MinuteCount, TopicCounts, count_dues, dead_letter_count, lane_counts, minute_counts, topic_counts};
 pub use dispatch::{DueRow, DueRows, due_positions, due_rows, ended_positions};
 pub(crate) use dispatch::{all_ended, completed, rows_between};
 pub use held::held_rows;
 pub use list::{Cursor, DeadPage, ListQuery, Page, dead_letters, list};
+pub use namespace::{namespace, namespaces, paused_namespace};
 pub use view::{TriggerView, first_reply, get, get_at};
 
 /// Watermark, applied index and the like.

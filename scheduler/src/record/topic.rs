@@ -25,6 +25,8 @@ pub struct Topic {
     pub version: u64,
     /// Nothing was in it when somebody looked: its number may be given to another.
     pub idle: bool,
+    /// A pause of its namespace, or of all namespaces, holds it.
+    pub namespace_paused: bool,
     /// By class.
     pub lanes: [Lane; 5],
 }
@@ -52,6 +54,8 @@ struct TopicRow {
     version: u64,
     #[prost(bool, tag = "5")]
     idle: bool,
+    #[prost(bool, tag = "6")]
+    namespace_paused: bool,
 }
 
 /// What holds for a topic that nobody has set up.
@@ -71,10 +75,27 @@ pub fn default_settings() -> TopicSettings {
         retention_ms: 7 * 86_400_000,
         rate_per_second_total: 0,
         concurrency_total: 0,
+        pause: None,
+        target_ms: 0,
     }
 }
 
 impl Topic {
+    /// Whether any pause holds it.
+    pub fn is_paused(&self) -> bool {
+        self.settings.paused || self.namespace_paused
+    }
+
+    /// Whether its triggers fire only when they are released: it is paused or has a rate.
+    pub fn is_held(&self) -> bool {
+        self.is_paused() || self.settings.rate_milli_per_second > 0
+    }
+
+    /// Its settings for a dispatcher, to which all pauses are the same.
+    pub fn settings_in_force(&self) -> TopicSettings {
+        TopicSettings { paused: self.is_paused(), ..self.settings.clone() }
+    }
+
     /// The value, without the lanes, which have rows of their own.
     pub fn encode(&self) -> Vec<u8> {
         let row = TopicRow {
@@ -83,6 +104,7 @@ impl Topic {
             settings: Some(self.settings.clone()),
             version: self.version,
             idle: self.idle,
+            namespace_paused: self.namespace_paused,
         };
         let mut value = vec![FORMAT];
         row.encode_raw(&mut value);
@@ -99,6 +121,7 @@ impl Topic {
             settings: row.settings.ok_or_else(|| corrupt("topic"))?,
             version: row.version,
             idle: row.idle,
+            namespace_paused: row.namespace_paused,
             lanes: [Lane::default(); 5],
         })
     }

@@ -99,6 +99,7 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
         )));
     }
     check.topics()?;
+    check.namespaces()?;
     check.lanes()?;
     check.fired()?;
     check.releases()?;
@@ -240,7 +241,7 @@ impl Check<'_> {
     /// Rows of no known table.
     fn strangers(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (keys::DONE + 1, keys::DOMAIN_FIRST)] {
+        for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (keys::NAMESPACE + 1, keys::DOMAIN_FIRST)] {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;
                 self.tell(key, format!("has the unknown tag {:#04x}", key.first().unwrap_or(&0)), name::UNREACHABLE);

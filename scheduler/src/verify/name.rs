@@ -63,6 +63,7 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
             None => "count of a minute with a malformed key".to_owned(),
         },
         Some(&keys::LIVE) => format!("counter of waiting triggers{}", lane()),
+        Some(&keys::NAMESPACE) => format!("settings of namespace {:?}", String::from_utf8_lossy(&key[1..])),
         Some(&keys::DONE) => format!("counter of completions{}", lane()),
         Some(&keys::ENDED) => match keys::ended_fields(key).filter(|_| key.len() == 25) {
             Some((until, hash)) => format!("end of the id with the hash {}, visible until {until}", hex(&hash.0)),

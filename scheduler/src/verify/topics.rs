@@ -3,10 +3,29 @@
 use super::{Check, name};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::record::{Lane, Topic, decode_topic_number};
+use crate::record::{Lane, Namespace, Topic, decode_topic_number};
 use crate::store::StoreError;
 
 impl Check<'_> {
+    /// Settings of namespaces, and that each topic knows whether they pause it.
+    pub(super) fn namespaces(&mut self) -> Result<(), StoreError> {
+        self.table(keys::NAMESPACE, |check, key, value| {
+            match Namespace::from_value(value) {
+                Ok(found) if keys::namespace(&found.namespace) == key => {}
+                Ok(_) => check.tell(key, "are those of another namespace", name::DIVERGES),
+                Err(error) => check.unreadable(key, error),
+            }
+            Ok(())
+        })?;
+        for topic in self.topics.clone().into_iter().flatten() {
+            let paused = crate::read::paused_namespace(self.store, &topic.namespace, &topic.name);
+            if paused.is_ok_and(|paused| paused.is_some() != topic.namespace_paused) {
+                self.tell(&keys::topic(topic.id), "does not agree with the pause of its namespace", name::DIVERGES);
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn topics(&mut self) -> Result<(), StoreError> {
         self.table(keys::TOPIC, |check, key, value| {
             let expected = check.topics.len() as u32;
@@ -119,8 +138,8 @@ impl Check<'_> {
             let wrong = format!("have released more than was due at the watermark of {}", watermark.due);
             self.tell(&key, wrong, name::DIVERGES);
         }
-        let settings = &topic.settings;
-        let held = class != Class::Dead && (settings.paused || settings.rate_milli_per_second > 0);
+
+        let held = class != Class::Dead && topic.is_held();
         if held != released.is_some() {
             let wrong = match held {
                 true => "have no released position, though the topic is paused or rate-limited",

@@ -5,6 +5,7 @@ mod harness;
 mod held;
 mod model;
 mod named;
+mod pause;
 mod random;
 mod script;
 mod stock;

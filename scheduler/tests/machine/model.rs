@@ -270,6 +270,7 @@ impl Model {
                 self.end(&command.id, trigger, Outcome::DeadLettered, None).map(Reply::Ended)
             }
             Kind::Business(_) => unreachable!("left to the scripts"),
+            Kind::SetNamespace(_) | Kind::Skip(_) => unreachable!("left to pause.rs"),
         }
     }
 

@@ -201,6 +201,8 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
                 concurrency_max: 0,
                 rate_per_second_total: 0,
                 concurrency_total: 0,
+                pause: None,
+                target_ms: 0,
                 retention_ms: if *long { 100_000 } else { 2_000 },
             };
             let version = (found + version).saturating_sub(1).max(1);

@@ -309,6 +309,8 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
                 retention_ms: words.number("retention", 604_800_000),
                 rate_per_second_total: 0,
                 concurrency_total: 0,
+                pause: None,
+                target_ms: 0,
             }),
         }),
         "business" => Kind::Business(Business { namespace, body: words.bare[1..].join(" ").into() }),

@@ -148,7 +148,7 @@ impl World {
         };
         desk.known.insert(id);
         let lanes = topic.lanes;
-        let settings = topic.settings;
+        let settings = topic.settings_in_force();
         let topic = Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings };
         desk.dispatcher.set_topic(now, topic);
         for class in [Class::High, Class::Normal, Class::Low, Class::Retry] {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use scheduler::command::{Kind, RetryPolicy, SetTopic, TopicSettings};
+use scheduler::command::{Kind, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
 use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::machine::Machine;
 use scheduler::read;
@@ -82,7 +82,16 @@ impl Topics {
         Ask::Decide(Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) }))
     }
 
-    fn change_any(&mut self) -> Ask {
+    fn set_namespace(&mut self, paused: bool) -> Ask {
+        self.version += 1;
+        let pause = paused.then(Default::default);
+        Ask::Decide(Kind::SetNamespace(SetNamespace { namespace: NAMESPACE.to_owned(), version: self.version, pause }))
+    }
+
+    fn change_any(&mut self, level: u32) -> Ask {
+        if level >= scheduler::upgrade::LEVEL_CORRECTED && self.version % 8 >= 6 {
+            return self.set_namespace(self.version % 8 == 6);
+        }
         let topic = TOPICS[self.dice.below(TOPICS.len() as u64) as usize];
         let settings = self.settings();
         self.set(topic, settings)
@@ -91,6 +100,9 @@ impl Topics {
     /// Lets the next topic go on at last that may not, or hardly. Nothing else changes: what stands still for another
     /// reason is not woken by this.
     fn let_go(&mut self, machine: &Machine<Composed>) -> Option<Ask> {
+        if machine.topics().iter().any(|topic| topic.namespace_paused) {
+            return Some(self.set_namespace(false));
+        }
         let slow = |settings: &TopicSettings| (1..RATE_AT_LAST).contains(&settings.rate_milli_per_second);
         let ours = machine.topics().iter().filter(|topic| topic.namespace == NAMESPACE);
         let topic = ours.into_iter().find(|topic| topic.settings.paused || slow(&topic.settings))?;
@@ -116,6 +128,8 @@ impl Topics {
             retention_ms: dice.between(1, 400) * DAY_MS,
             rate_per_second_total: 0,
             concurrency_total: 0,
+            pause: None,
+            target_ms: 0,
         }
     }
 }
@@ -137,7 +151,8 @@ impl World {
             let leader = self.nodes.iter().find(|node| node.office.is_some());
             leader.and_then(|leader| topics.let_go(&leader.machine))
         } else {
-            topics.dice.coin().then(|| topics.change_any())
+            let level = self.nodes.iter().map(|node| node.machine.level()).max().unwrap_or(0);
+            topics.dice.coin().then(|| topics.change_any(level))
         };
         match ask {
             Some(ask) => {

@@ -202,6 +202,7 @@ mod tests {
             left: Unattended { count: left, until: until(left) },
             polled: Unattended { count: polled, until: until(polled) },
             ready_bytes: 0,
+            in_grace: false,
             delivered: 99,
             polls,
             expired: 0,

@@ -168,6 +168,8 @@ impl Caller {
             retention_ms,
             rate_per_second_total: 0,
             concurrency_total: 0,
+            pause: None,
+            target_ms: 0,
         };
         let (namespace, topic) = (NAMESPACE.to_owned(), topic.to_owned());
         Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })

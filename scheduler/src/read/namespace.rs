@@ -1,0 +1,50 @@
+//! Settings of namespaces, and which pause holds a topic.
+
+use std::ops::ControlFlow;
+
+use crate::keys;
+use crate::record::{EVERY_NAMESPACE, Namespace, pauses_with_namespace};
+use crate::store::{Read, StoreError};
+
+/// The namespaces that somebody has set, by name.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn namespaces(store: &dyn Read) -> Result<Vec<Namespace>, StoreError> {
+    let mut found = Vec::new();
+    store.scan(&[keys::NAMESPACE], &[keys::NAMESPACE + 1], &mut |_, value| {
+        found.push(Namespace::from_value(value));
+        ControlFlow::Continue(())
+    })?;
+    found.into_iter().collect()
+}
+
+/// The settings of a namespace; version 0 if nobody has set any.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> {
+    match store.get(&keys::namespace(name))? {
+        Some(value) => Namespace::from_value(&value),
+        None => Ok(Namespace { namespace: name.to_owned(), ..Namespace::default() }),
+    }
+}
+
+/// The paused namespace that holds a topic: its own, or else `*`.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn paused_namespace(store: &dyn Read, name: &str, topic: &str) -> Result<Option<Namespace>, StoreError> {
+    if pauses_with_namespace(topic) {
+        for name in [name, EVERY_NAMESPACE] {
+            let found = namespace(store, name)?;
+            if found.pause.is_some() {
+                return Ok(Some(found));
+            }
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,49 @@
+//! Settings of namespaces.
+
+use prost::Message;
+
+use super::{FORMAT, behind_format, corrupt};
+use crate::command::Pause;
+use crate::store::StoreError;
+
+/// The name that stands for all namespaces.
+pub const EVERY_NAMESPACE: &str = "*";
+/// The topic of alerts for operators.
+pub const ALERT_TOPIC: &str = "operator.alert";
+
+/// A namespace that somebody has set.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Namespace {
+    /// Its name, or [`EVERY_NAMESPACE`].
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// Grows with every change.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// Set while it is paused.
+    #[prost(message, optional, tag = "3")]
+    pub pause: Option<Pause>,
+}
+
+impl Namespace {
+    /// The value of its row.
+    pub fn to_value(&self) -> Vec<u8> {
+        let mut value = vec![FORMAT];
+        self.encode_raw(&mut value);
+        value
+    }
+
+    /// Reads the value of its row.
+    ///
+    /// # Errors
+    ///
+    /// The rows cannot be read.
+    pub fn from_value(value: &[u8]) -> Result<Self, StoreError> {
+        Namespace::decode(behind_format("namespace", value)?).map_err(|_| corrupt("namespace"))
+    }
+}
+
+/// Whether a pause of its namespace holds this topic. The server's own work and alerts go on.
+pub fn pauses_with_namespace(topic: &str) -> bool {
+    !topic.starts_with("bosingak.") && topic != ALERT_TOPIC
+}

@@ -1,0 +1,77 @@
+//! Pauses of namespaces, and the skip of what a pause holds.
+
+use scheduler::command::*;
+use scheduler::record::default_settings;
+use scheduler::reply::Outcome::{self, DeadLettered, Fired, Scheduled};
+use scheduler::reply::Reply;
+use scheduler::upgrade::LEVEL_FIRST;
+
+use crate::harness::{NAMESPACE, Replica, entry_at_level, retry, schedule};
+
+fn namespace(name: &str, version: u64, paused: bool) -> Kind {
+    Kind::SetNamespace(SetNamespace { namespace: name.into(), version, pause: paused.then(Pause::default) })
+}
+
+fn topic(name: &str, version: u64, paused: bool) -> Kind {
+    let settings = TopicSettings { paused, pause: paused.then(Pause::default), target_ms: 5, ..default_settings() };
+    Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: name.into(), version, settings: Some(settings) })
+}
+
+fn states<const N: usize>(replica: &Replica, ids: [&str; N]) -> [Outcome; N] {
+    scheduler::verify::rows(&replica.store, &mut |problem| panic!("{problem:?}")).unwrap();
+    ids.map(|id| replica.get(id).unwrap().state)
+}
+
+#[test]
+fn a_trigger_fires_when_the_last_of_its_pauses_ends() {
+    let topics = ["old", "new", "paused", "bosingak.internal", "operator.alert"];
+    let mut replica = Replica::default();
+    replica.at(1_000, vec![topic("old", 1, false), topic("paused", 1, true), namespace("*", 2, true)]);
+    replica.at(2_000, topics.map(|id| Kind::Schedule(Schedule { topic: id.into(), ..schedule(id, 2_000) })).into());
+    let held = [Scheduled, Scheduled, Scheduled, Fired, Fired];
+    let steps = [
+        (namespace("*", 1, false), held),
+        (topic("old", 2, false), held),
+        (namespace(NAMESPACE, 1, true), held),
+        (namespace("*", 3, false), held),
+        (namespace("other", 1, true), held),
+        (namespace(NAMESPACE, 2, false), [Fired, Fired, Scheduled, Fired, Fired]),
+        (topic("paused", 2, false), [Fired; 5]),
+    ];
+    for (time, (command, expected)) in (3_000..).zip(steps) {
+        replica = Replica::of(replica.store);
+        assert_eq!(replica.one(time, command.clone()), Reply::Done);
+        assert_eq!(states(&replica, topics), expected, "{command:?}");
+    }
+    assert_eq!(replica.get("new").unwrap().receipt.fired.unwrap().time.as_millis(), 3_005);
+}
+
+#[test]
+fn skip_takes_what_is_due_in_a_paused_topic() {
+    let ids = ["fired", "retrying", "held", "future"];
+    let mut replica = Replica::default();
+    for (id, due) in ids.into_iter().zip([1_000, 1_000, 4_000, 9_000]) {
+        replica.one(1_000, Kind::Schedule(schedule(id, due)));
+    }
+    replica.one(1_500, retry("retrying", replica.get("retrying").unwrap().generation, 1));
+    let skips = ids.map(|id| {
+        let generation = replica.get(id).unwrap().generation.number();
+        Kind::Skip(Skip { namespace: NAMESPACE.into(), id: id.into(), generation })
+    });
+    replica.at(2_000, skips.to_vec());
+    assert_eq!(states(&replica, ids), [Fired, Outcome::Retrying, Scheduled, Scheduled]);
+    replica.one(3_000, namespace(NAMESPACE, 1, true));
+    replica.at(5_000, skips.to_vec());
+    assert_eq!(states(&replica, ids), [DeadLettered, DeadLettered, DeadLettered, Scheduled]);
+    replica.one(9_000, namespace(NAMESPACE, 2, false));
+    assert_eq!(states(&replica, ids), [DeadLettered, DeadLettered, DeadLettered, Fired]);
+}
+
+#[test]
+fn at_the_first_level_rows_are_those_of_the_first_release() {
+    let mut replica = Replica::default();
+    replica.apply_bytes(1, entry_at_level(LEVEL_FIRST, 1_000, vec![topic("mail", 1, true)])).unwrap();
+    let stored = &replica.machine.topics().find(NAMESPACE, "mail").unwrap().settings;
+    assert_eq!(*stored, TopicSettings { paused: true, ..default_settings() });
+    assert!(replica.apply_bytes(2, entry_at_level(LEVEL_FIRST, 1_000, vec![namespace("*", 1, true)])).is_err());
+}
