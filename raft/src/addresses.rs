@@ -110,14 +110,14 @@ impl NodeInner {
         let founders = self.founders.read().unwrap_or_else(PoisonError::into_inner).clone();
         let others = written.iter().map(|member| self.whereabouts(member)).chain(founders);
         let others = others.filter(|member| member.node != self.me());
-        let mut others: Vec<String> = others.map(|member| member.peer_endpoint).collect();
+        let mut others: Vec<_> = others.map(|member| (member.node, member.peer_endpoint)).collect();
         others.sort_unstable();
         others.dedup();
-        let told = others.iter().map(|address| {
+        let told = others.iter().map(|(node, address)| {
             let order = order::Order::Here(self.config.member.clone().into());
-            self.ask(address, 0, Body::Order(wire::Order { order: Some(order) }), TELL)
+            self.ask(*node, address, 0, Body::Order(wire::Order { order: Some(order) }), TELL)
         });
-        for (address, told) in others.iter().zip(futures::future::join_all(told).await) {
+        for ((_, address), told) in others.iter().zip(futures::future::join_all(told).await) {
             match told {
                 Ok(Body::OrderReply(wire::OrderReply { leader: Some(there), .. })) => self.is_told(there.into()),
                 Ok(_) => {}

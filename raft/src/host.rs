@@ -248,13 +248,14 @@ impl NodeInner {
     /// Asks something over the control lane of the node at `address`.
     pub(crate) async fn ask(
         &self,
+        node: u64,
         address: &str,
         partition: u32,
         body: Body,
         deadline: Duration,
     ) -> Result<Body, CallError> {
         let frame = Frame { group: partition, body: Some(body), ..Frame::default() };
-        let link = self.links.get(address, Lane::Control);
+        let link = self.links.get(node, address, Lane::Control);
         let answer = link.ask(frame, deadline).await;
         answer
             .map_err(|e| CallError::Unreachable(e.0))?
@@ -274,7 +275,7 @@ impl NodeInner {
             return Ok(self.clone().order(partition, order).await);
         }
         let order = Body::Order(wire::Order { order: Some(order) });
-        match self.ask(&self.whereabouts(to).peer_endpoint, partition, order, deadline).await? {
+        match self.ask(to.node, &self.whereabouts(to).peer_endpoint, partition, order, deadline).await? {
             Body::OrderReply(reply) => Ok(reply),
             _ => Err(CallError::Unreachable("an answer to something else".into())),
         }
@@ -297,7 +298,7 @@ impl NodeInner {
         let member = self.members().into_iter().find(|m| m.node == node);
         let member = member.ok_or(CallError::UnknownNode(node))?;
         let call = Body::Call(wire::Call { request });
-        match self.ask(&member.peer_endpoint, 0, call, deadline).await? {
+        match self.ask(member.node, &member.peer_endpoint, 0, call, deadline).await? {
             Body::CallReply(wire::CallReply { outcome: Some(outcome) }) => match outcome {
                 wire::call_reply::Outcome::Reply(reply) => Ok(reply),
                 wire::call_reply::Outcome::Refused(reason) => Err(CallError::Refused(reason)),

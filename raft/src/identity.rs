@@ -18,7 +18,7 @@ use crate::store::{Place, make_dir, sync_dir, write_atomic};
 /// Format of everything below the directory. A newer one is refused; an older one would be converted here.
 const FORMAT: u32 = 1;
 
-const NODE: &str = "NODE";
+pub(crate) const NODE: &str = "NODE";
 const HEARD: &str = "HEARD";
 
 /// Begins the last line of `NODE`, which says the checksum of those before. There is none in what was written before it was thought of.

@@ -63,6 +63,7 @@ pub use error::{CallError, ChangeError, Error, ProposeError, ReadError, StoreErr
 pub use group::{Group, Leader, Leadership, Pending, Proposed};
 pub use log::LogConfig;
 pub use machine::{Committed, CompactionFilter, Halt, StateMachine};
+pub use net::transport::{Accepted, Connection, Plain, Transport};
 pub use node::{CallHandler, Checkpoints, Config, Node, Timing};
 pub use status::{GroupStatus, Health, ReplicaStatus};
 pub use store::{Batch, InMemory, ReadRows, Snapshot, Store, StoreConfig};

@@ -17,6 +17,7 @@ use crate::group::Group;
 use crate::host::NodeInner;
 use crate::log::LogConfig;
 use crate::machine::StateMachine;
+use crate::net::transport::{Plain, Transport};
 use crate::replica::PARTITIONS_MAX;
 use crate::status::GroupStatus;
 use crate::store::StoreConfig;
@@ -49,6 +50,8 @@ pub struct Config {
     pub store: StoreConfig,
     /// Whether leaders are spread over the nodes: partition p prefers the (p mod n)-th voter. Default yes.
     pub balance: bool,
+    /// How connections to and from peers are made. Default: plain TCP.
+    pub transport: Arc<dyn Transport>,
 }
 
 impl Config {
@@ -66,7 +69,13 @@ impl Config {
             sync_delay: Duration::ZERO,
             store: StoreConfig::default(),
             balance: true,
+            transport: Arc::new(Plain),
         }
+    }
+
+    /// Whether a node has used this data directory before.
+    pub fn is_used(dir: &std::path::Path) -> bool {
+        dir.join(crate::identity::NODE).exists()
     }
 
     pub(crate) fn check(&self) -> Result<(), Error> {
@@ -230,7 +239,7 @@ impl<M: StateMachine> Node<M> {
     /// How long ago each other member last answered this node, whatever it was asked; since it was first asked, if it never did.
     pub fn silences(&self) -> BTreeMap<u64, Duration> {
         let others = self.members().into_iter().filter(|member| member.node != self.id());
-        others.map(|member| (member.node, self.inner.links.silence(&member.peer_endpoint))).collect()
+        others.map(|member| (member.node, self.inner.links.silence(member.node, &member.peer_endpoint))).collect()
     }
 
     /// Who answers other nodes' [`call`](Self::call)s here. Before it is set they are refused.

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
+use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -16,6 +17,7 @@ use crate::group::{GroupInner, Leader};
 use crate::host::{Machines, NodeInner};
 use crate::identity::Identity;
 use crate::log::{FileIo, Log, LogIo, SlowSync};
+use crate::net::incoming::Acceptor;
 use crate::net::link::{Introduction, Links};
 use crate::net::server::Server;
 use crate::node::Config;
@@ -66,7 +68,7 @@ impl NodeInner {
             let (identity, log, shared) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
 
             let stop = CancellationToken::new();
-            let introduction = Introduction { cluster: config.cluster.clone(), node: config.member.node };
+            let introduction = Introduction::new(&config.cluster, config.member.node, config.transport.clone());
             let entry_bytes_max = config.log.entry_bytes_max().min(crate::net::MESSAGE_BYTES_MAX / 4);
             let groups = (0..config.partitions)
                 .map(|p| Arc::new(GroupInner::new(p, config.timing.clone(), entry_bytes_max)))
@@ -119,9 +121,9 @@ impl NodeInner {
         let listener = listener.into_std().and_then(TcpListener::from_std);
         let listener = listener.map_err(|e| Error::io("take over the port for peers", e))?;
         let service = Server::service(node.clone(), node.stop.clone());
-        // The builder's own setting is not applied to a listener that was given. Without it an acknowledgement that is sent
-        // after another waits for the peer's delayed ACK, up to 40 ms.
-        let incoming = tonic::transport::server::TcpIncoming::from(listener).with_nodelay(Some(true));
+        let (served, incoming) = mpsc::channel(16);
+        let acceptor = Acceptor::new(node.config.transport.clone(), node.config.partitions);
+        node.tasks.spawn(acceptor.run(listener, served, node.stop.clone()));
         let serve = tonic::transport::Server::builder()
             .initial_stream_window_size(8 << 20)
             .initial_connection_window_size(8 << 20)
@@ -130,7 +132,7 @@ impl NodeInner {
             // After a stall, all calls that peers gave up meanwhile are read at once. By default 20 of them end the connection.
             .http2_max_pending_accept_reset_streams(Some(16_384))
             .add_service(service)
-            .serve_with_incoming_shutdown(incoming, node.stop.clone().cancelled_owned());
+            .serve_with_incoming_shutdown(ReceiverStream::new(incoming), node.stop.clone().cancelled_owned());
         let inner = node.clone();
         node.tasks.spawn(async move {
             if let Err(error) = serve.await {

@@ -325,11 +325,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (node, member) = node(dir.path()).await;
         for (cluster, answers) in [("test", true), ("other", false)] {
-            let introduction = Introduction { cluster: cluster.into(), node: 2 };
+            let introduction = Introduction::new(cluster, 2, std::sync::Arc::new(crate::Plain));
             let links = Links::new(introduction, Default::default());
             let question =
                 Frame { body: Some(Body::Order(wire::Order { order: Some(Order::Heard(7)) })), ..Frame::default() };
-            let link = links.get(&member.peer_endpoint, Lane::Control);
+            let link = links.get(member.node, &member.peer_endpoint, Lane::Control);
             match link.ask(question, Duration::from_secs(60)).await {
                 Ok(_) => assert!(answers, "the peer of {cluster} was served"),
                 Err(refused) => {

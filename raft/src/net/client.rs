@@ -53,8 +53,8 @@ impl Network {
             acks: self.acks.clone(),
             silent: self.silent.clone(),
             target,
-            appends: self.links.get(&address, lane),
-            control: self.links.get(&address, Lane::Control),
+            appends: self.links.get(node.node, &address, lane),
+            control: self.links.get(node.node, &address, Lane::Control),
             address,
             node: node.clone(),
             lane,
@@ -117,8 +117,8 @@ impl Client {
         self.known = addresses.changes();
         let address = addresses.of(&self.node).peer_endpoint;
         if address != self.address {
-            self.appends = self.links.get(&address, self.lane);
-            self.control = self.links.get(&address, Lane::Control);
+            self.appends = self.links.get(self.node.node, &address, self.lane);
+            self.control = self.links.get(self.node.node, &address, Lane::Control);
             self.address = address;
         }
     }
@@ -372,7 +372,7 @@ mod tests {
     /// Turns red when `stream_append` connects before it has taken a request, which is where openraft waits between attempts.
     #[tokio::test]
     async fn a_peer_out_of_reach_is_an_error_of_the_first_request() {
-        let introduction = Introduction { cluster: "test".into(), node: 1 };
+        let introduction = Introduction::new("test", 1, Arc::new(crate::Plain));
         let mut network = Network {
             host: Arc::new(Nobody),
             links: Arc::new(Links::new(introduction, Default::default())),

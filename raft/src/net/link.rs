@@ -1,10 +1,12 @@
 //! Connections to peers. One is made when something is to be sent and none is there; retrying is the caller's business.
 
 use std::collections::HashMap;
+use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use hyper_util::rt::TokioIo;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::UnboundedReceiverStream;
@@ -13,6 +15,8 @@ use tonic::Request;
 use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 
+use super::throttle::Throttle;
+use super::transport::{Connection, Transport};
 use super::{Lane, MESSAGE_BYTES_MAX};
 use crate::addresses::Addresses;
 use crate::progress::lock;
@@ -29,14 +33,28 @@ const CONNECT_DEADLINE: Duration = Duration::from_secs(1);
 /// After a connection failed nobody tries again for this long: many groups ask at once.
 const REST: Duration = Duration::from_millis(50);
 
-/// Who this node is to its peers.
+/// Who this node is to its peers, and how it reaches them.
 #[derive(Clone, Debug)]
 pub(crate) struct Introduction {
     pub(crate) cluster: String,
     pub(crate) node: u64,
+    transport: Arc<dyn Transport>,
+    refusals: Arc<Throttle>,
 }
 
 impl Introduction {
+    pub(crate) fn new(cluster: &str, node: u64, transport: Arc<dyn Transport>) -> Self {
+        Introduction { cluster: cluster.into(), node, transport, refusals: Arc::default() }
+    }
+
+    async fn dial(self, peer: u64, address: String) -> io::Result<TokioIo<Box<dyn Connection>>> {
+        self.transport.connect(peer, &address).await.map(TokioIo::new).inspect_err(|error| {
+            if error.kind() == io::ErrorKind::InvalidData && self.refusals.allows(&address, Instant::now()) {
+                tracing::warn!(peer, address, %error, "cannot connect to a node");
+            }
+        })
+    }
+
     pub(super) fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         let metadata = request.metadata_mut();
@@ -46,10 +64,10 @@ impl Introduction {
     }
 }
 
-/// The connections of a node, by address and lane.
+/// The connections of a node, by peer, address and lane.
 pub(crate) struct Links {
     introduction: Introduction,
-    links: Mutex<HashMap<(String, Lane), Arc<Link>>>,
+    links: Mutex<HashMap<(u64, String, Lane), Arc<Link>>>,
     /// Where nodes said they are.
     pub(crate) addresses: Addresses,
     stop: CancellationToken,
@@ -60,12 +78,13 @@ impl Links {
         Links { introduction, links: Mutex::default(), addresses: Addresses::default(), stop }
     }
 
-    /// The connection for a lane to an address, whether it is up or not.
-    pub(crate) fn get(&self, address: &str, lane: Lane) -> Arc<Link> {
+    /// The connection for a lane to a node at an address, whether it is up or not.
+    pub(crate) fn get(&self, node: u64, address: &str, lane: Lane) -> Arc<Link> {
         lock(&self.links)
-            .entry((address.to_owned(), lane))
+            .entry((node, address.to_owned(), lane))
             .or_insert_with(|| {
                 Arc::new(Link {
+                    node,
                     address: address.to_owned(),
                     lane,
                     introduction: self.introduction.clone(),
@@ -77,10 +96,10 @@ impl Links {
             .clone()
     }
 
-    /// How long ago whoever is at an address last answered, in whatever lane; since it was first asked, if it never did.
-    pub(crate) fn silence(&self, address: &str) -> Duration {
+    /// How long ago a node at an address last answered, in whatever lane; since it was first asked, if it never did.
+    pub(crate) fn silence(&self, node: u64, address: &str) -> Duration {
         let links = lock(&self.links);
-        let lanes = [Lane::Log, Lane::Control].map(|lane| links.get(&(address.to_owned(), lane)));
+        let lanes = [Lane::Log, Lane::Control].map(|lane| links.get(&(node, address.to_owned(), lane)));
         lanes.into_iter().flatten().map(|link| lock(&link.answered).elapsed()).min().unwrap_or_default()
     }
 
@@ -91,12 +110,13 @@ impl Links {
 
     /// Closes connections to addresses that are no longer anybody's.
     pub(crate) fn retain(&self, known: impl Fn(&str) -> bool) {
-        lock(&self.links).retain(|(address, _), _| known(address));
+        lock(&self.links).retain(|(_, address, _), _| known(address));
     }
 }
 
 /// See the module.
 pub(crate) struct Link {
+    node: u64,
     address: String,
     lane: Lane,
     introduction: Introduction,
@@ -228,11 +248,12 @@ impl Link {
         let (out, frames) = mpsc::unbounded_channel();
         let live = Conversation { out, waiting: Arc::default() };
         state.live = Some(live.clone());
-        let (address, lane, introduction) = (self.address.clone(), self.lane, self.introduction.clone());
+        let (node, address, lane, introduction) =
+            (self.node, self.address.clone(), self.lane, self.introduction.clone());
         let (waiting, answered, stop) = (live.waiting.clone(), self.answered.clone(), self.stop.clone());
         tokio::spawn(async move {
             let outcome = tokio::select! {
-                outcome = run(&address, lane, &introduction, frames, (&waiting, &answered)) => outcome,
+                outcome = run(node, &address, lane, &introduction, frames, (&waiting, &answered)) => outcome,
                 () = stop.cancelled() => Err("shutting down".to_owned()),
             };
             let reason = outcome.err().unwrap_or_else(|| "the peer closed the connection".into());
@@ -256,17 +277,22 @@ impl Link {
 }
 
 /// Connects to a peer.
-pub(super) async fn connect(address: &str) -> Result<PeerClient<Channel>, String> {
+pub(super) async fn connect(
+    introduction: &Introduction,
+    node: u64,
+    address: &str,
+) -> Result<PeerClient<Channel>, String> {
+    let (introduction, to) = (introduction.clone(), address.to_owned());
+    let connector = tower::service_fn(move |_| introduction.clone().dial(node, to.clone()));
     let channel = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|e| format!("address {address:?}: {e}"))?
         .connect_timeout(CONNECT_DEADLINE)
-        .tcp_nodelay(true)
         .http2_keep_alive_interval(Duration::from_secs(2))
         .keep_alive_timeout(Duration::from_secs(3))
         .keep_alive_while_idle(true)
         .initial_stream_window_size(8 << 20)
         .initial_connection_window_size(8 << 20)
-        .connect()
+        .connect_with_connector(connector)
         .await
         .map_err(|e| format!("connect to {address}: {}", chain(&e)))?;
     Ok(PeerClient::new(channel)
@@ -285,13 +311,14 @@ fn chain(error: &dyn std::error::Error) -> String {
 }
 
 async fn run(
+    node: u64,
     address: &str,
     lane: Lane,
     introduction: &Introduction,
     frames: mpsc::UnboundedReceiver<Frame>,
     (waiting, answered): (&Waiting, &Mutex<Instant>),
 ) -> Result<(), String> {
-    let mut client = connect(address).await?;
+    let mut client = connect(introduction, node, address).await?;
     let request = introduction.request(UnboundedReceiverStream::new(frames));
     let response = match lane {
         Lane::Log => client.log(request).await,

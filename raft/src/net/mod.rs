@@ -4,9 +4,12 @@ pub(crate) mod client;
 mod commits;
 #[cfg(test)]
 mod commits_tests;
+pub(crate) mod incoming;
 pub(crate) mod link;
 pub(crate) mod server;
 pub(crate) mod snapshot;
+mod throttle;
+pub(crate) mod transport;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,4 +54,12 @@ pub(crate) trait Host: Send + Sync + 'static {
 
     /// Carries out an order of another node.
     fn order(self: Arc<Self>, partition: u32, order: wire::order::Order) -> BoxFuture<'static, wire::OrderReply>;
+}
+
+/// A node speaks only for its own replicas.
+fn check_sender(node: u64, replica: u64) -> Result<(), String> {
+    match crate::types::node_of(replica) {
+        owner if owner == node => Ok(()),
+        owner => Err(format!("node {node} speaks for a replica of node {owner}")),
+    }
 }

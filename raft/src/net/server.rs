@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Instant;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -13,9 +14,11 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Host, MESSAGE_BYTES_MAX, link};
+use super::incoming::Proven;
+use super::throttle::Throttle;
+use super::{Host, MESSAGE_BYTES_MAX, check_sender, link};
 use crate::contact::Contact;
-use crate::types::{TypeConfig, node_of};
+use crate::types::TypeConfig;
 use crate::wire::frame::Body;
 use crate::wire::peer_server::{Peer, PeerServer};
 use crate::wire::{self, Appended, Frame, Refusal, SnapshotFrame};
@@ -30,16 +33,17 @@ const CONTROL_CONCURRENCY: usize = 256;
 pub(crate) struct Server<H> {
     host: Arc<H>,
     stop: CancellationToken,
+    refusals: Throttle,
 }
 
 impl<H: Host> Server<H> {
     pub(crate) fn service(host: Arc<H>, stop: CancellationToken) -> PeerServer<Self> {
-        PeerServer::new(Server { host, stop })
+        PeerServer::new(Server { host, stop, refusals: Throttle::default() })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// The node at the other end, if it is of this cluster.
+    /// The node at the other end, if it is of this cluster and its certificate does not name another.
     fn admit<T>(&self, request: &Request<T>) -> Result<u64, Status> {
         let cluster = request.metadata().get_bin(link::CLUSTER).and_then(|v| v.to_bytes().ok()).unwrap_or_default();
         if cluster != self.host.cluster().as_bytes() {
@@ -49,11 +53,21 @@ impl<H: Host> Server<H> {
                 String::from_utf8_lossy(&cluster)
             )));
         }
-        request
+        let node = request
             .metadata()
             .get(link::NODE)
             .and_then(|v| v.to_str().ok()?.parse().ok())
-            .ok_or_else(|| Status::invalid_argument("the caller does not say which node it is"))
+            .ok_or_else(|| Status::invalid_argument("the caller does not say which node it is"))?;
+        match request.extensions().get() {
+            Some(&Proven(Some(proven))) if proven != node => {
+                let reason = format!("the caller has the certificate of node {proven} and says it is node {node}");
+                if self.refusals.allows(&reason, Instant::now()) {
+                    tracing::warn!(reason, "a peer was refused");
+                }
+                Err(Status::permission_denied(reason))
+            }
+            _ => Ok(node),
+        }
     }
 
     fn run<F>(
@@ -94,9 +108,9 @@ impl<H: Host> Peer for Server<H> {
     type SnapshotStream = BoxStream<'static, Result<SnapshotFrame, Status>>;
 
     async fn log(&self, request: Request<Streaming<Frame>>) -> Result<Response<Self::LogStream>, Status> {
-        self.admit(&request)?;
+        let node = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(256);
-        let work = log(self.host.clone(), request.into_inner(), out, self.stop.clone());
+        let work = log(self.host.clone(), node, request.into_inner(), out, self.stop.clone());
         Ok(self.run(outgoing, work))
     }
 
@@ -111,10 +125,10 @@ impl<H: Host> Peer for Server<H> {
         &self,
         request: Request<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        self.admit(&request)?;
+        let node = self.admit(&request)?;
         let (out, outgoing) = mpsc::channel(4);
         let host = self.host.clone();
-        let work = super::snapshot::receive(host, request.into_inner(), out);
+        let work = super::snapshot::receive(host, node, request.into_inner(), out);
         Ok(self.run(outgoing, work))
     }
 }
@@ -126,9 +140,13 @@ struct Session {
 }
 
 /// The log lane: requests of a session reach the core in their order, sessions do not wait for each other.
-async fn log<H: Host>(host: Arc<H>, mut frames: Streaming<Frame>, out: Outgoing, stop: CancellationToken) {
+async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out: Outgoing, stop: CancellationToken) {
     let mut sessions: HashMap<(u32, u64, u64), Session> = HashMap::new();
     while let Some(Ok(mut frame)) = frames.next().await {
+        if let Err(reason) = check_sender(node, frame.from) {
+            let _ = out.send(Ok(answer(&frame, refusal(reason)))).await;
+            continue;
+        }
         let key = (frame.group, frame.to, frame.session);
         let request = match frame.body.take() {
             Some(Body::Append(append)) => append,
@@ -158,7 +176,7 @@ async fn log<H: Host>(host: Arc<H>, mut frames: Streaming<Frame>, out: Outgoing,
                 }
             },
         };
-        session.contact.note(request.vote.leader_id.term, node_of(frame.from));
+        session.contact.note(request.vote.leader_id.term, node);
         let late = answer(&frame, refusal("the session is over"));
         // The frame first: the session's task pairs the two in order.
         if session.frames.send(frame).is_err() {
@@ -244,12 +262,10 @@ async fn control<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>,
 
 async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Body>) -> Result<Body, String> {
     let replica = || {
-        if node_of(frame.from) != node {
-            return Err(format!("node {node} speaks for replica {:#x}", frame.from));
-        }
+        check_sender(node, frame.from)?;
         let replica = host.replica(frame.group, frame.to)?;
         host.heard(frame.from)?;
-        Ok(replica)
+        Ok::<_, String>(replica)
     };
     let odd = |e: wire::Malformed| e.to_string();
     match body {
@@ -280,6 +296,9 @@ async fn handle<H: Host>(host: Arc<H>, node: u64, frame: &Frame, body: Option<Bo
                 Err(reason) => wire::call_reply::Outcome::Refused(reason),
             };
             Ok(Body::CallReply(wire::CallReply { outcome: Some(outcome) }))
+        }
+        Some(Body::Order(wire::Order { order: Some(wire::order::Order::Here(member)) })) if member.node != node => {
+            Err(format!("node {node} announces the address of node {}", member.node))
         }
         Some(Body::Order(wire::Order { order: Some(order) })) => {
             Ok(Body::OrderReply(host.order(frame.group, order).await))

@@ -24,7 +24,7 @@ use crate::crash;
 use crate::metrics;
 use crate::replica::Replica;
 use crate::store::sync_dir;
-use crate::types::Vote;
+use crate::types::{Vote, node_of};
 use crate::wire::snapshot_frame::Body;
 use crate::wire::{
     self, Refusal, SnapshotBegin, SnapshotData as Chunk, SnapshotEnd, SnapshotFile, SnapshotFrame, SnapshotHave,
@@ -70,7 +70,7 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
         files: files.clone(),
     };
     push(&out, Body::Begin(begin)).await?;
-    let mut peer = link::connect(&client.address).await?;
+    let mut peer = link::connect(client.links.introduction(), node_of(client.target), &client.address).await?;
     let request = client.links.introduction().request(ReceiverStream::new(frames));
     let mut answers = peer.snapshot(request).await.map_err(|e| e.message().to_owned())?.into_inner();
 
@@ -200,8 +200,8 @@ fn checksum(path: &Path) -> io::Result<u32> {
 type Outgoing = mpsc::Sender<Result<SnapshotFrame, Status>>;
 
 /// Serves one transfer.
-pub(super) async fn receive<H: Host>(host: Arc<H>, mut frames: Streaming<SnapshotFrame>, out: Outgoing) {
-    let body = match take(&*host, &mut frames, &out).await {
+pub(super) async fn receive<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<SnapshotFrame>, out: Outgoing) {
+    let body = match take(&*host, node, &mut frames, &out).await {
         Ok(vote) => Body::Installed(SnapshotInstalled { vote: Some(vote.into()) }),
         Err(reason) => {
             tracing::warn!(reason, "a snapshot was not taken");
@@ -230,10 +230,16 @@ impl Drop for Turn {
     }
 }
 
-async fn take<H: Host>(host: &H, frames: &mut Streaming<SnapshotFrame>, out: &Outgoing) -> Result<Vote, String> {
+async fn take<H: Host>(
+    host: &H,
+    node: u64,
+    frames: &mut Streaming<SnapshotFrame>,
+    out: &Outgoing,
+) -> Result<Vote, String> {
     let Ok(Body::Begin(begin)) = within(frames).await? else {
         return Err("a transfer begins with its list of files".into());
     };
+    super::check_sender(node, begin.from)?;
     let vote: Vote = begin.vote.ok_or("no vote")?.into();
     let meta = wire::snapshot_meta(begin.last, begin.membership).map_err(|e| e.to_string())?;
     let last = meta.last_log_id.ok_or("an empty snapshot")?;

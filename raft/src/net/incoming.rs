@@ -1,0 +1,146 @@
+//! The accept loop of the peers' port: handshakes side by side, and a limit of connections for each node.
+
+use std::collections::{HashMap, VecDeque};
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+use tonic::transport::server::Connected;
+
+use super::throttle::Throttle;
+use super::transport::{Accepted, Transport};
+use crate::progress::lock;
+
+/// Connections of one node, beside one for the snapshot of each partition.
+const CONNECTIONS_MAX: usize = 8;
+/// Handshakes under way. One more ends the oldest, so that silent callers cannot keep nodes out.
+const HANDSHAKES_MAX: usize = 256;
+const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(5);
+/// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Decides which connections are served.
+pub(crate) struct Acceptor {
+    transport: Arc<dyn Transport>,
+    connections_max: usize,
+    permits: Mutex<HashMap<u64, Arc<Semaphore>>>,
+    refusals: Throttle,
+}
+
+/// A connection that is served.
+pub(crate) struct Incoming {
+    accepted: Accepted,
+    _permit: Option<OwnedSemaphorePermit>,
+}
+
+/// In the extensions of each request: the node that the caller proved to be.
+#[derive(Clone, Copy)]
+pub(crate) struct Proven(pub(super) Option<u64>);
+
+impl Acceptor {
+    pub(crate) fn new(transport: Arc<dyn Transport>, partitions: u32) -> Arc<Acceptor> {
+        let connections_max = CONNECTIONS_MAX + partitions as usize;
+        Arc::new(Acceptor { transport, connections_max, permits: Mutex::default(), refusals: Throttle::default() })
+    }
+
+    /// Passes connections to `served` until `stop`.
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        listener: TcpListener,
+        served: mpsc::Sender<io::Result<Incoming>>,
+        stop: CancellationToken,
+    ) {
+        let mut handshakes: VecDeque<AbortOnDropHandle<()>> = VecDeque::new();
+        while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
+            let (stream, from) = match accepted {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    if self.refusals.allows("accept", Instant::now()) {
+                        tracing::warn!(%error, "the peers' port cannot accept a connection");
+                    }
+                    tokio::time::sleep(PAUSE).await;
+                    continue;
+                }
+            };
+            handshakes.retain(|handshake| !handshake.is_finished());
+            if handshakes.len() >= HANDSHAKES_MAX {
+                handshakes.pop_front();
+            }
+            let (this, served) = (self.clone(), served.clone());
+            handshakes.push_back(AbortOnDropHandle::new(tokio::spawn(async move {
+                match this.admit(stream).await {
+                    Ok(incoming) => drop(served.send(Ok(incoming)).await),
+                    Err(error) => {
+                        let refused = error.kind() == io::ErrorKind::InvalidData;
+                        if refused && this.refusals.allows(&from.ip().to_string(), Instant::now()) {
+                            tracing::warn!(%from, %error, "the peers' port refused a connection");
+                        }
+                    }
+                }
+            })));
+        }
+    }
+
+    async fn admit(&self, stream: TcpStream) -> io::Result<Incoming> {
+        // Without it an acknowledgement that is sent after another waits for the peer's delayed ACK, up to 40 ms.
+        stream.set_nodelay(true)?;
+        let accepted = tokio::time::timeout(HANDSHAKE_DEADLINE, self.transport.accept(stream)).await??;
+        let permit = accepted.node.map(|node| self.permit(node)).transpose()?;
+        Ok(Incoming { accepted, _permit: permit })
+    }
+
+    fn permit(&self, node: u64) -> io::Result<OwnedSemaphorePermit> {
+        let most = self.connections_max;
+        let permits = lock(&self.permits).entry(node).or_insert_with(|| Arc::new(Semaphore::new(most))).clone();
+        let full =
+            |_| io::Error::new(io::ErrorKind::InvalidData, format!("node {node} has {most} connections already"));
+        permits.try_acquire_owned().map_err(full)
+    }
+}
+
+impl Connected for Incoming {
+    type ConnectInfo = Proven;
+
+    fn connect_info(&self) -> Proven {
+        Proven(self.accepted.node)
+    }
+}
+
+impl AsyncRead for Incoming {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.accepted.stream).poll_read(cx, buffer)
+    }
+}
+
+impl AsyncWrite for Incoming {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.accepted.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.accepted.stream).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.accepted.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.accepted.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.accepted.stream).poll_shutdown(cx)
+    }
+}
