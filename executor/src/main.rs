@@ -20,9 +20,12 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 #[derive(Parser)]
 #[command(name = "bosingak-executor", version)]
 struct Args {
-    /// Nodes of the cluster, separated by commas.
-    #[arg(long, env = "BOSINGAK_ADDRESS", default_value = "http://127.0.0.1:7300")]
-    address: String,
+    /// Nodes of the cluster, separated by commas [default: those of --access, or `http://127.0.0.1:7300`].
+    #[arg(long, env = "BOSINGAK_ADDRESS")]
+    address: Option<String>,
+    /// Access file with addresses, CA, certificate and API key; see `bosingak setup`.
+    #[arg(long, env = "BOSINGAK_ACCESS", value_name = "FILE")]
+    access: Option<std::path::PathBuf>,
     /// Namespace whose triggers it works on.
     #[arg(short, long, env = "BOSINGAK_NAMESPACE", default_value = "default")]
     namespace: String,
@@ -42,14 +45,20 @@ async fn main() -> anyhow::Result<ExitCode> {
     }
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
-        .with_env_filter(tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG").unwrap_or_else(|_| "info".into()))
+        .with_env_filter(tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG").unwrap_or_else(|_| "info,rustls_platform_verifier=off".into()))
         .init();
-    let mut builder = client::Client::builder().endpoints([&args.address]);
+    let mut builder = match &args.access {
+        Some(path) => {
+            client::Client::builder().access(client::Access::read(path).context("--access")?).endpoints(&args.address)
+        }
+        None => client::Client::builder().endpoints([args.address.as_deref().unwrap_or("http://127.0.0.1:7300")]),
+    };
     if let Some(path) = &args.api_key_file {
         let key = input::file::read(path).map(|text| input::text::plain(&text));
         builder = builder.api_key(key.with_context(|| format!("--api-key-file {}", path.display()))?);
     }
     let client = builder.connect_lazy()?;
+    let address = client.endpoints().join(",");
     let builder = args.run.builder(client, &args.namespace);
     let Some(builder) = args.run.with_handlers(builder)? else {
         return Ok(ExitCode::from(2));
@@ -58,7 +67,7 @@ async fn main() -> anyhow::Result<ExitCode> {
     let now = troubled.clone();
     let builder = builder.observe_trouble(move |trouble| now.store(trouble.is_some(), Ordering::Relaxed));
     let executor = builder.build()?;
-    tracing::info!(name = executor.name(), topics = ?executor.topics(), address = args.address, "executor starts");
+    tracing::info!(name = executor.name(), topics = ?executor.topics(), address, "executor starts");
     let summary = executor.run(shutdown_signal()).await;
     tracing::info!(?summary, "executor ends");
     // What is left is delivered again; whoever stops us may want to know that it is, or that nothing was ever done.

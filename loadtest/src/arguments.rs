@@ -36,6 +36,9 @@ pub struct Arguments {
     /// Added to every sync of the log of spawned nodes: whole milliseconds, such as 2ms.
     #[arg(long, value_parser = length, default_value = "0ms")]
     pub sync_delay: Duration,
+    /// TLS between spawned nodes and to them; for schedule, schedule-stream and schedule-batch.
+    #[arg(long, conflicts_with = "endpoint")]
+    pub tls: bool,
     /// Where spawned nodes keep their data; a real disk.
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
@@ -206,6 +209,10 @@ impl Arguments {
         if self.spawn == Some(0) {
             return Err("--spawn 0: expected 1 to 7".into());
         }
+        if self.tls && !matches!(self.scenario, Scenario::Schedule | Scenario::ScheduleStream | Scenario::ScheduleBatch)
+        {
+            return Err("--tls: expected with schedule, schedule-stream or schedule-batch".into());
+        }
         within("partitions", self.partitions.into(), 1, 256)?;
         within("seconds", self.seconds, 1, 86_400)?;
         within("minutes", self.minutes.unwrap_or(1), 1, 1_440)?;
@@ -308,6 +315,8 @@ mod tests {
             "burst --count 0",
             "burst --spawn 0",
             "burst --spawn 3 --endpoint http://127.0.0.1:1",
+            "burst --tls",
+            "schedule --tls --endpoint http://127.0.0.1:1",
             "demo --endpoint http://127.0.0.1:1",
             "demo --spawn 1",
             "schedule-batch --batch 1001",

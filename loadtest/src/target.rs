@@ -60,7 +60,11 @@ impl Target {
                 for (key, value) in settings {
                     options = options.with(key, value);
                 }
-                Some(Cluster::start(options).await?)
+                Some(if arguments.tls {
+                    Cluster::start_with_tls(options).await?
+                } else {
+                    Cluster::start(options).await?
+                })
             }
         };
         let endpoints = cluster.as_ref().map_or_else(|| arguments.endpoint.clone(), Cluster::endpoints);

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use axum::Router;
-use client::gathered::Gathered;
+use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -15,11 +15,15 @@ use tokio_util::task::TaskTracker;
 use tonic::transport::server::Connected;
 use tower::Service;
 
+use crate::error::Error;
 use crate::node::Node;
+use crate::secure::Arrival;
 
 const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
 /// How long calls may go on after their connection was told to close, unless `shutdown.grace` is longer.
 const GRACE: Duration = Duration::from_secs(30);
+/// How long a caller may take to begin, and how long one that is refused may stay.
+const HANDSHAKE: Duration = Duration::from_secs(10);
 /// Calls under way on one connection.
 const CALLS_MAX: u32 = 16_384;
 /// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
@@ -49,12 +53,27 @@ pub async fn serve(node: Node, router: Router, listener: TcpListener, closing: C
 async fn connection(node: Node, router: Router, stream: TcpStream, closing: CancellationToken) {
     // It fails only on a connection that has ended, which the first read reports.
     let _ = stream.set_nodelay(true);
-    // Answers that are ready together leave together.
-    let stream = Gathered::new(stream);
     let (peer, age_max) = (stream.connect_info(), node.config().connection_age_max);
+    let handshake = async { tokio::time::timeout(HANDSHAKE, node.tls().accept_client(stream)).await? };
+    let (stream, arrival) = match closing.run_until_cancelled(handshake).await {
+        Some(Ok(accepted)) => accepted,
+        Some(Err(error)) => {
+            tracing::debug!(%error, "a handshake failed");
+            return;
+        }
+        None => return,
+    };
+    let (router, age_max, missing) = match &arrival {
+        Arrival::Secure(missing) => (router, age_max, *missing),
+        Arrival::Plain { .. } => (router, age_max, None),
+        Arrival::Refused => (Router::new().fallback(needs_tls), Some(HANDSHAKE), None),
+    };
     let grace = GRACE.max(node.config().shutdown_grace);
     let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
+        if let Some(missing) = missing {
+            request.extensions_mut().insert(missing);
+        }
         let (answer, node) = (router.clone().call(request), node.clone());
         // Boxed, because every layer below moves it.
         Box::pin(async move {
@@ -76,6 +95,15 @@ async fn connection(node: Node, router: Router, stream: TcpStream, closing: Canc
     if let Err(error) = ended {
         tracing::debug!(%error, "a connection failed");
     }
+}
+
+/// The answer to every plain request when TLS is required. A closed connection would not tell the caller what to change.
+async fn needs_tls(headers: http::HeaderMap) -> Response {
+    let why = "this node accepts only TLS: use https:// or an access file";
+    if crate::http::speaks_grpc(&headers) {
+        return tonic::Status::from(Error::Unauthenticated { why }).into_http();
+    }
+    (http::StatusCode::BAD_REQUEST, format!("{why}\n")).into_response()
 }
 
 async fn too_old(age_max: Option<Duration>) {

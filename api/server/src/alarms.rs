@@ -23,6 +23,7 @@ pub fn of(node: &Node) -> Vec<String> {
     alarms.extend(vacant(&groups));
     alarms.extend(unreachable.iter().map(|node| format!("node {node} is unreachable")));
     alarms.extend(groups.iter().flat_map(|status| silent(status, &unreachable)));
+    alarms.extend(crate::warnings::gift_key_alarms(node));
     if let Err(error) = node.disk().check() {
         alarms.push(format!("writes are refused: {error}"));
     }

@@ -39,6 +39,11 @@ struct Virtual {
     moved: watch::Sender<()>,
 }
 
+/// The time of the machine, whatever the node's clock is. Certificates are judged by it.
+pub fn machine_time() -> std::time::SystemTime {
+    std::time::UNIX_EPOCH + Duration::from_millis(Clock::real().wall().as_millis())
+}
+
 impl Clock {
     /// The clocks of the machine.
     pub fn real() -> Clock {

@@ -1,8 +1,10 @@
 //! A cluster for trying things out: real nodes on loopback, in one process, that end together.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use crate::clock::Clock;
+use tls::folder::{Folder, KEYS, OPERATOR, TLS_FILES};
+
+use crate::clock::{Clock, machine_time};
 use crate::config::{Config, MemberAddress, Origin, Values};
 use crate::node::{Listeners, Node, Server};
 use crate::vault::Vault;
@@ -23,6 +25,7 @@ pub struct Options {
 /// Running nodes.
 pub struct Cluster {
     servers: Vec<Server>,
+    access: Option<PathBuf>,
 }
 
 impl Cluster {
@@ -34,6 +37,17 @@ impl Cluster {
     ///
     /// A port is taken, or the data directory belongs to something else.
     pub async fn start(options: &Options, values: &Values) -> anyhow::Result<Cluster> {
+        Cluster::start_with(options, values, false).await
+    }
+
+    /// Like [`start`](Self::start). With `secure` the nodes require TLS and API keys, which are kept in `secure/` of the data directory.
+    ///
+    /// # Errors
+    ///
+    /// As [`start`](Self::start).
+    pub async fn start_with(options: &Options, values: &Values, secure: bool) -> anyhow::Result<Cluster> {
+        let mut folder = secure.then(|| Folder::open(&options.data.join("secure"), machine_time())).transpose()?;
+        let scheme = if secure { "https" } else { "http" };
         let mut configs = Vec::new();
         let mut listeners = Vec::new();
         let mut members = Vec::new();
@@ -57,6 +71,9 @@ impl Cluster {
                 Vault::open(&key, true)?;
                 values.set("gift.key_file", key.display().to_string(), Origin::Flag);
             }
+            if let Some(folder) = &mut folder {
+                certify(folder, node.into(), &mut values)?;
+            }
             let mut config = Config::check(&values)?;
             config.trial_page = true;
             config.loopback_hosts_only = true;
@@ -66,7 +83,7 @@ impl Cluster {
             // Where links lead unless somebody said otherwise: to the first node, whatever its port.
             if config.gift_link_base == default_link_base {
                 config.gift_link_base =
-                    link_base.get_or_insert_with(|| format!("http://{}/g/", addresses.client)).clone();
+                    link_base.get_or_insert_with(|| format!("{scheme}://{}/g/", addresses.client)).clone();
             }
             members.push(MemberAddress {
                 node: config.node,
@@ -76,6 +93,7 @@ impl Cluster {
             configs.push(config);
             listeners.push(bound);
         }
+        let access = folder.map(|folder| write_keys(folder, &members)).transpose()?;
         let clock = match configs.first() {
             Some(config) if !options.virtual_clock => Clock::of(config),
             _ => Clock::standing_now(),
@@ -88,7 +106,12 @@ impl Cluster {
         let servers = futures::future::try_join_all(starting).await?;
         let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
         Node::introduce(&nodes);
-        Ok(Cluster { servers })
+        Ok(Cluster { servers, access })
+    }
+
+    /// The operator's access file, if the cluster is secure.
+    pub fn access(&self) -> Option<&Path> {
+        self.access.as_deref()
     }
 
     /// The nodes, by number.
@@ -115,4 +138,26 @@ impl Cluster {
     pub async fn shutdown(self) {
         futures::future::join_all(self.servers.into_iter().map(Server::stop)).await;
     }
+}
+
+/// Issues the certificate of a node, and sets the options of TLS and keys that were not given.
+fn certify(folder: &mut Folder, node: u64, values: &mut Values) -> Result<(), tls::Error> {
+    folder.certify(node, &["127.0.0.1".into(), "localhost".into()], false)?;
+    let files = TLS_FILES.into_iter().chain([("api.keys_file", KEYS)]);
+    let files = files.map(|(option, file)| (option, folder.node(node).join(file).display().to_string()));
+    for (option, value) in files.chain([("tls.mode", "on".into())]) {
+        if values.is_default(option) {
+            values.set(option, value, Origin::Flag);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the operator's access file, with the ports of this start.
+fn write_keys(mut folder: Folder, members: &[MemberAddress]) -> Result<PathBuf, tls::Error> {
+    let (nodes, addresses): (Vec<_>, Vec<_>) =
+        members.iter().map(|it| (it.node, format!("https://{}", it.endpoint))).unzip();
+    folder.share_keys(&nodes, &addresses)?;
+    folder.renew_access(&addresses)?;
+    Ok(folder.access(OPERATOR))
 }

@@ -1,9 +1,12 @@
 //! Passing a call on to the node that leads the partition: once, and only once.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
+use std::io;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use hyper_util::rt::TokioIo;
+use raft::{Connection, Transport};
 use tonic::metadata::MetadataMap;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
@@ -11,6 +14,8 @@ use tonic::{Request, Status};
 
 use crate::error::Error;
 use crate::keys::{Credential, Keys};
+use crate::machine::Adapter;
+use crate::secure::Tls;
 
 /// Metadata that says a call was passed on already; its receiver answers itself.
 const MARKER: &str = "bosingak-forwarded";
@@ -22,8 +27,9 @@ pub(crate) const KEY_ID: &str = "bosingak-key-id";
 pub const ANSWER_BYTES_MAX: usize = 80 << 20;
 
 /// Connections to the client ports of other nodes, opened when needed.
-#[derive(Debug)]
 pub struct Forwarder {
+    tls: Arc<Tls>,
+    raft: raft::Node<Adapter>,
     channels: Mutex<HashMap<String, Channel>>,
     keys: Keys,
 }
@@ -33,8 +39,8 @@ pub(crate) type Passage = InterceptedService<Channel, Credential>;
 
 impl Forwarder {
     /// None is open yet.
-    pub fn new(keys: Keys) -> Forwarder {
-        Forwarder { channels: Mutex::default(), keys }
+    pub fn new(keys: Keys, tls: Arc<Tls>, raft: raft::Node<Adapter>) -> Forwarder {
+        Forwarder { tls, raft, channels: Mutex::default(), keys }
     }
 
     /// The connection to a node.
@@ -51,16 +57,35 @@ impl Forwarder {
         if let Some(channel) = channels.get(endpoint) {
             return Ok(channel.clone());
         }
+        let (tls, raft, address) = (self.tls.clone(), self.raft.clone(), endpoint.to_owned());
+        let connector = tower::service_fn(move |_| connect(tls.clone(), raft.members(), address.clone()));
         let channel = Endpoint::from_shared(format!("http://{endpoint}"))
             .map_err(|error| Error::Internal(format!("address of a node {endpoint:?}: {error}")))?
             .connect_timeout(Duration::from_secs(1))
-            .tcp_nodelay(true)
             .http2_keep_alive_interval(Duration::from_secs(10))
             .keep_alive_timeout(Duration::from_secs(5))
-            .connect_lazy();
+            .connect_with_connector_lazy(connector);
         channels.insert(endpoint.to_string(), channel.clone());
         Ok(channel)
     }
+}
+
+/// Connects to the member at an address, which has to prove that it is that node. While a node is replaced, two may have one address.
+async fn connect(
+    tls: Arc<Tls>,
+    members: Vec<raft::Member>,
+    address: String,
+) -> io::Result<TokioIo<Box<dyn Connection>>> {
+    let mut failure = io::Error::other(format!("no member has the address {address}"));
+    for member in members {
+        if member.endpoint == address {
+            match tls.connect(member.node, &address).await {
+                Ok(stream) => return Ok(TokioIo::new(stream)),
+                Err(error) => failure = error,
+            }
+        }
+    }
+    Err(failure)
 }
 
 /// Whether the call was passed on to this node.

@@ -8,8 +8,8 @@ use clap::{Parser, Subcommand};
 use server::clock::Clock;
 use server::config::{self, Config, Origin, Values};
 use server::dev::{Cluster, Options};
-use server::logs;
 use server::node::{Addresses, Listeners, Server};
+use server::{logs, preflight};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[global_allocator]
@@ -58,6 +58,9 @@ enum Command {
         /// "virtual": time stands still until `bosingak clock advance` moves it.
         #[arg(long, default_value = "real", value_parser = ["real", "virtual"])]
         clock: String,
+        /// With TLS and API keys. Prints the access file to use.
+        #[arg(long)]
+        secure: bool,
         /// Keep data here.
         #[arg(long, value_name = "DIR")]
         data: Option<PathBuf>,
@@ -84,7 +87,7 @@ enum Command {
     },
     /// Prints every option with its meaning, default and bounds, as a configuration file.
     Options,
-    /// Checks a configuration and exits with 0 or 78.
+    /// Checks a configuration with its key and certificate files, and exits with 0 or 78.
     Check {
         /// Configuration file (TOML).
         #[arg(long, value_name = "FILE")]
@@ -128,10 +131,12 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             set.extend(data.map(|dir| format!("node.data={dir}")));
             set.extend(json.then(|| "log.format=json".to_string()));
             let config = Config::check(&values(config.as_deref(), &set)?)?;
+            preflight::founding(&config)?;
+            preflight::files(&config)?;
             logs::start(&config)?;
             runtime()?.block_on(serve(config, ready_file.as_deref()))
         }
-        Command::Dev { nodes, clock, data, port, set, ready_file } => {
+        Command::Dev { nodes, clock, secure, data, port, set, ready_file } => {
             let mut values = Values::defaults();
             values.set("log.filter", "warn".into(), Origin::Default);
             values.read_environment(std::env::vars())?;
@@ -140,7 +145,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             let forget = data.is_none();
             let data = data.map_or_else(temporary, Ok)?;
             let options = Options { nodes, virtual_clock: clock == "virtual", data: data.clone(), port };
-            let result = runtime()?.block_on(dev(&options, &values, ready_file.as_deref()));
+            let result = runtime()?.block_on(dev(&options, &values, secure, ready_file.as_deref()));
             if forget {
                 // A directory that cannot be removed is in the system's temporary one anyway.
                 let _ = std::fs::remove_dir_all(&data);
@@ -149,7 +154,13 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
         }
         Command::Options => Ok(std::io::stdout().write_all(config::reference().as_bytes())?),
         Command::Check { config } => {
-            Config::check(&values(config.as_deref(), &[])?)?;
+            let config = Config::check(&values(config.as_deref(), &[])?)?;
+            preflight::files(&config)?;
+            // Only a warning here: the check may run in another directory, or on another machine, than the node.
+            let founding = preflight::founding(&config).err().map(|error| error.to_string());
+            for warning in server::warnings::of_config(&config).into_iter().chain(founding) {
+                eprintln!("bosingakd: warning: {warning}");
+            }
             say("ok");
             Ok(())
         }
@@ -170,6 +181,8 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
         _ = terminate.recv() => return Ok(()),
     };
     announce(node, server.addresses(), json);
+    // Without waiting for leaders: a node that joins has none before it is added.
+    server::systemd::ready();
     if let Some(file) = ready_file {
         tokio::select! {
             () = server.node().ready() => write_ready(file, &[line(node, server.addresses())])?,
@@ -194,10 +207,10 @@ async fn finish(server: Server) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn dev(options: &Options, values: &Values, ready_file: Option<&Path>) -> anyhow::Result<()> {
+async fn dev(options: &Options, values: &Values, secure: bool, ready_file: Option<&Path>) -> anyhow::Result<()> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let cluster = tokio::select! {
-        cluster = Cluster::start(options, values) => cluster?,
+        cluster = Cluster::start_with(options, values, secure) => cluster?,
         _ = interrupt.recv() => return Ok(()),
         _ = terminate.recv() => return Ok(()),
     };
@@ -215,6 +228,9 @@ async fn dev(options: &Options, values: &Values, ready_file: Option<&Path>) -> a
     }
     if options.virtual_clock {
         say(&format!("the clock stands at {}", cluster.servers()[0].node().clock().wall()));
+    }
+    if let Some(access) = cluster.access() {
+        say(&format!("export BOSINGAK_ACCESS={}", std::path::absolute(access)?.display()));
     }
     say("ready; Ctrl-C ends it");
     if let Some(file) = ready_file {

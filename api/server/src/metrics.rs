@@ -26,6 +26,12 @@ pub const CANARY_AGE: &str = "bosingak_canary_age_seconds";
 pub const CANARY_AGE_MAX: &str = "bosingak_canary_age_max_seconds";
 /// Triggers first handed out, or completed, later than `late.bound` after their due time, by `cause`.
 pub const LATE: &str = "bosingak_late_triggers_total";
+/// Seconds until a certificate in use expires, by `file`: the option that names it.
+pub const CERTIFICATE_REMAINING: &str = "bosingak_certificate_remaining_seconds";
+/// Connections without TLS that were accepted, by `port`: client, peers.
+pub const PLAIN_CONNECTIONS: &str = "bosingak_plain_connections_total";
+/// Those of them that are open.
+pub const PLAIN_CONNECTIONS_OPEN: &str = "bosingak_plain_connections_open";
 /// Leases that ran out, or were given up because their executor came back without them.
 pub const LEASES_EXPIRED: &str = "bosingak_lease_expired_total";
 /// Triggers due in the hour that begins so many hours from now, by `hours_ahead`; of partitions led here.

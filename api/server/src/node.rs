@@ -25,7 +25,9 @@ use crate::machine::Adapter;
 use crate::partition::Partition;
 use crate::peers::Drained;
 use crate::recount::Recounter;
+use crate::secure::Tls;
 use crate::vault::Vault;
+use crate::warnings::{self, Reports};
 use crate::{admin, alarms, canary, grpc, peers, remote, routing, services};
 
 /// How often figures that nobody pushes are collected.
@@ -93,6 +95,8 @@ struct Shared {
     zones: Zones,
     raft: raft::Node<Adapter>,
     partitions: Vec<Partition>,
+    tls: Arc<Tls>,
+    reports: Reports,
     forwarder: Forwarder,
     keys: Keys,
     disk: DiskGuard,
@@ -147,6 +151,16 @@ impl Node {
     /// Who may call.
     pub fn keys(&self) -> &Keys {
         &self.0.keys
+    }
+
+    /// Its certificates.
+    pub fn tls(&self) -> &Arc<Tls> {
+        &self.0.tls
+    }
+
+    /// What the nodes report about their files.
+    pub fn reports(&self) -> &Reports {
+        &self.0.reports
     }
 
     /// Connections to other nodes.
@@ -283,10 +297,11 @@ impl Server {
             endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
             peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
         };
+        let (tls, reports) = (Tls::open(&config)?, Reports::default());
         let zones = Zones::open(config.time_zone_database.as_deref())?;
         let recounter = Recounter::start()?;
         let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
-        let raft = raft::Node::open(raft_config(&config, me.clone()), listeners.peers, {
+        let raft = raft::Node::open(raft_config(&config, me.clone(), tls.clone()), listeners.peers, {
             let feeds = feeds.clone();
             move |partition| Adapter::new(feeds[partition as usize].clone())
         })
@@ -304,7 +319,13 @@ impl Server {
             })
             .collect();
         let drained = Drained::default();
-        raft.set_call_handler(peers::Answerer::new(me.node, clock.clone(), partitions.clone(), drained.clone()));
+        raft.set_call_handler(peers::Answerer::new(
+            me.node,
+            clock.clone(),
+            partitions.clone(),
+            drained.clone(),
+            reports.clone(),
+        ));
         let keys = Keys::open(config.api_keys_file.as_deref())?;
         let gifts = match &config.gift_key_file {
             Some(key_file) => Some(Setting {
@@ -316,7 +337,9 @@ impl Server {
         };
         let node = Node(Arc::new(Shared {
             zones,
-            forwarder: Forwarder::new(keys.clone()),
+            forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
+            tls,
+            reports,
             keys,
             drained,
             leaving: CancellationToken::new(),
@@ -352,6 +375,8 @@ impl Server {
         until_closing(Box::pin(peers::ask(raft, clock, node.partitions().to_vec(), node.drained().clone())));
         let (raft, levels) = (node.raft().clone(), node.levels().clone());
         until_closing(Box::pin(levels::ask(raft, levels, node.partitions().to_vec())));
+        until_closing(Box::pin(node.tls().clone().keep_reading()));
+        until_closing(Box::pin(warnings::exchange(node.clone())));
         until_closing(Box::pin(figures(node.clone())));
         until_closing(Box::pin(guard_disk(node.clone())));
         until_closing(Box::pin(services::topics::reconcile(node.clone())));
@@ -454,8 +479,9 @@ fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
 /// The shortest and the longest time between two looks at whether a checkpoint is due.
 const CHECKPOINTS_LOOKED_AT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 
-fn raft_config(config: &Config, member: raft::Member) -> raft::Config {
+fn raft_config(config: &Config, member: raft::Member, tls: Arc<Tls>) -> raft::Config {
     raft::Config {
+        transport: tls,
         announce: knows_its_addresses(config, &member),
         partitions: config.partitions,
         timing: raft::Timing {

@@ -15,6 +15,7 @@ use crate::clock::Clock;
 use crate::machine::Adapter;
 use crate::partition::Partition;
 use crate::time_rules::Sample;
+use crate::warnings::Reports;
 
 /// How often the other nodes are asked.
 const ASK_EVERY: Duration = Duration::from_millis(800);
@@ -30,6 +31,8 @@ const ROUND_TRIP_MAX: Duration = Duration::from_millis(400);
 const ASK_CLOCK: u8 = b'c';
 /// Ends the answer of a node that is drained.
 const DRAINED: u8 = b'd';
+/// Answered with the hashes of its key files and its warnings.
+pub(crate) const ASK_REPORT: u8 = b'h';
 /// Answered with the feature level its build knows, in four bytes.
 pub(crate) const ASK_LEVEL: u8 = b'l';
 /// Then the partition in four bytes and the command.
@@ -65,12 +68,19 @@ pub struct Answerer {
     clock: Clock,
     partitions: Vec<Partition>,
     drained: Drained,
+    reports: Reports,
 }
 
 impl Answerer {
     /// Answers for this node, by this clock, for these partitions.
-    pub fn new(node: u64, clock: Clock, partitions: Vec<Partition>, drained: Drained) -> Arc<Answerer> {
-        Arc::new(Answerer { node, clock, partitions, drained })
+    pub fn new(
+        node: u64,
+        clock: Clock,
+        partitions: Vec<Partition>,
+        drained: Drained,
+        reports: Reports,
+    ) -> Arc<Answerer> {
+        Arc::new(Answerer { node, clock, partitions, drained, reports })
     }
 
     fn standing(&self) -> Bytes {
@@ -105,6 +115,7 @@ impl raft::CallHandler for Answerer {
     fn call(&self, _from: u64, request: Bytes) -> Result<Bytes, String> {
         match request.split_first() {
             Some((&ASK_CLOCK, _)) => Ok(self.standing()),
+            Some((&ASK_REPORT, _)) => self.reports.answer(),
             Some((&ASK_LEVEL, _)) => Ok(FEATURE_LEVEL.to_be_bytes().to_vec().into()),
             Some((&ASK_SET_TOPIC, rest)) => self.set_topic(rest).map(|()| Bytes::new()),
             _ => Err(format!("unknown question of {} bytes", request.len())),

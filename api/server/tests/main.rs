@@ -7,6 +7,7 @@ mod grpc;
 mod http;
 mod retention_on_disk;
 mod sale;
+mod secure;
 mod support;
 mod verify;
 mod world;

@@ -1,16 +1,16 @@
 //! `bosingak api-key`: what callers show to a cluster that asks them.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::{Subcommand, ValueEnum};
 use serde_json::json;
-use sha2::{Digest, Sha256};
+use tls::{ApiKey, new_secret};
 
 use crate::failure::Failure;
 use crate::output::Output;
 
-/// Bytes of a secret: too many to be guessed, so that a plain hash of it can be kept.
-const SECRET_BYTES: usize = 32;
+/// The longest name of a namespace or topic.
+const NAME_CHARS_MAX: usize = 64;
 
 #[derive(Subcommand)]
 pub enum Verb {
@@ -21,6 +21,15 @@ pub enum Verb {
         /// What it is for.
         #[arg(long, value_enum)]
         role: Role,
+        /// Limit it to these namespaces, separated by commas.
+        #[arg(long, value_delimiter = ',')]
+        namespaces: Vec<String>,
+        /// Limit an executor's key to these topics, such as 'payment.*', separated by commas.
+        #[arg(long, value_delimiter = ',')]
+        topics: Vec<String>,
+        /// A folder of `bosingak setup`: write ID.access there, and add the key to the file of every node.
+        #[arg(long = "in", value_name = "FOLDER")]
+        folder: Option<PathBuf>,
     },
     /// Makes a secret that nodes show each other, for node_secrets in api.keys_file. Calls nobody.
     NodeSecret,
@@ -55,26 +64,36 @@ impl Role {
 
 /// Answers without a server.
 pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
-    let secret = hex(&rand::random::<[u8; SECRET_BYTES]>());
     match verb {
-        Verb::New { id, role } => {
+        Verb::New { id, role, namespaces, topics, folder } => {
             let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
             if id.is_empty() || id.len() > 64 || !id.chars().all(plain) || id == "node" {
                 let message = format!("{id:?} is no name: expected 1 to 64 of a-z, 0-9, - and _, and not \"node\"");
                 return Err(Failure::usage("ID", message, "bosingak api-key new orders --role service"));
             }
-            let hash = hex(&Sha256::digest(secret.as_bytes()));
-            let key = format!("{id}.{secret}");
+            let [namespaces, topics] =
+                [namespaces, topics].map(|list| list.iter().map(|name| input::text::plain(name)).collect::<Vec<_>>());
+            check_scope(role, &namespaces, &topics)?;
+            let key = ApiKey { namespaces, topics, ..ApiKey::new(&id, role.name()) };
+            if let Some(folder) = folder {
+                return crate::setup::add_key(out, &folder, &key);
+            }
             if out.is_json() {
-                return out.json(&json!({ "key": key, "id": id, "sha256": hash, "role": role.name() }));
+                let mut answer = json!({ "key": key.token(), "id": id, "sha256": key.sha256(), "role": key.role });
+                for (field, list) in [("namespaces", &key.namespaces), ("topics", &key.topics)] {
+                    if !list.is_empty() {
+                        answer[field] = json!(list);
+                    }
+                }
+                return out.json(&answer);
             }
             out.line("# for the caller, in a file that nobody else can read; it is not shown again")?;
-            out.line(&key)?;
+            out.line(&key.token())?;
             out.line("# for api.keys_file of every node")?;
-            out.line(&format!("[[keys]]\nid = \"{id}\"\nsha256 = \"{hash}\"\nrole = \"{}\"", role.name()))
+            out.line(&key.row())
         }
-        Verb::NodeSecret if out.is_json() => out.json(&json!({ "nodeSecret": secret })),
-        Verb::NodeSecret => out.line(&format!("node_secrets = [\"{secret}\"]")),
+        Verb::NodeSecret if out.is_json() => out.json(&json!({ "nodeSecret": new_secret() })),
+        Verb::NodeSecret => out.line(&format!("node_secrets = [\"{}\"]", new_secret())),
     }
 }
 
@@ -86,6 +105,26 @@ pub fn read(path: &Path) -> Result<String, Failure> {
     })
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+/// Refuses here what would make the nodes refuse the whole keys file.
+fn check_scope(role: Role, namespaces: &[String], topics: &[String]) -> Result<(), Failure> {
+    let hint = "bosingak api-key new payer --role executor --namespaces shop --topics 'payment.*'";
+    if !topics.is_empty() && !matches!(role, Role::Executor) {
+        return Err(Failure::usage("--topics", "expected only with --role executor", hint));
+    }
+    let in_namespace = |c| matches!(c, 'a'..='z' | '0'..='9' | '-');
+    if let Some(wrong) = namespaces.iter().find(|name| !is_name(name, in_namespace)) {
+        let message = format!("expected 1 to {NAME_CHARS_MAX} characters of [a-z0-9-], got {wrong:?}");
+        return Err(Failure::usage("--namespaces", message, hint));
+    }
+    let in_topic = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    let is_pattern = |name: &str| name == "*" || is_name(name.strip_suffix('*').unwrap_or(name), in_topic);
+    if let Some(wrong) = topics.iter().find(|name| !is_pattern(name)) {
+        let message = format!("expected 1 to {NAME_CHARS_MAX} characters of [A-Za-z0-9._-], or PREFIX*, got {wrong:?}");
+        return Err(Failure::usage("--topics", message, hint));
+    }
+    Ok(())
+}
+
+fn is_name(text: &str, allowed: impl Fn(char) -> bool) -> bool {
+    (1..=NAME_CHARS_MAX).contains(&text.len()) && text.chars().all(allowed)
 }

@@ -26,9 +26,12 @@ pub struct Args {
 /// Options every command takes.
 #[derive(clap::Args)]
 pub struct Global {
-    /// Nodes of the cluster, separated by commas.
-    #[arg(long, global = true, env = "BOSINGAK_ADDRESS", default_value = "http://127.0.0.1:7300")]
-    pub address: String,
+    /// Nodes of the cluster, separated by commas [default: those of --access, or `http://127.0.0.1:7300`].
+    #[arg(long, global = true, env = "BOSINGAK_ADDRESS")]
+    pub address: Option<String>,
+    /// Access file with addresses, CA, certificate and API key; see `bosingak setup`.
+    #[arg(long, global = true, env = "BOSINGAK_ACCESS", value_name = "FILE")]
+    pub access: Option<PathBuf>,
     /// Tenant boundary.
     #[arg(short, long, global = true, env = "BOSINGAK_NAMESPACE", default_value = "default")]
     pub namespace: String,
@@ -49,8 +52,8 @@ pub struct Global {
 impl Global {
     /// Filter of the logs when the environment says nothing.
     pub fn quiet_logs(&self) -> &'static str {
-        // Of an executor, that its trouble is over.
-        if self.verbose { "info,client=debug,executor=debug" } else { "warn,executor::runtime=info" }
+        // Of an executor, that its trouble is over. The verifier would repeat the error of the command with every try.
+        if self.verbose { "info,client=debug,executor=debug" } else { "warn,executor::runtime=info,rustls_platform_verifier=off" }
     }
 }
 
@@ -112,6 +115,8 @@ pub enum Command {
     /// What callers show to a cluster that asks them.
     #[command(subcommand)]
     ApiKey(api_key::Verb),
+    /// Writes certificates, keys and configuration for the nodes of a cluster. Calls nobody.
+    Setup(crate::setup::Options),
     /// Prints a completion script for a shell.
     Completion {
         /// Which shell.

@@ -111,7 +111,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
 
 /// An address as the server takes it; a URL of one is understood.
 fn host_and_port(text: &str) -> Result<String, String> {
-    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+    let address = text.strip_prefix("http://").or(text.strip_prefix("https://")).unwrap_or(text).trim_end_matches('/');
     let valid = address.rsplit_once(':').is_some_and(|(host, port)| {
         !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|port| port != 0)
     });
@@ -141,6 +141,9 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     for alarm in &status.alarms {
         let line = out.alarming(&format!("! {}", clean(alarm)));
         out.line(&line)?;
+    }
+    for warning in &status.warnings {
+        out.line(&format!("warning: {}", clean(warning)))?;
     }
     out.line("")?;
     out.table(&nodes(&status))?;

@@ -28,18 +28,30 @@ impl Context {
     pub fn new(global: &Global, out: Output) -> Result<Self, Failure> {
         // A name that is off by a comma should not take ten seconds to be told.
         let attempt = (global.timeout / 3).max(Duration::from_millis(200));
-        let builder = match &global.api_key_file {
-            Some(path) => Client::builder().api_key(api_key::read(path)?),
-            None => Client::builder(),
+        let mut builder = match &global.access {
+            Some(path) => {
+                let wrong = |error: client::AccessError| {
+                    Failure::usage("--access", error.to_string(), "--access shop/operator.access")
+                };
+                Client::builder().access(client::Access::read(path).map_err(wrong)?).endpoints(&global.address)
+            }
+            None => Client::builder().endpoints([global.address.as_deref().unwrap_or("http://127.0.0.1:7300")]),
+        };
+        if let Some(path) = &global.api_key_file {
+            builder = builder.api_key(api_key::read(path)?);
+        }
+        let hint = match global.access {
+            Some(_) => "the access file as it was written, without --address and BOSINGAK_ADDRESS",
+            None => "--address http://127.0.0.1:7300",
         };
         let client = builder
-            .endpoints([&global.address])
             .namespace(&global.namespace)
             .timeout(global.timeout)
             .attempt_timeout(attempt.min(global.timeout))
             .connect_lazy()
-            .map_err(|error| Failure::from(error).or_hint("--address http://127.0.0.1:7300"))?;
-        Ok(Context { client, addresses: global.address.clone(), namespace: global.namespace.clone(), out })
+            .map_err(|error| Failure::from(error).or_hint(hint))?;
+        let addresses = global.address.clone().unwrap_or_else(|| client.endpoints().join(","));
+        Ok(Context { client, addresses, namespace: global.namespace.clone(), out })
     }
 
     /// A client for calls that take as long as what they set going: to move a virtual clock, to bring a node up to date. One

@@ -139,6 +139,12 @@ impl From<std::io::Error> for Failure {
     }
 }
 
+impl From<tls::Error> for Failure {
+    fn from(error: tls::Error) -> Self {
+        Failure::error(error.to_string())
+    }
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let code = match &error {
@@ -172,6 +178,9 @@ fn code_of(code: Code) -> u8 {
 /// The next thing a person would do.
 fn hint(error: &Error) -> Option<&'static str> {
     let reason = match error {
+        Error::Disconnected { message, .. } if message.starts_with("TLS") => {
+            return Some("--access FILE or BOSINGAK_ACCESS, with an access file of this cluster");
+        }
         Error::Disconnected { .. } => {
             return Some("is a server there? `bosingakd dev` starts one; --address or BOSINGAK_ADDRESS names it");
         }
@@ -199,7 +208,7 @@ fn hint(error: &Error) -> Option<&'static str> {
         Reason::TerminalLocked => {
             Some("`bosingak shop unlock-terminal SHOP TERMINAL`, once it is known who was guessing")
         }
-        Reason::Unauthenticated => Some("--api-key-file FILE, or BOSINGAK_API_KEY_FILE"),
+        Reason::Unauthenticated => Some("--api-key-file FILE, or BOSINGAK_API_KEY_FILE; with TLS --access FILE"),
         Reason::PermissionDenied => Some("a key with another role"),
         // The message says what there is to say.
         _ => None,

@@ -22,6 +22,7 @@ mod output;
 mod payment;
 mod product;
 mod sale;
+mod setup;
 mod shop;
 mod table;
 mod text_file;
@@ -82,6 +83,7 @@ async fn run(args: Args) -> Result<u8, Failure> {
             out.bytes(&script)?;
         }
         Command::ApiKey(verb) => api_key::run(&mut out, verb)?,
+        Command::Setup(options) => setup::run(&mut out, options)?,
         Command::Version => {
             let version = env!("CARGO_PKG_VERSION");
             match out.is_json() {
@@ -129,7 +131,9 @@ async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
         Command::Line(verb) => sale::line::run(context, verb).await,
         Command::Wallet(verb) => wallet::run(context, verb).await,
         Command::Clock(verb) => clock::run(context, verb).await,
-        Command::ApiKey(_) | Command::Completion { .. } | Command::Version | Command::Top(_) => Ok(0),
+        Command::ApiKey(_) | Command::Setup(_) | Command::Completion { .. } | Command::Version | Command::Top(_) => {
+            Ok(0)
+        }
     }
 }
 

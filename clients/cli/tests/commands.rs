@@ -237,8 +237,28 @@ fn no_command_is_left_out() {
     leaves(&mut Vec::new(), &mut found);
     // Its output is a script, not data.
     assert!(found.remove("completion"));
+    // It writes a folder: see the test below.
+    assert!(found.remove("setup"));
     let listed: BTreeSet<String> = COMMANDS.iter().map(|(name, ..)| (*name).to_owned()).collect();
     assert_eq!(found, listed);
+}
+
+#[test]
+fn setup_reads_addresses_as_they_are_typed() {
+    for (node, listens, advertised) in [
+        ("1=10.0.0.1", "10.0.0.1:7300", "10.0.0.1:7300"),
+        (" 1 = https://Node.Example.com:8000/ , 10.0.0.1", "0.0.0.0:8000", "node.example.com:8000"),
+        ("1=fd00::1", "[fd00::1]:7300", "[fd00::1]:7300"),
+        ("1=[fd00::1]:8000", "[fd00::1]:8000", "[fd00::1]:8000"),
+        ("1=localhost", "127.0.0.1:7300", "localhost:7300"),
+    ] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let output = run(&["setup", dir.path().to_str().expect("text"), "--node", node, "-o", "json"]);
+        assert!(serde_json::from_slice::<Value>(&output.stdout).expect(node)["written"].is_array());
+        let config = std::fs::read_to_string(dir.path().join("node-1/bosingakd.toml")).expect("written");
+        let listen = &config.parse::<toml::Table>().expect("TOML")["listen"];
+        assert_eq!((listen["client"].as_str(), listen["advertise_client"].as_str()), (Some(listens), Some(advertised)));
+    }
 }
 
 /// Red when a script that pays for gifts goes on after one was declined, or after books that do not add up.

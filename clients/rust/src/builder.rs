@@ -1,22 +1,17 @@
 //! How a client is set up.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
-use tonic::codegen::http::Uri;
+use tls::Access;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::call::Client;
 use crate::connection::ApiKey;
+use crate::dial::{self, Dial};
 use crate::error::Error;
-use crate::gathered::Gathered;
 use crate::retry::{Backoff, Policy};
 
-/// Makes the connection of an endpoint; the default dials TCP when first used.
-pub(crate) type Dial = Arc<dyn Fn(Endpoint) -> Channel + Send + Sync>;
 /// Makes request ids.
 pub(crate) type Ids = Arc<dyn Fn() -> String + Send + Sync>;
 
@@ -30,7 +25,10 @@ pub struct Builder {
     pub(crate) routing: bool,
     pub(crate) api_key: ApiKey,
     given_key: Option<String>,
-    pub(crate) dial: Dial,
+    pub(crate) dial: Option<Dial>,
+    access: Access,
+    /// Whether all connections have TLS. Known once the client is built.
+    secure: bool,
     pub(crate) ids: Option<Ids>,
 }
 
@@ -44,29 +42,22 @@ impl Default for Builder {
             routing: true,
             api_key: ApiKey::default(),
             given_key: None,
-            dial: Arc::new(|endpoint| endpoint.connect_with_connector_lazy(tower::service_fn(dial))),
+            dial: None,
+            access: Access::default(),
+            secure: false,
             ids: None,
         }
     }
 }
 
-/// Connects to where a URI points; the time limit is the endpoint's.
-async fn dial(uri: Uri) -> io::Result<TokioIo<Gathered>> {
-    let host = uri.host().ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "an address without a host"))?;
-    // A URI has brackets around an IPv6 address, a resolver has not.
-    let host = host.trim_start_matches('[').trim_end_matches(']');
-    let stream = TcpStream::connect((host, uri.port_u16().unwrap_or(80))).await?;
-    stream.set_nodelay(true)?;
-    Ok(TokioIo::new(Gathered::new(stream)))
-}
-
 impl Builder {
     /// Nodes to begin with: `http://host:port`, or `host:port`; several in one string are separated by commas. One
-    /// living node is enough, all of them are better.
+    /// living node is enough, all of them are better. With `https://` all connections have TLS, and trust the CAs of the
+    /// system unless [`access`](Self::access) names others.
     pub fn endpoints<T: AsRef<str>>(mut self, endpoints: impl IntoIterator<Item = T>) -> Self {
         for text in endpoints {
             let parts = text.as_ref().split(',').map(str::trim).filter(|part| !part.is_empty());
-            self.endpoints.extend(parts.map(normal));
+            self.endpoints.extend(parts.map(str::to_owned));
         }
         self
     }
@@ -119,10 +110,16 @@ impl Builder {
         self
     }
 
+    /// Addresses, CA, certificate and API key of an access file. [`endpoints`](Self::endpoints) and [`api_key`](Self::api_key) override it.
+    pub fn access(mut self, access: Access) -> Self {
+        self.access = access;
+        self
+    }
+
     /// How a configured endpoint becomes a channel. Default: dial TCP at first use. For tests and simulations, which
     /// connect through memory.
     pub fn dial(mut self, dial: impl Fn(Endpoint) -> Channel + Send + Sync + 'static) -> Self {
-        self.dial = Arc::new(dial);
+        self.dial = Some(Arc::new(dial));
         self
     }
 
@@ -133,9 +130,13 @@ impl Builder {
         self
     }
 
-    /// A client that connects when it is first used. Fails only on endpoints that cannot be right.
+    /// A client that connects when it is first used. Fails only on settings that cannot be right.
     pub fn connect_lazy(mut self) -> Result<Client, Error> {
-        if let Some(given) = self.given_key.take() {
+        if self.endpoints.is_empty() {
+            let addresses = self.access.addresses().to_vec();
+            self = self.endpoints(addresses);
+        }
+        if let Some(given) = self.given_key.take().or_else(|| self.access.api_key().map(str::to_owned)) {
             self.api_key = ApiKey::new(&given)?;
         }
         if self.endpoints.is_empty() {
@@ -144,8 +145,13 @@ impl Builder {
         if self.policy.total.is_zero() || self.policy.attempt.is_zero() {
             return Err(Error::invalid("timeout", "must be longer than nothing"));
         }
-        for endpoint in &self.endpoints {
-            checked(endpoint)?;
+        self.secure = self.access.needs_tls() || self.endpoints.iter().any(|it| it.starts_with("https://"));
+        let seeds = self.endpoints.iter().map(|endpoint| Ok(self.checked(endpoint)?.uri().clone()));
+        let seeds = seeds.collect::<Result<Vec<_>, Error>>()?;
+        self.endpoints = self.endpoints.iter().map(|endpoint| self.normal(endpoint)).collect();
+        if self.secure && self.dial.is_none() {
+            let connector = self.access.connector().map_err(|error| Error::invalid("access", error.to_string()))?;
+            self.dial = Some(dial::secure(connector, seeds));
         }
         Ok(Client::new(self))
     }
@@ -156,23 +162,28 @@ impl Builder {
         client.leaders().await?;
         Ok(client)
     }
-}
 
-/// With the scheme that goes without saying: one endpoint has one name.
-pub(crate) fn normal(text: &str) -> String {
-    let text = text.trim_end_matches('/');
-    if text.contains("://") { text.to_owned() } else { format!("http://{text}") }
-}
+    /// With the scheme of this client, which nodes leave out: one endpoint has one name.
+    pub(crate) fn normal(&self, text: &str) -> String {
+        let (text, scheme) = (text.trim_end_matches('/'), if self.secure { "https" } else { "http" });
+        if text.contains("://") { text.to_owned() } else { format!("{scheme}://{text}") }
+    }
 
-/// Refuses what cannot be dialled. Hints of servers come through here too.
-pub(crate) fn checked(endpoint: &str) -> Result<Endpoint, Error> {
-    let invalid = |message: &str| Error::invalid("endpoint", format!("{endpoint:?} {message}"));
-    let dialled = Endpoint::from_shared(normal(endpoint)).map_err(|_| invalid("is no address"))?;
-    let uri = dialled.uri();
-    match (uri.scheme_str(), uri.port_u16()) {
-        (Some("http"), Some(_)) => Ok(dialled),
-        (Some("http"), None) => Err(invalid("has no port; the server's default is 7300")),
-        _ => Err(invalid("is not http://host:port")),
+    /// Refuses what cannot be dialled. Hints of servers come through here too.
+    pub(crate) fn checked(&self, endpoint: &str) -> Result<Endpoint, Error> {
+        let endpoint = self.normal(endpoint);
+        let invalid = |message: &str| Error::invalid("endpoint", format!("{endpoint:?} {message}"));
+        let dialled = Endpoint::from_shared(endpoint.clone()).map_err(|_| invalid("is no address"))?;
+        let uri = dialled.uri();
+        match (uri.scheme_str(), uri.port_u16()) {
+            (Some("https"), _) if self.secure => Ok(dialled),
+            _ if self.secure => {
+                Err(invalid("is not https://host:port, but the access file or another address has TLS"))
+            }
+            (Some("http"), Some(_)) => Ok(dialled),
+            (Some("http"), None) => Err(invalid("has no port; the server's default is 7300")),
+            _ => Err(invalid("is not http://host:port or https://host:port")),
+        }
     }
 }
 
@@ -183,7 +194,8 @@ mod tests {
     #[test]
     fn a_list_of_addresses_is_split_and_completed() {
         let builder = Builder::default().endpoints(["a:1, http://b:2/", "c:3"]);
-        assert_eq!(builder.endpoints, ["http://a:1", "http://b:2", "http://c:3"]);
+        let endpoints: Vec<_> = builder.endpoints.iter().map(|endpoint| builder.normal(endpoint)).collect();
+        assert_eq!(endpoints, ["http://a:1", "http://b:2", "http://c:3"]);
     }
 
     #[tokio::test]
@@ -191,6 +203,7 @@ mod tests {
         for (endpoints, said) in [
             (vec![], "at least one"),
             (vec!["host"], "no port"),
+            (vec!["https://a:1", "http://b:1"], "not https://"),
             (vec!["ftp://host:1"], "not http://"),
             (vec!["http://[:1"], "no address"),
         ] {

@@ -10,7 +10,7 @@ use proto::v1::{LeadersRequest, LeadersResponse};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
-use crate::builder::{Builder, checked, normal};
+use crate::builder::Builder;
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::ids::ServerTime;
@@ -92,6 +92,11 @@ impl Client {
         Client { inner: self.inner.clone(), policy }
     }
 
+    /// The endpoints that it was configured with.
+    pub fn endpoints(&self) -> &[String] {
+        &self.inner.settings.endpoints
+    }
+
     /// Bounds of its calls.
     pub fn policy(&self) -> Policy {
         self.policy
@@ -110,7 +115,8 @@ impl Client {
             })
             .await?;
         // An endpoint that cannot be dialled is as good as none.
-        let usable = |endpoint: &String| checked(endpoint).ok().map(|_| normal(endpoint));
+        let settings = &self.inner.settings;
+        let usable = |endpoint: &String| settings.checked(endpoint).ok().map(|_| settings.normal(endpoint));
         let news = answer.leaders.iter().map(|l| (l.partition, usable(&l.endpoint).unwrap_or_default(), l.term));
         let mut leaders = self.inner.leaders();
         leaders.learned(self.now(), news);
@@ -231,9 +237,9 @@ impl Client {
                 None
             }
             // A hint that cannot be an address is no hint.
-            Target::Leader(leader) if checked(&leader).is_err() => None,
+            Target::Leader(leader) if self.inner.settings.checked(&leader).is_err() => None,
             Target::Leader(leader) => {
-                let leader = normal(&leader);
+                let leader = self.inner.settings.normal(&leader);
                 if let Some(partition) = partition {
                     leaders.hinted(partition, &leader);
                 }
@@ -268,12 +274,14 @@ impl Inner {
 
     /// The connection to an endpoint, made when first used, kept for good; it reconnects by itself.
     pub(crate) fn channel(&self, endpoint: &str) -> Result<Connection, Error> {
-        let endpoint = &normal(endpoint);
+        let endpoint = &self.settings.normal(endpoint);
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(channel) = channels.get(endpoint) {
             return Ok(channel.clone());
         }
-        let dialled = checked(endpoint)?
+        let dialled = self
+            .settings
+            .checked(endpoint)?
             .connect_timeout(self.settings.connect_timeout)
             .tcp_nodelay(true)
             // Below 30 s some servers and proxies close with "too many pings".
@@ -282,7 +290,8 @@ impl Inner {
             .keep_alive_while_idle(true)
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
-        let channel = Connection::new((self.settings.dial)(dialled), self.settings.api_key.clone());
+        let dial = self.settings.dial.as_deref().unwrap_or(&crate::dial::plain);
+        let channel = Connection::new(dial(dialled), self.settings.api_key.clone());
         channels.insert(endpoint.to_owned(), channel.clone());
         Ok(channel)
     }

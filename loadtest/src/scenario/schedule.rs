@@ -20,6 +20,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     report.throughput_per_s = meter.sustained();
     report.add("peak_10s_per_s", meter.peak());
     report.add("seconds", run.arguments.seconds);
+    if run.arguments.tls {
+        report.add("tls", true);
+    }
     report.latency_ms = meter.latency().percentiles();
     verify::all_there(&target.endpoints, &load, &mut report).await?;
     target.account(&mut report);

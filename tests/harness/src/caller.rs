@@ -35,15 +35,15 @@ pub struct Caller {
 /// When the endpoint is no URL.
 pub fn channel(endpoint: &str) -> Result<Channel> {
     let endpoint = if endpoint.contains("://") { endpoint.to_owned() } else { format!("http://{endpoint}") };
-    Ok(Endpoint::from_shared(endpoint.clone())
+    let endpoint = Endpoint::from_shared(endpoint.clone())
         .map_err(|error| Error(format!("endpoint {endpoint}: {error}")))?
         .connect_timeout(Duration::from_millis(500))
         .http2_keep_alive_interval(Duration::from_secs(2))
         .keep_alive_timeout(Duration::from_secs(2))
         .keep_alive_while_idle(true)
         .initial_stream_window_size(4 << 20)
-        .initial_connection_window_size(16 << 20)
-        .connect_lazy())
+        .initial_connection_window_size(16 << 20);
+    Ok(crate::secure::connect_lazy(&endpoint))
 }
 
 impl Caller {

@@ -189,6 +189,16 @@ impl Cluster {
         set("listen", format!("client = \"{}\"", node.client));
         set("listen", format!("peers = \"{}\"", node.peers));
         set("listen", format!("admin = \"{}\"", node.admin));
+        // Beyond loopback a new cluster has to say that it is open on purpose.
+        let has = |prefix| self.options.settings.iter().any(|(key, _)| key.starts_with(prefix));
+        if !node.client.ip().is_loopback() {
+            if !has("tls.") {
+                set("tls", "mode = \"off\"".into());
+            }
+            if !has("api.keys_file") && !has("api.anonymous") {
+                set("api", "anonymous = true".into());
+            }
+        }
         for (key, value) in &self.options.settings {
             let (section, key) = key.split_once('.').unwrap_or(("node", key));
             sections.entry(section).or_default().push(format!("{key} = {value}"));

@@ -13,6 +13,7 @@ pub mod proc_stat;
 pub mod process;
 pub mod record;
 pub mod route;
+mod secure;
 pub mod wait;
 pub mod worker;
 

@@ -3,6 +3,7 @@
 pub mod networks;
 mod options;
 mod source;
+mod tls;
 pub mod units;
 
 use std::net::SocketAddr;
@@ -10,6 +11,7 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use self::tls::{PairFiles, TlsConfig};
 pub use networks::Networks;
 pub use options::{Kind, OPTIONS, Opt, reference};
 pub use source::{Origin, Values};
@@ -25,6 +27,9 @@ pub enum Error {
         /// Why.
         reason: String,
     },
+    /// The values are allowed, but a node must not start with them. The text names the options.
+    #[error("{0}")]
+    Unusable(String),
     /// There is no such option.
     #[error("{origin}: there is no option {key}{hint}")]
     Unknown {
@@ -82,6 +87,10 @@ pub struct Config {
     pub advertise_peers: Option<String>,
     /// `listen.trusted_proxies`.
     pub trusted_proxies: Networks,
+    /// `tls.*`; `None`: TLS is off.
+    pub tls: Option<TlsConfig>,
+    /// `tls.mode` is not "auto".
+    pub tls_mode_is_set: bool,
     /// `raft.heartbeat`.
     pub heartbeat: Duration,
     /// `raft.election_min`.
@@ -259,6 +268,8 @@ impl Config {
             advertise_client: Some(values.text("listen.advertise_client")?).filter(|text| !text.is_empty()),
             advertise_peers: Some(values.text("listen.advertise_peers")?).filter(|text| !text.is_empty()),
             trusted_proxies: trusted_proxies(values)?,
+            tls: TlsConfig::check(values)?,
+            tls_mode_is_set: values.text("tls.mode")? != "auto",
             heartbeat,
             election_min,
             election_max,
@@ -278,13 +289,13 @@ impl Config {
             call_timeout: values.duration("limits.call_timeout")?,
             message_bytes_max: values.size("limits.message_bytes_max")? as usize,
             connection_age_max: Some(connection_age_max).filter(|age| !age.is_zero()),
-            api_keys_file: path(values, "api.keys_file")?,
+            api_keys_file: values.file("api.keys_file")?,
             anonymous: values.text("api.anonymous")? == "true",
             allowed_origins: allowed_origins(values)?,
             wallet_enabled: values.text("wallet.enabled")? == "true",
             trial_page: false,
             loopback_hosts_only: false,
-            gift_key_file: path(values, "gift.key_file")?,
+            gift_key_file: values.file("gift.key_file")?,
             gift_link_base: link_base(values)?,
             gift_kakao_directory: path(values, "gift.kakao_directory")?,
             gift_id_length_min: values.integer("gift.id_length_min")? as usize,

@@ -127,6 +127,48 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "tls.mode",
+        meaning: "\"on\": only TLS; \"migrate\": TLS and plain connections; \"auto\": migrate if a certificate is set, else off",
+        kind: Kind::OneOf(&["auto", "off", "migrate", "on"]),
+        default: "auto",
+    },
+    Opt {
+        key: "tls.ca_file",
+        meaning: "PEM file of the trusted CAs. All files of this section are read again when they change",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
+        key: "tls.certificate_file",
+        meaning: "PEM file of this node's certificate, for node-N.bosingak.internal and the names that callers use",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
+        key: "tls.private_key_file",
+        meaning: "PEM file of the key of that certificate",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
+        key: "tls.public_certificate_file",
+        meaning: "PEM file of a second certificate, for callers of the client port that ask for one of its names",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
+        key: "tls.public_private_key_file",
+        meaning: "PEM file of the key of the second certificate",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
+        key: "tls.client_certificates",
+        meaning: "\"required\": calls with an API key also need a client certificate of a trusted CA",
+        kind: Kind::OneOf(&["off", "required"]),
+        default: "off",
+    },
+    Opt {
         key: "raft.heartbeat",
         meaning: "how often a leader speaks to its followers",
         kind: Kind::Duration(10, 5 * SECOND),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::options::{self, Kind, OPTIONS};
@@ -174,6 +175,16 @@ impl Values {
             Kind::OneOf(words) => words.contains(&text).then(|| text.to_string()),
             _ => Some(text.to_string()),
         })
+    }
+
+    /// A file of keys or certificates. A relative path is looked up in the working directory, then beside the file that sets it.
+    pub(super) fn file(&self, key: &str) -> Result<Option<PathBuf>, Error> {
+        let Some(path) = super::path(self, key)? else { return Ok(None) };
+        let beside = match self.raw(key) {
+            (_, Origin::File(config)) if !path.exists() => Path::new(config).parent().map(|dir| dir.join(&path)),
+            _ => None,
+        };
+        Ok(Some(beside.filter(|beside| beside.exists()).unwrap_or(path)))
     }
 
     pub(super) fn list(&self, key: &str) -> Result<Vec<String>, Error> {

@@ -183,6 +183,7 @@ impl Anywhere<v1::StatusRequest> for Services {
             version: env!("CARGO_PKG_VERSION").into(),
             nodes: nodes.collect(),
             partitions,
+            warnings: crate::warnings::of(&self.node),
             alarms: alarms::of(&self.node),
             executors,
         })

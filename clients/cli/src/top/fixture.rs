@@ -28,6 +28,7 @@ pub fn status(node: u64) -> StatusResponse {
             })
             .collect(),
         partitions: (0..).zip(leaders).map(|(number, leader)| partition(number, leader, node)).collect(),
+        warnings: Vec::new(),
         alarms: Vec::new(),
         executors: (0..)
             .zip(leaders)

@@ -399,6 +399,7 @@ impl ClusterService for Fake {
                 canary_overdue: true,
                 ..PartitionStatus::default()
             }],
+            warnings: Vec::new(),
             alarms: vec!["node 3 is unreachable".into()],
             executors: vec![ExecutorStatus {
                 executor: "e-1".into(),

@@ -1,0 +1,65 @@
+//! The section `tls`.
+
+use std::path::PathBuf;
+
+use super::{Error, Values};
+
+/// `tls.*` of a node that has TLS.
+#[derive(Clone, Debug)]
+pub struct TlsConfig {
+    /// Plain connections are accepted too, and made to nodes without TLS.
+    pub migrate: bool,
+    /// `tls.ca_file`.
+    pub ca: PathBuf,
+    /// `tls.certificate_file` and `tls.private_key_file`.
+    pub node: PairFiles,
+    /// `tls.public_certificate_file` and `tls.public_private_key_file`.
+    pub public: Option<PairFiles>,
+    /// `tls.client_certificates` is "required".
+    pub client_certificates: bool,
+}
+
+/// The files of a certificate and its key.
+#[derive(Clone, Debug)]
+pub struct PairFiles {
+    /// The certificate, followed by those of intermediate CAs.
+    pub certificate: PathBuf,
+    /// Its key.
+    pub private_key: PathBuf,
+}
+
+impl TlsConfig {
+    pub(super) fn check(values: &Values) -> Result<Option<TlsConfig>, Error> {
+        let mode = values.text("tls.mode")?;
+        let client_certificates = values.text("tls.client_certificates")? == "required";
+        let needs_keys = values.file("api.keys_file")?.is_some() && values.text("api.anonymous")? != "true";
+        if client_certificates && !(mode == "on" && needs_keys) {
+            let expected = "\"off\", unless tls.mode is \"on\" and every caller needs a key of api.keys_file";
+            return Err(values.refuse("tls.client_certificates", expected.into()));
+        }
+        if mode == "off" {
+            return Ok(None);
+        }
+        let ca = values.file("tls.ca_file")?;
+        let node = pair(values, "tls.certificate_file", "tls.private_key_file")?;
+        let public = pair(values, "tls.public_certificate_file", "tls.public_private_key_file")?;
+        let missing = |key| Err(values.refuse(key, "a PEM file, which TLS needs; `bosingak setup` writes it".into()));
+        match (ca, node) {
+            (Some(ca), Some(node)) => {
+                Ok(Some(TlsConfig { migrate: mode != "on", ca, node, public, client_certificates }))
+            }
+            (None, None) if mode == "auto" && public.is_none() => Ok(None),
+            (_, None) => missing("tls.certificate_file"),
+            (None, _) => missing("tls.ca_file"),
+        }
+    }
+}
+
+fn pair(values: &Values, certificate: &str, key: &str) -> Result<Option<PairFiles>, Error> {
+    match (values.file(certificate)?, values.file(key)?) {
+        (Some(certificate), Some(private_key)) => Ok(Some(PairFiles { certificate, private_key })),
+        (None, None) => Ok(None),
+        (Some(_), None) => Err(values.refuse(key, format!("a PEM file, because {certificate} is set"))),
+        (None, Some(_)) => Err(values.refuse(certificate, format!("a PEM file, because {key} is set"))),
+    }
+}

@@ -1,0 +1,188 @@
+//! What works but should be changed. Nodes exchange their warnings and the hashes of their key files, so each can tell about all.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message;
+use sha2::{Digest, Sha256};
+
+use crate::config::Config;
+use crate::node::Node;
+use crate::peers::ASK_REPORT;
+use crate::preflight::{is_client_port_exposed, is_exposed};
+
+const ASK_EVERY: Duration = Duration::from_secs(2);
+/// How long files may differ: they are copied to one node after the other.
+const DIFFERENCE_MAX: Duration = Duration::from_secs(60);
+
+/// What a node tells the others.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Report {
+    /// A hash of the keys file; empty if it has none that can be read.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub keys: Bytes,
+    /// A hash of the gift key in use; empty without one.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub gift_key: Bytes,
+    /// Its own warnings.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: Vec<String>,
+}
+
+/// The last reports of this node and the others. Clones share them.
+#[derive(Clone, Default)]
+pub struct Reports(Arc<Mutex<Known>>);
+
+#[derive(Default)]
+struct Known {
+    own: Option<Report>,
+    others: BTreeMap<u64, Other>,
+}
+
+#[derive(Default)]
+struct Other {
+    warnings: Vec<String>,
+    keys: Difference,
+    gift_key: Difference,
+}
+
+/// Since when a hash differs from ours, on the monotonic clock.
+#[derive(Default)]
+struct Difference(Option<Duration>);
+
+impl Difference {
+    fn note(&mut self, differs: bool, now: Duration) {
+        self.0 = differs.then(|| self.0.unwrap_or(now));
+    }
+
+    fn lasts(&self, now: Duration) -> bool {
+        self.0.is_some_and(|since| now.saturating_sub(since) >= DIFFERENCE_MAX)
+    }
+}
+
+impl Reports {
+    /// The report of this node, for another.
+    pub(crate) fn answer(&self) -> Result<Bytes, String> {
+        Ok(self.lock().own.as_ref().ok_or("this node is starting")?.encode_to_vec().into())
+    }
+
+    fn note(&self, node: u64, theirs: Report, ours: &Report, now: Duration) {
+        let mut known = self.lock();
+        let other = known.others.entry(node).or_default();
+        other.keys.note(theirs.keys != ours.keys, now);
+        // A node without a gift key seals nothing.
+        let both_seal = !theirs.gift_key.is_empty() && !ours.gift_key.is_empty();
+        other.gift_key.note(both_seal && theirs.gift_key != ours.gift_key, now);
+        other.warnings = theirs.warnings;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The warnings of all nodes. One that several nodes have is listed once.
+pub fn of(node: &Node) -> Vec<String> {
+    let mut by_node = BTreeMap::from([(node.raft().id(), local(node))]);
+    by_node.extend(node.reports().lock().others.iter().map(|(id, other)| (*id, other.warnings.clone())));
+    let mut by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (id, warnings) in by_node {
+        warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
+    }
+    let mut all = differences(node, |other| &other.keys, "api.keys_file", "copy one file to all nodes");
+    for (text, ids) in by_text {
+        all.push(format!("{} {}: {text}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", ")));
+    }
+    all
+}
+
+/// Different gift keys are an alarm: what one node seals, the other cannot open.
+pub(crate) fn gift_key_alarms(node: &Node) -> Vec<String> {
+    differences(node, |other| &other.gift_key, "gift.key_file", "install the cluster's key and restart that node")
+}
+
+fn differences(node: &Node, of: fn(&Other) -> &Difference, option: &str, advice: &str) -> Vec<String> {
+    let (me, now, known) = (node.raft().id(), node.clock().mono(), node.reports().lock());
+    let others = known.others.iter().filter(|(_, other)| of(other).lasts(now));
+    others.map(|(id, _)| format!("{option} differs between node {me} and node {id}; {advice}")).collect()
+}
+
+/// Logs the warnings of the start, then keeps the reports current until dropped.
+pub(crate) async fn exchange(node: Node) {
+    for warning in local(&node) {
+        tracing::warn!("{warning}");
+    }
+    loop {
+        let this = node.clone();
+        let Ok(ours) = tokio::task::spawn_blocking(move || report(&this)).await else { return };
+        node.reports().lock().own = Some(ours.clone());
+        let others: Vec<u64> =
+            node.raft().members().iter().map(|it| it.node).filter(|id| *id != node.raft().id()).collect();
+        let asked = others.iter().map(|id| node.raft().call(*id, Bytes::from_static(&[ASK_REPORT]), ASK_EVERY));
+        for (id, answer) in others.iter().zip(futures::future::join_all(asked).await) {
+            // An older build refuses the question.
+            if let Some(theirs) = answer.ok().and_then(|answer| Report::decode(answer).ok()) {
+                node.reports().note(*id, theirs, &ours, node.clock().mono());
+            }
+        }
+        let unreachable = node.unreachable();
+        node.reports().lock().others.retain(|id, _| others.contains(id) && !unreachable.contains(id));
+        tokio::time::sleep(ASK_EVERY).await;
+    }
+}
+
+fn report(node: &Node) -> Report {
+    Report {
+        keys: node.config().api_keys_file.as_deref().and_then(keys_hash).unwrap_or_default(),
+        gift_key: node.gifts().map(|gifts| gifts.vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
+        warnings: local(node),
+    }
+}
+
+/// Comments, layout, encoding and the order of rows do not count.
+fn keys_hash(path: &Path) -> Option<Bytes> {
+    let mut file: serde_json::Value =
+        input::file::parse(&input::file::read(path).ok()?, |text| toml::from_str(text)).ok()?;
+    file.sort_all_objects();
+    if let Some(rows) = file.get_mut("keys").and_then(serde_json::Value::as_array_mut) {
+        rows.sort_by_cached_key(ToString::to_string);
+    }
+    Some(Bytes::copy_from_slice(&Sha256::digest(file.to_string())))
+}
+
+fn local(node: &Node) -> Vec<String> {
+    let mut warnings = of_config(node.config());
+    warnings.extend(node.tls().warnings());
+    // Linux adds this to the path of a running program whose file was replaced.
+    if std::env::current_exe().is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {
+        warnings.push("bosingakd was replaced on disk; restart the node to run the new build".into());
+    }
+    warnings
+}
+
+/// The warnings that follow from a configuration and its files.
+pub fn of_config(config: &Config) -> Vec<String> {
+    let (mut warnings, tls) = (Vec::new(), config.tls.as_ref());
+    if is_exposed(config) && tls.is_none() {
+        warnings.push("no TLS: traffic can be read, and anybody can act as a node; see `bosingak setup`".into());
+    }
+    if is_client_port_exposed(config) && (config.api_keys_file.is_none() || config.anonymous) {
+        warnings.push("anybody may call, without a key; set api.keys_file, then remove api.anonymous".into());
+    }
+    let secrets = [
+        ("api.keys_file", config.api_keys_file.as_ref()),
+        ("gift.key_file", config.gift_key_file.as_ref()),
+        ("tls.private_key_file", tls.map(|tls| &tls.node.private_key)),
+        ("tls.public_private_key_file", tls.and_then(|tls| tls.public.as_ref()).map(|pair| &pair.private_key)),
+    ];
+    for (option, path) in secrets {
+        if let Some(path) = path.filter(|path| path.metadata().is_ok_and(|it| it.permissions().mode() & 0o004 != 0)) {
+            warnings.push(format!("other users can read {option}; run `chmod o= {}`", path.display()));
+        }
+    }
+    warnings
+}

@@ -1,0 +1,97 @@
+//! What a node requires of its files, and what it says about them.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::time::{Duration, SystemTime};
+
+use prost::Message;
+use scheduler::time::Delay;
+use server::{alarms, preflight, warnings};
+use tls::{ApiKey, Authority};
+
+use super::{Files, Nodes, assert_says, pem};
+use crate::support::until;
+
+/// Settings, and the parts of the error; none if they are accepted.
+type Case<'a> = (&'a [(&'a str, &'a str)], &'a [&'a str]);
+
+#[test]
+fn a_node_refuses_to_start_with_what_cannot_work_or_is_open_by_accident() {
+    let mut files = Files::new();
+    let long_ago = SystemTime::now() - Duration::from_secs(11 * 365 * 86_400);
+    let past = Authority::with_key(&pem(&files.path("ca.key")), long_ago).unwrap();
+    files.install("node-1/old", &past.node(1, &[]).unwrap());
+    files.install("node-1/foreign", &files.public.node(1, &[]).unwrap());
+    let pasted = format!("\u{feff}{}", files.folder.ca().text().replace('\n', " \r\n  "));
+    fs::write(files.path("node-1/pasted"), pasted.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>())
+        .unwrap();
+    let (certificate, key) = ("tls.certificate_file", "tls.private_key_file");
+    let (exposed, auto, no_keys) = (("listen.client", "0.0.0.0:7300"), ("tls.mode", "auto"), ("api.keys_file", ""));
+    #[rustfmt::skip]
+    let cases: &[Case<'_>] = &[
+        (&[("tls.ca_file", "pasted")], &[]),
+        (&[("tls.ca_file", "")], &["tls.ca_file", "bosingak setup"]),
+        (&[("tls.ca_file", "nowhere")], &["tls.ca_file = nowhere", "No such file"]),
+        (&[(key, "")], &[key, "because tls.certificate_file is set"]),
+        (&[(key, "node.pem")], &[key, "expected a private key"]),
+        (&[(key, "old.key")], &["node.pem", "does not match", "old.key"]),
+        (&[(certificate, "node.key")], &[certificate, "BEGIN CERTIFICATE"]),
+        (&[(certificate, "old.pem"), (key, "old.key")], &["old.pem", "expired", "--renew"]),
+        (&[(certificate, "foreign.pem"), (key, "foreign.key")], &["foreign.pem", "not issued by", "ca.pem"]),
+        (&[("node.id", "2")], &["node.pem", "for node-2.bosingak.internal", "bosingak setup"]),
+        (&[("tls.client_certificates", "required"), auto], &["tls.client_certificates", "tls.mode"]),
+        (&[("tls.client_certificates", "required"), ("api.anonymous", "true")], &["needs a key"]),
+        (&[("api.keys_file", "ca.pem")], &["api.keys_file"]),
+        (&[("gift.key_file", "ca.pem")], &["gift.key_file", "64 hexadecimal digits"]),
+        (&[auto, no_keys], &[]),
+        (&[exposed], &[]),
+        (&[exposed, auto], &["tls.mode"]),
+        (&[("listen.peers", "[::]:7301"), auto], &["tls.mode"]),
+        (&[exposed, no_keys], &["api.keys_file"]),
+        (&[exposed, auto, no_keys, ("cluster.join", "true")], &[]),
+    ];
+    for (settings, said) in cases {
+        match files.config(1, settings).and_then(|config| preflight::files(&config).and(preflight::founding(&config))) {
+            Err(error) if !said.is_empty() => assert_says(error, said),
+            outcome => assert!(outcome.is_ok() && said.is_empty(), "{settings:?}: {outcome:?}"),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_tells_of_files_that_differ_for_a_minute() {
+    let mut files = Files::new();
+    let keys = fs::read_to_string(files.path("node-1/keys.toml")).unwrap();
+    files.folder.add_key(&[3], &ApiKey::new("orders", "service"), &[]).unwrap();
+    fs::write(files.path("node-2/gift.key"), tls::new_secret()).unwrap();
+    for node in 1..=3 {
+        fs::set_permissions(files.folder.node(node).join("node.key"), fs::Permissions::from_mode(0o644)).unwrap();
+    }
+    let nodes = Nodes::start(&files, 3, &[]).await;
+    let all = |of: fn(&server::node::Node) -> Vec<String>, part: &str| -> Vec<String> {
+        nodes.servers.iter().flat_map(|server| of(server.node())).filter(|text| text.contains(part)).collect()
+    };
+    let advance = |seconds: u64| nodes.clock.advance_to(nodes.clock.wall().after(Delay::from_millis(seconds * 1_000)));
+    // Then each has the reports of all.
+    until(async || (all(warnings::of, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
+    advance(59);
+    assert_eq!([all(warnings::of, "differs"), all(alarms::of, "differs")].concat(), [""; 0]);
+    advance(1);
+    for (found, parts) in [
+        (all(warnings::of, "differs"), ["api.keys_file", "node 3"]),
+        (all(alarms::of, "differs"), ["gift.key_file", "node 2"]),
+    ] {
+        assert_eq!(found.len(), 4, "{found:?}");
+        found.iter().for_each(|text| assert_says(text, &parts));
+    }
+    fs::write(files.path("node-3/keys.toml"), format!("\u{feff}# copied\n{keys}").replace('\n', "\r\n")).unwrap();
+    until(async || all(warnings::of, "differs").is_empty().then_some(())).await;
+    nodes.stop().await;
+}
+
+/// Nodes of different builds exchange these bytes.
+#[test]
+fn a_report_keeps_its_bytes() {
+    let report = warnings::Report { keys: "k".into(), gift_key: "g".into(), warnings: vec!["w".into()] };
+    assert_eq!(report.encode_to_vec(), b"\x0a\x01k\x12\x01g\x1a\x01w");
+}

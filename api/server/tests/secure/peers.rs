@@ -1,0 +1,139 @@
+//! Connections between nodes.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use futures::StreamExt;
+use hyper_util::rt::TokioIo;
+use raft::Transport;
+use server::secure::Tls;
+use tls::Connector;
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+use tonic::metadata::MetadataValue;
+use tonic::transport::{Channel, Endpoint};
+
+use super::{Files, Nodes, assert_says};
+use crate::support::{after, channel, until, within};
+
+const NODE_1: &str = "node-1.bosingak.internal";
+
+/// The fields of `Frame` and `SnapshotFrame` in peer.proto that these tests need.
+#[derive(Clone, prost::Message)]
+struct Frame {
+    #[prost(message, optional, boxed, tag = "1")]
+    begin: Option<Box<Frame>>,
+    #[prost(uint64, tag = "3")]
+    from: u64,
+    #[prost(message, optional, tag = "6")]
+    snapshot_refusal: Option<String>,
+    #[prost(message, optional, tag = "13")]
+    vote: Option<()>,
+    #[prost(message, optional, tag = "22")]
+    refusal: Option<String>,
+}
+
+fn connect(address: SocketAddr, connector: Connector) -> Channel {
+    Endpoint::from_shared(format!("http://{address}")).unwrap().connect_with_connector_lazy(tower::service_fn(
+        move |_| {
+            let connector = connector.clone();
+            async move {
+                std::io::Result::Ok(TokioIo::new(connector.connect(NODE_1, TcpStream::connect(address).await?).await?))
+            }
+        },
+    ))
+}
+
+/// Opens a lane as node `introduced` and sends one frame from node `sender`. Returns why the frame was refused.
+async fn send(channel: Channel, lane: &str, introduced: u64, sender: u64) -> Result<String, tonic::Status> {
+    let frame = Frame { from: sender << 32 | 1, vote: Some(()), ..Frame::default() };
+    let frame = if lane == "Snapshot" { Frame { begin: Some(frame.into()), ..Frame::default() } } else { frame };
+    let mut request = tonic::Request::new(futures::stream::iter([frame]).chain(futures::stream::pending()));
+    request.metadata_mut().insert_bin("bosingak-cluster-bin", MetadataValue::from_bytes(b"bosingak"));
+    request.metadata_mut().insert("bosingak-node", introduced.into());
+    let mut grpc = tonic::client::Grpc::new(channel);
+    grpc.ready().await.unwrap();
+    let path = format!("/bosingak.peer.Peer/{lane}").parse().unwrap();
+    let mut answers = within(grpc.streaming(request, path, tonic_prost::ProstCodec::default())).await?.into_inner();
+    let answer: Frame = within(answers.message()).await?.unwrap();
+    Ok(answer.refusal.or(answer.snapshot_refusal).unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_peer_is_the_node_that_its_certificate_names() {
+    let files = Files::new();
+    let nodes = Nodes::start(&files, 1, &[]).await;
+    let (port, raft) = (nodes.servers[0].addresses().peers, nodes.servers[0].node().raft());
+    let state = || {
+        let terms: Vec<_> = raft.status().iter().map(|group| group.leadership.term).collect();
+        (std::fs::read(files.path("data-1/HEARD")).unwrap(), raft.members(), terms)
+    };
+    let before = state();
+    let with = |pair: Result<_, _>| connect(port, files.connector(Some(pair.unwrap())));
+    for (stranger, channel) in [
+        ("no TLS", channel(&port.to_string())),
+        ("no certificate", connect(port, files.connector(None))),
+        ("another CA", with(files.public.node(2, &[]))),
+        ("a caller's certificate", with(files.authority.caller("node-2.bosingak.internal"))),
+        ("two nodes in one", with(files.authority.node(2, &["node-3.bosingak.internal".into()]))),
+    ] {
+        assert!(send(channel, "Control", 2, 2).await.is_err(), "{stranger}");
+    }
+    let second = with(files.authority.node(2, &[]));
+    for lane in ["Log", "Control", "Snapshot"] {
+        assert_says(send(second.clone(), lane, 3, 3).await.unwrap_err(), &["certificate of node 2", "is node 3"]);
+        assert_eq!(send(second.clone(), lane, 2, 3).await.unwrap(), "node 2 speaks for a replica of node 3", "{lane}");
+    }
+    assert_eq!(state(), before);
+
+    // A node has eight connections, and one for each of the three partitions.
+    let third = files.connector(Some(files.authority.node(3, &[]).unwrap()));
+    let served = async || {
+        let mut stream = third.connect(NODE_1, TcpStream::connect(port).await.unwrap()).await.unwrap();
+        within(stream.read_u8()).await.is_ok().then_some(stream)
+    };
+    let mut open = Vec::new();
+    for _ in 0..13 {
+        open.extend(served().await);
+    }
+    assert_eq!(open.len(), 11);
+    drop(open);
+    until(served).await;
+
+    // The caller checks too, and does not go on without TLS even while it migrates.
+    let caller = Tls::open(&files.config(2, &[("tls.mode", "migrate")]).unwrap()).unwrap();
+    for address in [port.to_string(), nodes.first().to_string()] {
+        assert!(caller.connect(1, &address).await.is_ok());
+        assert_says(caller.connect(3, &address).await.err().unwrap(), &["node-3.bosingak.internal", NODE_1]);
+    }
+    drop(second);
+    nodes.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replicated_and_forwarded_calls_can_be_read_only_without_tls() {
+    for (mode, readable) in [("off", true), ("on", false)] {
+        let files = Files::new();
+        let nodes = Nodes::start(&files, 3, &[("tls.mode", mode)]).await;
+        let key = client::Access::read(files.folder.access("operator")).unwrap().api_key().unwrap().to_owned();
+        let builder = if readable { client::Client::builder().api_key(key) } else { files.operator(&[]) };
+        // Of the three nodes, two forward it.
+        for server in &nodes.servers {
+            let client = builder
+                .clone()
+                .endpoints([server.addresses().client.to_string()])
+                .routing(false)
+                .connect_lazy()
+                .unwrap();
+            let mut request = after("secret-id", "secret-topic", Duration::from_secs(60));
+            request.payload = "010-1234-5678".into();
+            client.schedule_request(request).await.unwrap();
+        }
+        let traffic = String::from_utf8_lossy(&nodes.traffic.lock().unwrap()).into_owned();
+        // Keys travel in compressed headers, which follow the preface of HTTP/2.
+        for text in ["secret-id", "secret-topic", "010-1234-5678", "PRI * HTTP/2.0"] {
+            assert_eq!(traffic.contains(text), readable, "{text} with tls.mode = {mode}");
+        }
+        nodes.stop().await;
+    }
+}

@@ -1,0 +1,70 @@
+//! Access files.
+
+use std::fmt;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Connector, Error, Pem};
+
+/// All that a caller needs to reach a cluster: addresses, CA, certificate and API key, from one TOML file.
+#[derive(Clone, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Access {
+    #[serde(skip)]
+    pub(crate) file: String,
+    pub(crate) addresses: Vec<String>,
+    pub(crate) api_key: Option<String>,
+    pub(crate) ca: Option<String>,
+    pub(crate) certificate: Option<String>,
+    pub(crate) private_key: Option<String>,
+}
+
+impl Access {
+    /// Reads a file. The error names the file and the field, and quotes no secret.
+    pub fn read(path: impl AsRef<Path>) -> Result<Access, Error> {
+        let file = path.as_ref().display().to_string();
+        let text = input::file::read(path).map_err(|error| Error::new(&file, error))?;
+        let access: Access = input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| {
+            // A file with only an API key is a likely mistake, and the whole error would quote it.
+            let reason = error.message();
+            Error::new(&file, format!("expected an access file, as `bosingak setup` writes it: {reason}"))
+        })?;
+        if access.addresses.is_empty() {
+            return Err(Error::new(file, "addresses: expected at least one, such as \"https://10.0.0.1:7300\""));
+        }
+        if access.certificate.is_some() != access.private_key.is_some() {
+            return Err(Error::new(file, "certificate and private_key: expected both or neither"));
+        }
+        Ok(Access { file, ..access })
+    }
+
+    /// The nodes to begin with.
+    pub fn addresses(&self) -> &[String] {
+        &self.addresses
+    }
+
+    /// The API key, `ID.SECRET`.
+    pub fn api_key(&self) -> Option<&str> {
+        self.api_key.as_deref()
+    }
+
+    /// Whether it is for a cluster with TLS.
+    pub fn needs_tls(&self) -> bool {
+        self.ca.is_some() || self.certificate.is_some() || self.addresses.iter().any(|it| it.starts_with("https://"))
+    }
+
+    /// A connector that trusts its CA and presents its certificate.
+    pub fn connector(&self) -> Result<Connector, Error> {
+        let pem = |field, text: &Option<String>| Some(Pem::new(format!("`{field}` of {}", self.file), text.as_ref()?));
+        let pair = pem("certificate", &self.certificate).zip(pem("private_key", &self.private_key));
+        let identity = pair.map(|(certificate, key)| certificate.with_key(&key)).transpose()?;
+        Connector::new(pem("ca", &self.ca).as_ref(), identity)
+    }
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Access").field("addresses", &self.addresses).finish_non_exhaustive()
+    }
+}

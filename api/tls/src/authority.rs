@@ -1,0 +1,94 @@
+//! The certificate authority of a cluster.
+
+use std::time::{Duration, SystemTime};
+
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+};
+
+use crate::api_key::sha256;
+use crate::certificate::node_name;
+use crate::{Error, Pem};
+
+const YEAR: Duration = Duration::from_secs(31_557_600);
+const CERTIFICATE_YEARS: u32 = 10;
+/// Longer than what it issues, so that a renewal needs no new CA.
+const CA_YEARS: u32 = 30;
+
+/// Issues certificates. Its name is derived from its key, so the key is all it needs.
+pub struct Authority {
+    key: KeyPair,
+    now: SystemTime,
+}
+
+/// A certificate and its private key, in PEM format.
+pub struct Pair {
+    /// The certificate.
+    pub certificate: String,
+    /// Its key.
+    pub private_key: String,
+}
+
+impl Authority {
+    /// A new one. Lifetimes count from `now`.
+    pub fn generate(now: SystemTime) -> Result<Authority, Error> {
+        Ok(Authority { key: KeyPair::generate().map_err(failed)?, now })
+    }
+
+    /// The one with this private key.
+    pub fn with_key(key: &Pem, now: SystemTime) -> Result<Authority, Error> {
+        let parsed = KeyPair::from_pem(key.text());
+        Ok(Authority { key: parsed.map_err(|_| key.error("expected the key that `bosingak setup` wrote"))?, now })
+    }
+
+    /// Its own certificate and key.
+    pub fn pair(&self) -> Result<Pair, Error> {
+        let certificate = self.own_params()?.self_signed(&self.key).map_err(failed)?;
+        Ok(Pair { certificate: certificate.pem(), private_key: self.key.serialize_pem() })
+    }
+
+    /// A pair for a node that callers reach under these host names and addresses.
+    pub fn node(&self, node: u64, hosts: &[String]) -> Result<Pair, Error> {
+        let name = node_name(node);
+        self.issue(&name, [std::slice::from_ref(&name), hosts].concat(), vec![ServerAuth, ClientAuth])
+    }
+
+    /// A pair for a caller. It names no host, so it cannot pass for a node.
+    pub fn caller(&self, name: &str) -> Result<Pair, Error> {
+        self.issue(name, Vec::new(), vec![ClientAuth])
+    }
+
+    fn issue(&self, name: &str, hosts: Vec<String>, purposes: Vec<ExtendedKeyUsagePurpose>) -> Result<Pair, Error> {
+        let mut params = self.params(name, hosts, CERTIFICATE_YEARS)?;
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = purposes;
+        // Strict verifiers, such as Python's, require it.
+        params.use_authority_key_identifier_extension = true;
+        let key = KeyPair::generate().map_err(failed)?;
+        let certificate = params.signed_by(&key, &Issuer::new(self.own_params()?, &self.key)).map_err(failed)?;
+        Ok(Pair { certificate: certificate.pem(), private_key: key.serialize_pem() })
+    }
+
+    fn own_params(&self) -> Result<CertificateParams, Error> {
+        let name = format!("Bosingak CA {}", &sha256(self.key.public_key_raw())[..16]);
+        let mut params = self.params(&name, Vec::new(), CA_YEARS)?;
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        Ok(params)
+    }
+
+    fn params(&self, name: &str, hosts: Vec<String>, years: u32) -> Result<CertificateParams, Error> {
+        let mut params = CertificateParams::new(hosts).map_err(failed)?;
+        params.distinguished_name.push(DnType::CommonName, name);
+        // A node whose clock was reset must still be able to connect.
+        params.not_before = rcgen::date_time_ymd(1975, 1, 1);
+        params.not_after = (self.now + YEAR * years).into();
+        Ok(params)
+    }
+}
+
+fn failed(error: rcgen::Error) -> Error {
+    Error::new("a new certificate", error)
+}

@@ -1,0 +1,157 @@
+//! Reads certificates and private keys.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::RootCertStore;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::sign::CertifiedKey;
+use webpki::EndEntityCert;
+
+use crate::{Error, explain, provider};
+
+/// What the names of nodes end with.
+pub const NODE_DOMAIN: &str = ".bosingak.internal";
+
+/// Text in PEM format, and where it is from. It has no `Debug`, because it may be a private key.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Pem {
+    /// How errors name it.
+    pub origin: String,
+    text: String,
+}
+
+impl Pem {
+    /// Takes text as people paste it, with indented lines too.
+    pub fn new(origin: impl Into<String>, text: &str) -> Pem {
+        // `cat` of files without a last line end joins two markers, and leaves byte order marks in the middle.
+        let text = text.replace('\u{feff}', "").replace("----------", "-----\n-----");
+        Pem { origin: origin.into(), text: text.lines().flat_map(|line| [line.trim(), "\n"]).collect() }
+    }
+
+    /// Reads a file, which errors call `origin`.
+    pub fn read(origin: String, path: &Path) -> Result<Pem, Error> {
+        match input::file::read(path) {
+            Ok(text) => Ok(Pem::new(origin, &text)),
+            Err(error) => Err(Error::new(origin, format!("expected a PEM file: {error}"))),
+        }
+    }
+
+    /// The text.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Its certificates: at least one.
+    pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
+        match CertificateDer::pem_slice_iter(self.text.as_bytes()).collect::<Result<Vec<_>, _>>() {
+            Ok(found) if !found.is_empty() => Ok(found),
+            _ => Err(self.error("expected whole certificates in PEM format (BEGIN CERTIFICATE to END CERTIFICATE)")),
+        }
+    }
+
+    /// Its certificates as trusted CAs.
+    pub fn roots(&self) -> Result<Arc<RootCertStore>, Error> {
+        let mut roots = RootCertStore::empty();
+        for certificate in self.certificates()? {
+            roots.add(certificate).map_err(|error| self.error(error))?;
+        }
+        Ok(Arc::new(roots))
+    }
+
+    /// Its certificates with the private key of the first. Fails if the key belongs to another certificate.
+    pub fn with_key(&self, key: &Pem) -> Result<Arc<CertifiedKey>, Error> {
+        let chain = self.certificates()?;
+        let private = PrivateKeyDer::from_pem_slice(key.text.as_bytes()).map_err(|_| {
+            key.error("expected a private key in PEM format without a password; `openssl pkey -in FILE` removes one")
+        })?;
+        CertifiedKey::from_der(chain, private, &provider()).map(Arc::new).map_err(|error| match error {
+            rustls::Error::InconsistentKeys(_) => {
+                self.error(format!("the certificate does not match {}; install both files of one pair", key.origin))
+            }
+            rustls::Error::InvalidCertificate(_) => self.error(error),
+            _ => key.error(error),
+        })
+    }
+
+    /// When the first of its certificates expires, in seconds since 1970.
+    pub fn expires(&self) -> Result<i64, Error> {
+        let earlier = |end: i64, certificate| Ok(end.min(not_after(certificate).map_err(|error| self.error(error))?));
+        self.certificates()?.iter().try_fold(i64::MAX, earlier)
+    }
+
+    /// Checks that nodes that trust `ca` accept it from this node, as a server and as a client.
+    pub fn verify_node(&self, node: u64, ca: &Pem, now: UnixTime) -> Result<(), Error> {
+        let (chain, name) = (self.certificates()?, node_name(node));
+        let (leaf, intermediates) = (&chain[0], &chain[1..]);
+        if node_of(leaf) != Some(node) {
+            return Err(self.error(format!(
+                "expected a certificate for {name} and no other node, got one for {:?}; \
+                 `bosingak setup` writes it to the folder node-{node}",
+                names(leaf)
+            )));
+        }
+        let name = ServerName::try_from(name).map_err(|error| self.error(error))?;
+        let server = WebPkiServerVerifier::builder_with_provider(ca.roots()?, provider()).build();
+        let client = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider()).build();
+        let (server, client) = (server.map_err(|error| ca.error(error))?, client.map_err(|error| ca.error(error))?);
+        let refused = |error| self.error(explain(&error, &ca.origin));
+        server.verify_server_cert(leaf, intermediates, &name, &[], now).map_err(refused)?;
+        client.verify_client_cert(leaf, intermediates, now).map(drop).map_err(refused)
+    }
+
+    /// An error about this text.
+    pub fn error(&self, reason: impl std::fmt::Display) -> Error {
+        Error::new(&self.origin, reason)
+    }
+}
+
+/// The name in the certificate of a node.
+pub fn node_name(node: u64) -> String {
+    format!("node-{node}{NODE_DOMAIN}")
+}
+
+/// The node that a certificate names. A wildcard, or the names of several nodes, count as none.
+pub fn node_of(certificate: &CertificateDer<'_>) -> Option<u64> {
+    let names = names(certificate);
+    let mut ours = names.iter().filter_map(|name| name.strip_suffix(NODE_DOMAIN));
+    let node = ours.next()?.strip_prefix("node-")?.parse().ok()?;
+    ours.next().is_none().then_some(node)
+}
+
+/// Whether a certificate is for this host, by name or by wildcard.
+pub fn is_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
+    let (Ok(certificate), Ok(host)) = (EndEntityCert::try_from(certificate), ServerName::try_from(host)) else {
+        return false;
+    };
+    certificate.verify_is_valid_for_subject_name(&host).is_ok()
+}
+
+/// Whether a certificate can be issued for this text: a host name or an IP address.
+pub fn is_host(text: &str) -> bool {
+    ServerName::try_from(text).is_ok()
+}
+
+fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
+    let Ok(certificate) = EndEntityCert::try_from(certificate) else { return Vec::new() };
+    certificate.valid_dns_names().map(str::to_ascii_lowercase).collect()
+}
+
+/// `tbsCertificate.validity.notAfter` of RFC 5280, section 4.1.
+fn not_after(certificate: &CertificateDer<'_>) -> yasna::ASN1Result<i64> {
+    let field = |sequence: &[u8], index: usize| {
+        let fields = yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|field| field.read_der()))?;
+        // The version is optional, so it is not counted.
+        let mut fields = fields.into_iter().filter(|field| field.first() != Some(&0xa0));
+        fields.nth(index).ok_or(yasna::ASN1Error::new(yasna::ASN1ErrorKind::Eof))
+    };
+    let validity = field(&field(certificate, 0)?, 3)?;
+    yasna::parse_der(&field(&validity, 1)?, |time| match time.lookahead_tag()? {
+        yasna::tags::TAG_UTCTIME => Ok(time.read_utctime()?.datetime().unix_timestamp()),
+        _ => Ok(time.read_generalized_time()?.datetime().unix_timestamp()),
+    })
+}

@@ -1,0 +1,98 @@
+//! The caller's side of a handshake, and errors that say what to do.
+
+use std::io;
+use std::sync::Arc;
+
+use rustls::pki_types::ServerName;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{CertificateError, ClientConfig};
+use rustls_platform_verifier::BuilderVerifierExt;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use crate::{Error, Pem, provider};
+
+/// Starts TLS for HTTP/2 on connections. It always verifies the server. Cheap to clone.
+#[derive(Clone)]
+pub struct Connector {
+    inner: TlsConnector,
+    trusted: Arc<str>,
+}
+
+/// Why a handshake failed.
+#[derive(Debug, thiserror::Error)]
+pub enum HandshakeError {
+    /// The other side closed the connection, or answered with something else than TLS.
+    #[error("TLS: no handshake ({0}); does that node have tls.certificate_file?")]
+    NoTls(String),
+    /// The other side speaks TLS, and one side refused the other.
+    #[error("TLS with {name}: {reason}")]
+    Refused {
+        /// The expected name.
+        name: String,
+        /// What is wrong, and what fixes it.
+        reason: String,
+    },
+}
+
+impl From<HandshakeError> for io::Error {
+    fn from(error: HandshakeError) -> io::Error {
+        io::Error::new(io::ErrorKind::InvalidData, error)
+    }
+}
+
+impl Connector {
+    /// Trusts only the CAs in `ca`, or without it those of the system. Presents `identity` to servers that ask.
+    pub fn new(ca: Option<&Pem>, identity: Option<Arc<CertifiedKey>>) -> Result<Connector, Error> {
+        let trusted = ca.map_or("the system's trust store", |ca| &ca.origin);
+        let failed = |error| Error::new(trusted, error);
+        let builder =
+            ClientConfig::builder_with_provider(provider()).with_safe_default_protocol_versions().map_err(failed)?;
+        let builder = match ca {
+            Some(ca) => builder.with_root_certificates(ca.roots()?),
+            None => builder.with_platform_verifier().map_err(failed)?,
+        };
+        let mut config = match identity {
+            Some(identity) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity))),
+            None => builder.with_no_client_auth(),
+        };
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Ok(Connector { inner: Arc::new(config).into(), trusted: trusted.into() })
+    }
+
+    /// Makes the handshake with a server that must have a certificate for `name`, a host name or an IP address.
+    pub async fn connect<S>(&self, name: &str, stream: S) -> Result<TlsStream<S>, HandshakeError>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let refused = |reason| HandshakeError::Refused { name: name.to_owned(), reason };
+        let server = ServerName::try_from(name.to_owned()).map_err(|error| refused(error.to_string()))?;
+        self.inner.connect(server, stream).await.map_err(|error| {
+            match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+                None => HandshakeError::NoTls(error.to_string()),
+                Some(rustls::Error::InvalidMessage(_)) => HandshakeError::NoTls("the answer is plain text".into()),
+                Some(error) => refused(explain(error, &self.trusted)),
+            }
+        })
+    }
+}
+
+/// Says why a certificate was refused and what fixes it. `trusted` names the file of the CAs.
+pub fn explain(error: &rustls::Error, trusted: &str) -> String {
+    let rustls::Error::InvalidCertificate(error) = error else { return error.to_string() };
+    match error {
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => format!(
+            "the certificate was not issued by a CA in {trusted}; use the files that `bosingak setup` wrote for this cluster"
+        ),
+        CertificateError::NotValidForNameContext { .. } => format!(
+            "{error}; check the address, or add the name with `bosingak setup FOLDER --renew --node N=HOST,NAME`"
+        ),
+        CertificateError::ExpiredContext { .. } => format!("{error}; `bosingak setup FOLDER --renew` issues a new one"),
+        CertificateError::NotValidYetContext { .. } => format!("{error}; check the clock of this machine"),
+        CertificateError::InvalidPurposeContext { .. } => {
+            format!("{error}; the certificate of a node must allow server and client authentication")
+        }
+        _ => format!("the certificate is not valid: {error}"),
+    }
+}

@@ -1,0 +1,205 @@
+//! The folder with the secrets of a cluster: its CA, a folder for each node, and access files.
+//!
+//! Each file is written whole or not at all, and what is missing is written by the next run.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::Write;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use rustls::pki_types::UnixTime;
+
+use crate::{Access, ApiKey, Authority, Error, Pem, new_secret};
+
+const CA: &str = "ca.pem";
+const CA_KEY: &str = "ca.key";
+const CERTIFICATE: &str = "node.pem";
+const PRIVATE_KEY: &str = "node.key";
+/// The file for `api.keys_file` in the folder of a node.
+pub const KEYS: &str = "keys.toml";
+/// The file for `gift.key_file` in the folder of a node.
+pub const GIFT_KEY: &str = "gift.key";
+/// The id and the role of the first key.
+pub const OPERATOR: &str = "operator";
+/// The options that name the files of TLS, and those files in the folder of a node.
+pub const TLS_FILES: [(&str, &str); 3] =
+    [("tls.ca_file", CA), ("tls.certificate_file", CERTIFICATE), ("tls.private_key_file", PRIVATE_KEY)];
+
+/// See the module. Another process that opens the folder waits until this is dropped.
+pub struct Folder {
+    dir: PathBuf,
+    authority: Authority,
+    ca: Pem,
+    written: Vec<PathBuf>,
+    _lock: File,
+}
+
+impl Folder {
+    /// Opens the folder. Creates it and its CA if there are none. Lifetimes count from `now`.
+    pub fn open(dir: &Path, now: SystemTime) -> Result<Folder, Error> {
+        create_dir(dir)?;
+        let lock = File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(about(dir))?;
+        let (ca, key, mut written) = (dir.join(CA), dir.join(CA_KEY), Vec::new());
+        if !key.exists() {
+            if ca.exists() || dir.join(format!("{OPERATOR}.access")).exists() {
+                return Err(Error::new(key.display(), "is missing; put it back to issue certificates"));
+            }
+            write(&key, &Authority::generate(now)?.pair()?.private_key)?;
+            written.push(key.clone());
+        }
+        let authority = Authority::with_key(&pem(&key)?, now)?;
+        if !ca.exists() {
+            write(&ca, &authority.pair()?.certificate)?;
+            written.push(ca.clone());
+        }
+        let ca = pem(&ca)?;
+        // Finds a key of another CA before it replaces anything that works.
+        let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
+        Pem::new(key.display().to_string(), &authority.node(1, &[])?.certificate).verify_node(1, &ca, now)?;
+        Ok(Folder { dir: dir.into(), authority, ca, written, _lock: lock })
+    }
+
+    /// The trusted CAs.
+    pub fn ca(&self) -> &Pem {
+        &self.ca
+    }
+
+    /// The files that were written since it was opened.
+    pub fn written(&self) -> &[PathBuf] {
+        &self.written
+    }
+
+    /// The folder of a node.
+    pub fn node(&self, node: u64) -> PathBuf {
+        self.dir.join(format!("node-{node}"))
+    }
+
+    /// The access file of a key.
+    pub fn access(&self, id: &str) -> PathBuf {
+        self.dir.join(format!("{id}.access"))
+    }
+
+    /// Writes a file that only its owner can read, unless it has this text already.
+    pub fn write(&mut self, path: PathBuf, text: &str) -> Result<(), Error> {
+        if !fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
+            write(&path, text)?;
+            self.written.push(path);
+        }
+        Ok(())
+    }
+
+    /// Gives a node the CA and a pair for `hosts`. It keeps a pair that it has, unless `renew` is set.
+    pub fn certify(&mut self, node: u64, hosts: &[String], renew: bool) -> Result<(), Error> {
+        create_dir(&self.node(node))?;
+        let [ca, certificate, key] = [CA, CERTIFICATE, PRIVATE_KEY].map(|name| self.node(node).join(name));
+        if renew || !ca.exists() {
+            self.write(ca, self.ca.clone().text())?;
+        }
+        if renew || !certificate.exists() || !key.exists() {
+            let pair = self.authority.node(node, hosts)?;
+            // A run that is killed between the two files leaves half a pair, which the next run replaces.
+            if certificate.exists() {
+                fs::remove_file(&certificate).map_err(about(&certificate))?;
+            }
+            self.write(key, &pair.private_key)?;
+            self.write(certificate, &pair.certificate)?;
+        }
+        Ok(())
+    }
+
+    /// Gives the gift key to the nodes that lack it. Creates it if none has it.
+    pub fn share_gift_key(&mut self, nodes: &[u64]) -> Result<(), Error> {
+        self.share(nodes, GIFT_KEY, |_| Ok(new_secret() + "\n"))
+    }
+
+    /// Gives the keys file to the nodes that lack it. If none has it, creates it with the operator's key and access file.
+    pub fn share_keys(&mut self, nodes: &[u64], addresses: &[String]) -> Result<(), Error> {
+        self.share(nodes, KEYS, |folder| {
+            let key = ApiKey::new(OPERATOR, OPERATOR);
+            folder.write_access(OPERATOR, Some(key.token()), addresses)?;
+            Ok(format!("node_secrets = [\"{}\"]\n\n{}\n", new_secret(), key.row()))
+        })
+    }
+
+    /// Adds a key to the keys file of every node, and writes its access file. Writes nothing if its id is taken.
+    pub fn add_key(&mut self, nodes: &[u64], key: &ApiKey, addresses: &[String]) -> Result<(), Error> {
+        let mut changed = Vec::new();
+        for path in nodes.iter().map(|node| self.node(*node).join(KEYS)) {
+            let text = format!("{}\n\n{}\n", input::file::read(&path).map_err(about(&path))?.trim_end(), key.row());
+            let table: toml::Table = input::file::parse(&text, |text| toml::from_str(text))
+                .map_err(|error| Error::new(path.display(), error.message()))?;
+            let rows = table.get("keys").and_then(toml::Value::as_array).into_iter().flatten();
+            if rows.filter(|row| row.get("id").and_then(toml::Value::as_str) == Some(&key.id)).count() > 1 {
+                let reason = format!("has a key {:?} already; choose another id, or remove that row first", key.id);
+                return Err(Error::new(path.display(), reason));
+            }
+            changed.push((path, text));
+        }
+        changed.into_iter().try_for_each(|(path, text)| self.write(path, &text))?;
+        self.write_access(&key.id, Some(key.token()), addresses)
+    }
+
+    /// Gives every access file the current CAs, these addresses and a new pair. API keys stay.
+    pub fn renew_access(&mut self, addresses: &[String]) -> Result<(), Error> {
+        let entries = fs::read_dir(&self.dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+        for entry in entries.map_err(about(&self.dir))? {
+            if let Some(id) = entry.file_name().to_string_lossy().strip_suffix(".access") {
+                self.write_access(id, Access::read(entry.path())?.api_key, addresses)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn share(
+        &mut self,
+        nodes: &[u64],
+        name: &str,
+        create: impl FnOnce(&mut Self) -> Result<String, Error>,
+    ) -> Result<(), Error> {
+        let (present, missing): (Vec<_>, Vec<_>) =
+            nodes.iter().map(|node| self.node(*node).join(name)).partition(|path| path.exists());
+        let text = match present.first() {
+            Some(path) => input::file::read(path).map_err(about(path))?,
+            None => create(self)?,
+        };
+        missing.into_iter().try_for_each(|path| self.write(path, &text))
+    }
+
+    fn write_access(&mut self, id: &str, api_key: Option<String>, addresses: &[String]) -> Result<(), Error> {
+        let (path, pair) = (self.access(id), self.authority.caller(id)?);
+        let access = Access {
+            file: String::new(),
+            addresses: addresses.to_vec(),
+            api_key,
+            ca: Some(self.ca.text().into()),
+            certificate: Some(pair.certificate),
+            private_key: Some(pair.private_key),
+        };
+        let text = toml::to_string(&access).map_err(|error| Error::new(path.display(), error))?;
+        self.write(
+            path,
+            &format!("# Access to a Bosingak cluster, for --access or BOSINGAK_ACCESS. Keep it secret.\n{text}"),
+        )
+    }
+}
+
+fn pem(path: &Path) -> Result<Pem, Error> {
+    Pem::read(path.display().to_string(), path)
+}
+
+fn create_dir(dir: &Path) -> Result<(), Error> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(about(dir))
+}
+
+fn write(path: &Path, text: &str) -> Result<(), Error> {
+    let part = path.with_file_name(".part");
+    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&part);
+    file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))
+        .and_then(|()| fs::rename(&part, path))
+        .map_err(about(path))
+}
+
+fn about(path: &Path) -> impl Fn(std::io::Error) -> Error {
+    move |error| Error::new(path.display(), error)
+}

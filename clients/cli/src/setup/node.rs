@@ -1,0 +1,93 @@
+//! One `--node` of `setup`, and its addresses.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use serde::{Deserialize, Serialize};
+use tls::certificate::{NODE_DOMAIN, is_host};
+
+const PORT: u16 = 7300;
+/// For clients, peers and metrics.
+const PORTS: u16 = 3;
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Node {
+    pub id: u64,
+    /// The names in its certificate. Others reach it by the first.
+    pub hosts: Vec<String>,
+    pub port: u16,
+    /// It was added after the founders.
+    pub joins: bool,
+}
+
+impl Node {
+    /// From `N=HOST[:PORT][,NAME...]`.
+    pub fn parse(text: &str) -> Result<Node, String> {
+        let text = input::text::plain(text).to_ascii_lowercase();
+        let (id, hosts) = text.split_once('=').ok_or("expected N=HOST, as in 1=10.0.0.1")?;
+        let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
+        let mut hosts = hosts.split(',').map(str::trim);
+        let first = hosts.next().unwrap_or_default().trim_start_matches("https://").trim_end_matches('/');
+        let (first, port) = match first.rsplit_once(':') {
+            Some((host, port)) if first.parse::<Ipv6Addr>().is_err() && !first.ends_with(']') => {
+                (host, port.parse().map_err(|_| format!("expected HOST or HOST:PORT, got {first:?}"))?)
+            }
+            _ => (first, PORT),
+        };
+        let hosts = [first].into_iter().chain(hosts).map(|host| host.trim_matches(['[', ']', '.']).to_owned());
+        let node = Node { id, hosts: hosts.collect(), port, joins: false };
+        node.check().map(|()| node)
+    }
+
+    /// Says what was expected, if a field is out of bounds.
+    pub fn check(&self) -> Result<(), String> {
+        if !(1..=i32::MAX as u64).contains(&self.id) {
+            return Err(format!("expected a node from 1 to {}, got {}", i32::MAX, self.id));
+        }
+        if !(1..=u16::MAX - PORTS).contains(&self.port) {
+            return Err(format!("expected a port from 1 to {}, got {}", u16::MAX - PORTS, self.port));
+        }
+        let is_wrong = |host: &String| {
+            !is_host(host) || host.ends_with(NODE_DOMAIN) || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+        };
+        if self.hosts.is_empty() || self.hosts.iter().any(is_wrong) {
+            return Err(format!("expected host names or IP addresses that lead to the node, got {:?}", self.hosts));
+        }
+        Ok(())
+    }
+
+    /// Where callers reach it.
+    pub fn client(&self) -> String {
+        self.address(self.port)
+    }
+
+    /// Where nodes reach it.
+    pub fn peers(&self) -> String {
+        self.address(self.port + 1)
+    }
+
+    /// Where it listens for clients, peers and metrics. Metrics need no key, so they stay on loopback.
+    pub fn listen(&self) -> [SocketAddr; 3] {
+        let ip = match self.hosts[0].as_str() {
+            "localhost" => Ipv4Addr::LOCALHOST.into(),
+            host => host.parse().unwrap_or(IpAddr::from(Ipv4Addr::UNSPECIFIED)),
+        };
+        let admin = if ip.is_loopback() { ip } else { Ipv4Addr::LOCALHOST.into() };
+        [(ip, self.port), (ip, self.port + 1), (admin, self.port + 2)].map(SocketAddr::from)
+    }
+
+    /// Whether it is another node on the same host.
+    pub fn shares_host(&self, other: &Node) -> bool {
+        self.id != other.id && self.hosts[0] == other.hosts[0]
+    }
+
+    /// Whether both need the same port.
+    pub fn collides(&self, other: &Node) -> bool {
+        self.shares_host(other) && self.port.abs_diff(other.port) < PORTS
+    }
+
+    fn address(&self, port: u16) -> String {
+        let host = &self.hosts[0];
+        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+    }
+}

@@ -1,0 +1,175 @@
+//! A cluster without TLS and keys gets both under load, as docs/tls.md says.
+//!
+//! If `BOSINGAK_RELEASED` names a folder, the cluster begins with the `bosingakd` in it and is upgraded first.
+
+use std::fs;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use client::{Access, Client};
+use harness::cluster::{Cluster, Options, PATIENCE};
+use harness::wait::until;
+use proto::v1::{GetRequest, TriggerState};
+use tls::Pem;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+
+use crate::setup::Shell;
+
+const FILES: [(&str, &str); 4] = [
+    ("tls.ca_file", "'ca.pem'"),
+    ("tls.certificate_file", "'node.pem'"),
+    ("tls.private_key_file", "'node.key'"),
+    ("api.keys_file", "'keys.toml'"),
+];
+const PLAIN: &str = "bosingak_plain_connections_total";
+const OPEN: &str = "bosingak_plain_connections_open";
+const WITHOUT_KEY: &str = "bosingak_calls_without_key_total";
+
+/// Callers that keep scheduling, and fail the test with their first error.
+struct Load {
+    callers: JoinSet<()>,
+    acknowledged: Arc<Mutex<Vec<String>>>,
+}
+
+impl Load {
+    /// Half of the callers follow hints to leaders. The calls of the others are forwarded.
+    async fn start(builder: client::Builder) -> Load {
+        let mut load = Load { callers: JoinSet::new(), acknowledged: Arc::default() };
+        for routing in [true, false] {
+            let client = builder.clone().routing(routing).timeout(PATIENCE).connect().await.unwrap();
+            let acknowledged = load.acknowledged.clone();
+            load.callers.spawn(async move {
+                let mut pace = tokio::time::interval(Duration::from_millis(20));
+                loop {
+                    pace.tick().await;
+                    let id = client::new_id();
+                    client.schedule("t", &id).after(Duration::from_millis(1)).send().await.unwrap();
+                    acknowledged.lock().unwrap().push(id);
+                }
+            });
+        }
+        load.goes_on().await;
+        load
+    }
+
+    async fn goes_on(&mut self) {
+        let count = || self.acknowledged.lock().unwrap().len();
+        let goal = count() + 10;
+        until("further calls", PATIENCE, || async { (count() >= goal).then_some(()).ok_or(count()) }).await.unwrap();
+        assert!(self.callers.try_join_next().is_none(), "a call failed");
+    }
+
+    async fn stop(mut self) -> Vec<String> {
+        self.goes_on().await;
+        self.callers.shutdown().await;
+        std::mem::take(&mut self.acknowledged.lock().unwrap())
+    }
+}
+
+/// Restarts one node after the other with today's build. `options` are those of the command line.
+async fn roll(cluster: &mut Cluster, load: &mut Load, options: &str, settings: &[(&str, &str)]) {
+    for id in cluster.ids() {
+        cluster.terminate(id).unwrap();
+        cluster.spawn_set(id, settings).unwrap();
+        let status = format!("bosingak {options} --address {} cluster status", cluster.node(id).client);
+        Shell(cluster.root()).until(&status, &[]).await;
+        load.goes_on().await;
+    }
+}
+
+fn install(cluster: &Cluster, files: &[&str]) {
+    for node in cluster.nodes() {
+        for file in files {
+            fs::copy(cluster.root().join(format!("shop/node-{}/{file}", node.id)), node.directory.join(file)).unwrap();
+        }
+    }
+}
+
+/// A metric, added up over all nodes.
+async fn total(cluster: &Cluster, name: &str) -> u64 {
+    let mut pages = String::new();
+    for node in cluster.nodes() {
+        let mut stream = TcpStream::connect(node.admin).await.unwrap();
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
+        stream.read_to_string(&mut pages).await.unwrap();
+    }
+    let lines = pages.lines().filter(|line| line.starts_with(name));
+    lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
+}
+
+async fn start() -> Cluster {
+    let released = std::env::var("BOSINGAK_RELEASED").map(|folder| std::path::absolute(folder).unwrap());
+    let first = released.unwrap_or_default().join("bosingakd");
+    let mut cluster = Cluster::prepare(Options::default()).unwrap();
+    for id in cluster.ids() {
+        cluster.spawn_build(id, first.to_str().unwrap()).unwrap();
+    }
+    cluster.ready().await.unwrap();
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_cluster_gets_tls_keys_and_new_certificates_without_a_failed_call() {
+    let mut cluster = start().await;
+    let root = cluster.root().to_owned();
+    let shell = Shell(&root);
+    let mut executor = shell.executor("--address", &cluster.endpoints().join(","));
+    let mut plain = Load::start(Client::builder().endpoints(cluster.endpoints())).await;
+    if std::env::var_os("BOSINGAK_RELEASED").is_some() {
+        roll(&mut cluster, &mut plain, "", &[]).await;
+    }
+
+    let nodes: Vec<_> = cluster.nodes().iter().map(|node| format!("--node {}={}", node.id, node.client)).collect();
+    shell.run(&format!("bosingak setup shop {}", nodes.join(" ")), 0, &[]).await;
+    shell.run("bosingak api-key new orders --role service --namespaces default --in shop", 0, &[]).await;
+    shell.run("bosingak api-key new worker --role executor --topics t --in shop", 0, &[]).await;
+    install(&cluster, &["ca.pem", "node.pem", "node.key", "keys.toml"]);
+    roll(&mut cluster, &mut plain, "", &[&FILES[..], &[("api.anonymous", "true")]].concat()).await;
+    for name in [PLAIN, OPEN, WITHOUT_KEY] {
+        assert!(total(&cluster, name).await > 0, "{name}");
+    }
+
+    // The callers move.
+    let access = Access::read(root.join("shop/orders.access")).unwrap();
+    let mut secure = Load::start(Client::builder().access(access.clone())).await;
+    let _executor = shell.executor("--access", root.join("shop/worker.access").to_str().unwrap());
+    let mut acknowledged = plain.stop().await;
+    executor.terminate(PATIENCE).unwrap();
+    let none_open = || async { (total(&cluster, OPEN).await == 0).then_some(()).ok_or("some are open") };
+    until("end of plain connections", PATIENCE, none_open).await.unwrap();
+    let counted = (total(&cluster, PLAIN).await, total(&cluster, WITHOUT_KEY).await);
+
+    shell.run("bosingak setup shop --renew", 0, &[]).await;
+    let certificate = |node: &harness::cluster::Node| {
+        Pem::read(String::new(), &node.directory.join("node.pem")).unwrap().certificates().unwrap()
+    };
+    let (old, connector) = (certificate(cluster.node(1)), access.connector().unwrap());
+    install(&cluster, &["node.pem", "node.key"]);
+    assert_ne!(certificate(cluster.node(1)), old);
+    for node in cluster.nodes() {
+        let is_renewed = || async {
+            let stream = connector.connect("127.0.0.1", TcpStream::connect(node.client).await.unwrap()).await.unwrap();
+            (stream.get_ref().1.peer_certificates().unwrap() == certificate(node)).then_some(()).ok_or(node.id)
+        };
+        until("new certificate", PATIENCE, is_renewed).await.unwrap();
+    }
+    secure.goes_on().await;
+    assert_eq!((total(&cluster, PLAIN).await, total(&cluster, WITHOUT_KEY).await), counted);
+
+    roll(&mut cluster, &mut secure, "--access shop/operator.access", &[&FILES[..], &[("tls.mode", "'on'")]].concat())
+        .await;
+    shell.run(&format!("bosingak --address {} topic list", cluster.node(1).client), 7, &["only TLS"]).await;
+    acknowledged.extend(secure.stop().await);
+    let client = Client::builder().access(access).connect().await.unwrap();
+    for id in &acknowledged {
+        let is_completed = || async {
+            let state = client.get(GetRequest { id: id.clone(), ..Default::default() }).await.unwrap().state();
+            (state == TriggerState::Completed).then_some(()).ok_or(state)
+        };
+        until("completion", PATIENCE, is_completed).await.unwrap();
+    }
+    assert_eq!((total(&cluster, PLAIN).await, total(&cluster, WITHOUT_KEY).await), (0, 0));
+    println!("{} triggers were acknowledged and completed", acknowledged.len());
+}

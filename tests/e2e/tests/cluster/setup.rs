@@ -1,0 +1,184 @@
+//! The first start of a cluster beyond a trial: `bosingak setup`, and what a node requires without it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use harness::binary;
+use harness::cluster::PATIENCE;
+use harness::ports::Ports;
+use harness::process::{Process, Program};
+use harness::wait::until;
+use tokio::net::UnixDatagram;
+use tokio::process::{Child, Command};
+
+/// Runs command lines in a directory.
+pub struct Shell<'a>(pub &'a Path);
+
+impl Shell<'_> {
+    fn command(&self, line: &str) -> Command {
+        let mut words = line.split_whitespace();
+        let mut command = Command::new(binary::find(words.next().unwrap()).unwrap());
+        command.args(words).current_dir(self.0).env_remove("NOTIFY_SOCKET").kill_on_drop(true);
+        command
+    }
+
+    /// What it printed; an error unless it exits with `code` and prints all `parts`.
+    async fn attempt(&self, line: &str, code: i32, parts: &[&str]) -> Result<String, String> {
+        let output = tokio::time::timeout(PATIENCE, self.command(line).output()).await.expect(line).unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        match output.status.code() == Some(code) && parts.iter().all(|part| said.contains(part)) {
+            true => Ok(said),
+            false => Err(format!("{line}: {}: {said}", output.status)),
+        }
+    }
+
+    pub async fn run(&self, line: &str, code: i32, parts: &[&str]) -> String {
+        self.attempt(line, code, parts).await.unwrap()
+    }
+
+    /// Repeats it until it succeeds and prints all `parts`.
+    pub async fn until(&self, line: &str, parts: &[&str]) -> String {
+        until(&format!("{parts:?}"), PATIENCE, || self.attempt(line, 0, parts)).await.unwrap()
+    }
+
+    /// Starts a node, and waits as systemd does.
+    async fn serve(&self, line: &str) -> Child {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("notify");
+        let (socket, mut message) = (UnixDatagram::bind(&path).unwrap(), Vec::with_capacity(64));
+        let child = self.command(line).env("NOTIFY_SOCKET", path).spawn().unwrap();
+        tokio::time::timeout(PATIENCE, socket.recv_buf(&mut message)).await.expect(line).unwrap();
+        assert_eq!(message, b"READY=1\n");
+        child
+    }
+
+    /// Starts an executor that completes the topic `t` at once.
+    pub fn executor(&self, option: &str, value: &str) -> Process {
+        Process::start(Program {
+            name: "executor".into(),
+            binary: binary::find("bosingak-executor").unwrap(),
+            arguments: [option, value, "--topic", "t", "--exec", "true"].map(Into::into).into(),
+            environment: Vec::new(),
+            log: self.0.join("executor.log"),
+            piped: false,
+        })
+        .unwrap()
+    }
+}
+
+/// The first of three ports in a row.
+fn three(ports: &mut Ports) -> u16 {
+    [(); 3].map(|()| ports.take().unwrap().port())[0]
+}
+
+fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths
+        .flat_map(|path| if path.is_dir() { contents(&path) } else { vec![(path.clone(), fs::read(path).unwrap())] })
+        .collect()
+}
+
+#[tokio::test]
+async fn setup_and_serve_make_a_cluster_that_can_grow() {
+    let (dir, mut ports) = (tempfile::tempdir().unwrap(), Ports::reserve().unwrap());
+    let (shell, shop) = (Shell(dir.path()), dir.path().join("shop"));
+    let [a, b, c, d] = [1, 2, 3, 4].map(|node| format!("--node {node}=127.0.0.1:{}", three(&mut ports)));
+    shell.run(&format!("bosingak setup shop {a} {b} {c}"), 0, &["shop/operator.access"]).await;
+    let serve = async |node| shell.serve(&format!("bosingakd serve --config shop/node-{node}/bosingakd.toml")).await;
+    let _founders = tokio::join!(serve(1), serve(2), serve(3));
+    let status = shell.until("bosingak --access shop/operator.access cluster status", &["cluster shop"]).await;
+    assert!(!status.contains("warning"), "{status}");
+
+    shell.run("bosingak api-key new orders --role service --namespaces shop,mall --in shop", 0, &[]).await;
+    let schedule = "bosingak --access shop/orders.access trigger schedule --topic t --in 1h -n";
+    shell.until(&format!("{schedule} mall"), &[]).await;
+    let before = contents(&shop);
+    #[rustfmt::skip]
+    let cases = [
+        ("bosingakd check --config shop/node-1/bosingakd.toml", 0, "ok"),
+        (&format!("bosingak setup shop {a}"), 0, "nothing was changed"),
+        (&format!("{schedule} other"), 7, ""),
+        ("bosingak api-key new orders --role service --in shop", 1, "already"),
+        ("bosingak api-key new x --role service --in typo", 2, "no setup.toml"),
+        ("bosingak api-key new x --role service --topics t --in shop", 2, "--role executor"),
+        ("bosingak api-key new x --role service --namespaces a/b --in shop", 2, "--namespaces"),
+        ("bosingak --access shop/node-1/gift.key cluster status", 2, "expected an access file"),
+        ("bosingak setup shop --node 1=elsewhere", 2, "--renew"),
+        ("bosingak setup shop --cluster other", 2, "as in the first run"),
+        ("bosingak setup typo --renew", 2, "no setup.toml"),
+        ("bosingak setup typo --node 1=a --node 1=b", 2, "once"),
+        ("bosingak setup typo --node 1=a --node 2=a:7302", 2, "3 apart"),
+        ("bosingak setup typo --node 1=0.0.0.0", 2, "lead to the node"),
+        ("bosingak setup typo --node 1=a,node-2.bosingak.internal", 2, "lead to the node"),
+    ];
+    for (line, code, said) in cases {
+        shell.run(line, code, &[said]).await;
+    }
+    assert!(!dir.path().join("typo").exists());
+
+    let printed = shell.run(&format!("bosingak setup shop {d}"), 0, &[]).await;
+    for (path, bytes) in before.iter().filter(|(path, _)| !path.ends_with("setup.toml")) {
+        assert!(fs::read(path).unwrap() == *bytes, "{path:?} was changed");
+    }
+    assert_eq!(fs::read(shop.join("node-4/keys.toml")).unwrap(), fs::read(shop.join("node-1/keys.toml")).unwrap());
+    let _joiner = serve(4).await;
+    shell.until(printed.lines().find(|line| line.contains("add-node")).unwrap(), &["node 4 votes"]).await;
+
+    fs::remove_file(shop.join("ca.key")).unwrap();
+    shell.run("bosingak setup shop --renew", 1, &["ca.key", "put it back"]).await;
+    fs::copy(shop.join("node-2/node.key"), shop.join("node-1/node.key")).unwrap();
+    shell.run("bosingakd check --config shop/node-1/bosingakd.toml", 78, &["does not match"]).await;
+}
+
+#[tokio::test]
+async fn only_a_new_cluster_must_be_open_on_purpose() {
+    let (dir, mut ports) = (tempfile::tempdir().unwrap(), Ports::reserve().unwrap());
+    let (shell, first, second) = (Shell(dir.path()), three(&mut ports), three(&mut ports));
+    let serve = |port: u16| {
+        let settings = [
+            format!("listen.client=0.0.0.0:{port}"),
+            format!("listen.advertise_client=127.0.0.1:{port}"),
+            format!("listen.peers=127.0.0.1:{}", port + 1),
+            format!("listen.admin=127.0.0.1:{}", port + 2),
+        ];
+        format!("bosingakd serve --data {port} --set {}", settings.join(" --set "))
+    };
+    // A node that tried to open its port would report that it is taken.
+    let taken = std::net::TcpListener::bind(("127.0.0.1", first)).unwrap();
+    shell.run(&serve(first), 78, &["tls.mode", "api.keys_file", "bosingak setup"]).await;
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+    drop(taken);
+
+    let cluster = format!("bosingak --address 127.0.0.1:{first} cluster");
+    let (status, warnings) = (format!("{cluster} status"), ["warning: node 1: anybody may call", "node 1: no TLS"]);
+    let mut node = shell.serve(&(serve(first) + " --set tls.mode=off --set api.anonymous=true")).await;
+    shell.until(&status, &warnings).await;
+    node.kill().await.unwrap();
+    let _node = shell.serve(&serve(first)).await;
+    shell.until(&status, &warnings).await;
+
+    let program = binary::find("bosingakd").unwrap();
+    let installed = tempfile::tempdir_in(program.parent().unwrap()).unwrap();
+    fs::hard_link(program, installed.path().join("bosingakd")).unwrap();
+    let folder = installed.path().file_name().unwrap().display();
+    let _joiner = shell.serve(&format!("{folder}/{} --set node.id=2 --set cluster.join=true", serve(second))).await;
+    drop(installed);
+    shell
+        .run(
+            &format!("{cluster} add-node 2 --endpoint 127.0.0.1:{second} --peer-endpoint 127.0.0.1:{}", second + 1),
+            0,
+            &[],
+        )
+        .await;
+    shell.until(&status, &["nodes 1, 2: anybody may call", "node 2: bosingakd was replaced"]).await;
+}
+
+#[tokio::test]
+async fn a_trial_can_be_secure() {
+    let dir = tempfile::tempdir().unwrap();
+    let shell = Shell(dir.path());
+    let _nodes = shell.command("bosingakd dev --secure --nodes 1 --port 0 --data d").spawn().unwrap();
+    shell.until("bosingak --access d/secure/operator.access cluster status", &[]).await;
+    fs::write(dir.path().join("key"), "operator.guess").unwrap();
+    shell.run("bosingak --access d/secure/operator.access --api-key-file key cluster status", 7, &[]).await;
+}

@@ -1,0 +1,55 @@
+//! TLS for load runs, which have one cluster in a process.
+
+use std::io;
+use std::sync::OnceLock;
+use std::time::SystemTime;
+
+use hyper_util::rt::TokioIo;
+use tls::Connector;
+use tls::folder::{Folder, TLS_FILES};
+use tokio::net::TcpStream;
+use tonic::transport::{Channel, Endpoint, Uri};
+
+use crate::cluster::{Cluster, Options};
+use crate::{Error, Result};
+
+static CONNECTOR: OnceLock<Connector> = OnceLock::new();
+
+impl Cluster {
+    /// Like [`Self::start`], with nodes that accept only TLS. From now on every channel of this process uses TLS and trusts their CA.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::start`], and when this process has started such a cluster before.
+    pub async fn start_with_tls(options: Options) -> Result<Self> {
+        let settings = TLS_FILES.into_iter().chain([("tls.mode", "on")]);
+        let mut cluster =
+            Self::prepare(settings.fold(options, |options, (key, value)| options.with(key, &format!("{value:?}"))))?;
+        let connector = cluster.certify().map_err(|error| Error(error.to_string()))?;
+        CONNECTOR.set(connector).map_err(|_| Error::new("this process has a cluster with TLS already"))?;
+        for id in cluster.ids() {
+            cluster.spawn(id)?;
+        }
+        cluster.ready().await?;
+        Ok(cluster)
+    }
+
+    /// Puts certificates beside the configuration of each node.
+    fn certify(&self) -> Result<Connector, tls::Error> {
+        let mut folder = Folder::open(self.root(), SystemTime::now())?;
+        for node in self.nodes() {
+            folder.certify(node.id, &[node.client.ip().to_string()], false)?;
+        }
+        Connector::new(Some(folder.ca()), None)
+    }
+}
+
+pub(crate) fn connect_lazy(endpoint: &Endpoint) -> Channel {
+    let Some(connector) = CONNECTOR.get() else { return endpoint.connect_lazy() };
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |uri: Uri| async move {
+        let host = uri.host().unwrap_or_default();
+        let stream = TcpStream::connect((host, uri.port_u16().unwrap_or_default())).await?;
+        stream.set_nodelay(true)?;
+        io::Result::Ok(TokioIo::new(connector.connect(host, stream).await?))
+    }))
+}
