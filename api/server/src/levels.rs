@@ -70,6 +70,8 @@ impl CommonLevel {
 pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Partition>) {
     let me = node.id();
     loop {
+        let mut leaderships: Vec<_> = partitions.iter().map(|partition| partition.group().leadership()).collect();
+        leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
         let members: Vec<u64> = node.members().into_iter().map(|member| member.node).filter(|it| *it != me).collect();
         // Whoever is a member no more may come back with another build.
         levels.lock().retain(|known, _| members.contains(known));
@@ -99,7 +101,12 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
                 partition.set_common_level(status.leadership.term, levels.common(others));
             }
         }
-        tokio::time::sleep(ASK_EVERY).await;
+        // A new leader asks at once, so that a new cluster does not begin like one that is being upgraded.
+        let changes = leaderships.iter_mut().map(|leadership| Box::pin(leadership.changed()));
+        tokio::select! {
+        (Ok(()), ..) = futures::future::select_all(changes) => {}
+        () = tokio::time::sleep(ASK_EVERY) => {}
+        }
     }
 }
 
