@@ -65,6 +65,9 @@ pub const ORDER_UNKNOWN: u8 = 0x9c;
 /// (namespace, provider, outcome) → counter of payments of orders.
 pub const PAYMENT_OUTCOMES: u8 = 0x9d;
 
+/// (namespace, state) → counter of gifts whose sending ended in this state.
+pub const SEND_OUTCOMES: u8 = 0xa7;
+
 fn table(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
     key.push(tag);
@@ -338,6 +341,11 @@ pub fn place(namespace: &str, sale: &str, user: &str) -> Vec<u8> {
 /// An order whose payment is UNKNOWN.
 pub fn order_unknown(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
     pair(ORDER_UNKNOWN, namespace, sale, id)
+}
+
+/// How many gifts came into this state when they were sent.
+pub fn send_outcomes(namespace: &str, state: &str) -> Vec<u8> {
+    named(SEND_OUTCOMES, namespace, state.as_bytes())
 }
 
 /// How many payments of orders had this outcome.

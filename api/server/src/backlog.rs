@@ -55,10 +55,7 @@ impl Backlog {
     ) -> Backlog {
         let mut backlog = Backlog::default();
         for lane in status.lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE) {
-            let first = match lane.waiting {
-                None if lane.unread && lane.held == 0 => unread(lane),
-                first => first,
-            };
+            let first = first_waiting(lane, &unread);
             backlog.held += lane.held;
             backlog.ready += lane.ready;
             let due = |position: Position| now.since(position.due);
@@ -75,14 +72,29 @@ impl Backlog {
 
     /// Of a partition whose rows can be asked.
     pub fn of_partition(partition: &Partition, status: &dispatcher::Status, now: Timestamp) -> Backlog {
-        Backlog::of(status, now, |lane| {
-            let end = Position { due: Timestamp::MAX, ..Position::MIN };
-            let found =
-                partition.read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, ROWS, usize::MAX));
-            // A partition that is being opened has nothing to say.
-            Some(found.ok()?.rows.first()?.position)
-        })
+        Backlog::of(status, now, |lane| first_unread(partition, lane))
     }
+}
+
+/// By how much the oldest waiting trigger of a lane has missed its target.
+pub fn past_target(partition: &Partition, standing: &Standing, lane: &LaneStatus, now: Timestamp) -> Delay {
+    let first =
+        first_waiting(lane, |lane| first_unread(partition, lane)).filter(|_| *lane.namespace != *canary::NAMESPACE);
+    first.map_or(Delay::ZERO, |first| standing.targets.missed_by(lane.lane.topic(), first.due, now))
+}
+
+fn first_waiting(lane: &LaneStatus, unread: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
+    match lane.waiting {
+        None if lane.unread && lane.held == 0 => unread(lane),
+        first => first,
+    }
+}
+
+fn first_unread(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
+    let end = Position { due: Timestamp::MAX, ..Position::MIN };
+    let found = partition.read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, ROWS, usize::MAX));
+    // A partition that is being opened has nothing to say.
+    Some(found.ok()?.rows.first()?.position)
 }
 
 #[cfg(test)]

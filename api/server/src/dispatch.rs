@@ -33,6 +33,7 @@ use crate::leader_clock::LeaderClock;
 use crate::machine::{Adapter, Rows};
 use crate::proposer::Proposer;
 use crate::rows::Source;
+use crate::work::target::Targets;
 use inputs::{Decided, Deciding, Inputs};
 pub use outbox::{Outbox, Unread, outbox};
 
@@ -82,6 +83,8 @@ pub struct Standing {
     pub status: Status,
     /// Of what it has handed out.
     pub lateness: Lateness,
+    /// How late the work of each topic may be.
+    pub targets: Targets,
 }
 
 /// What sessions and calls tell the dispatcher.
@@ -220,6 +223,7 @@ struct Runner {
     calls_made: u64,
     known: std::collections::HashSet<TopicId>,
     lateness: Lateness,
+    targets: Targets,
     actions: Vec<Action>,
 }
 
@@ -246,6 +250,7 @@ impl Runner {
             calls_made: 0,
             known: Default::default(),
             lateness: Lateness::default(),
+            targets: Targets::default(),
             actions: Vec::new(),
         }
     }
@@ -389,6 +394,7 @@ impl Runner {
                 } else {
                     crate::metrics::delivered(now, &deliveries);
                     self.lateness.add(now, &deliveries);
+                    crate::metrics::targets(self.context.partition, self.targets.count(&deliveries, now));
                 }
                 self.send(session, Outbound::Deliveries(deliveries));
             }
@@ -476,7 +482,11 @@ impl Runner {
                 self.dispatcher.report(now, Origin::Call(self.calls_made), &executor, outcomes);
             }
             Event::Status(reply) => {
-                let _ = reply.send(Standing { status: self.dispatcher.status(now), lateness: self.lateness.clone() });
+                let _ = reply.send(Standing {
+                    status: self.dispatcher.status(now),
+                    lateness: self.lateness.clone(),
+                    targets: self.targets.clone(),
+                });
             }
             Event::Holds { rows, reply } => {
                 let held = rows.into_iter().map(|(lane, position)| self.dispatcher.holds(lane, position));
@@ -494,6 +504,11 @@ impl Runner {
             for effect in &effects {
                 match effect {
                     Effect::LaneChanged { lane } => changed.push(lane.topic()),
+                    Effect::Inserted { lane, .. } if lane.class() == Class::Dead => {
+                        if let Some(topic) = self.context.feed.topics().get(lane.topic().0 as usize) {
+                            crate::alerts::dead_letter(topic);
+                        }
+                    }
                     Effect::Inserted { lane, .. } if !self.known.contains(&lane.topic()) => {
                         changed.push(lane.topic());
                     }
@@ -526,6 +541,7 @@ impl Runner {
         let Some(topic) = read::topic(&rows, id)? else { return Ok(()) };
         let now = self.now();
         self.known.insert(id);
+        self.targets.set(&topic, now.time, self.context.late_bound);
         let settings = topic.settings_in_force();
         self.dispatcher
             .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });

@@ -60,6 +60,12 @@ pub enum Error {
     /// The caller does not know how a gift waits for an account. Somebody who does may ask next.
     #[error("no channel takes the gift until an account at a provider is mended")]
     WaitsForAccount,
+    /// Work can be skipped only while it is paused.
+    #[error("topic {topic} is not paused: run `bosingak topic pause {topic}` first")]
+    NotPaused {
+        /// Its name.
+        topic: String,
+    },
     /// This node lacks an option that the call needs.
     #[error("{what} is not set on this node")]
     NotConfigured {
@@ -198,6 +204,7 @@ impl Error {
             | Error::Forbidden { .. }
             | Error::NotConfigured { .. }
             | Error::WaitsForAccount
+            | Error::NotPaused { .. }
             | Error::NoSuchTopic { .. }
             | Error::StaleCursor
             | Error::ClockNotVirtual

@@ -3,8 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use scheduler::Topics;
-use scheduler::forecast::{Grid, Part};
-use scheduler::lane::{Class, LaneId, Position, TopicId};
+use scheduler::lane::{Class, LaneId, Position};
 use scheduler::machine::{Applied, Machine};
 use scheduler::read;
 use scheduler::record::Topic;
@@ -238,16 +237,15 @@ impl Feed {
         inner.wheel.by_hour(now, |lane| Some(lane.topic()) != own)
     }
 
-    /// This partition's share of a forecast, the topics by their numbers here, and the rows it was taken from. `None`
+    /// What `read` takes from the wheel, the topics by their numbers here, and the rows it was taken from. `None`
     /// while entries are being applied: the rows may be ahead of the wheel.
-    pub fn forecast(
+    pub fn with_wheel<T>(
         &self,
         store: &raft::Store,
-        grid: Grid,
-        topic: Option<TopicId>,
-    ) -> Option<(Part, Arc<Vec<Topic>>, raft::Snapshot)> {
+        read: impl Fn(&Wheel) -> T,
+    ) -> Option<(T, Arc<Vec<Topic>>, raft::Snapshot)> {
         let inner = self.lock();
-        (!inner.applying).then(|| (inner.wheel.forecast(grid, topic), inner.topics.clone(), store.snapshot()))
+        (!inner.applying).then(|| (read(&inner.wheel), inner.topics.clone(), store.snapshot()))
     }
 
     /// The topics of this partition.

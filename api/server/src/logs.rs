@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
 
+use crate::alerts::{LoggedErrors, report_panics};
 use crate::config::Config;
 
 /// Sends logs to standard error from now on, as the configuration says. As JSON every line begins with `cluster` and
@@ -21,10 +24,11 @@ pub fn start(config: &Config) -> anyhow::Result<()> {
     match config.log_json {
         true => {
             let lines = Lines { origin: origin(&config.cluster, config.node) };
-            builder.json().flatten_event(true).with_writer(lines).init();
+            builder.json().flatten_event(true).with_writer(lines).finish().with(LoggedErrors).init();
         }
-        false => builder.with_writer(io::stderr).init(),
+        false => builder.with_writer(io::stderr).finish().with(LoggedErrors).init(),
     }
+    report_panics();
     Ok(())
 }
 

@@ -95,6 +95,10 @@ pub const OVERDUE: &str = "bosingak_overdue_triggers";
 pub const OLDEST_OVERDUE: &str = "bosingak_oldest_overdue_seconds";
 /// Seconds by which the oldest is late that waits and is not held back on purpose, by `partition`.
 pub const OLDEST_WAITING: &str = "bosingak_oldest_waiting_seconds";
+/// Seconds by which the oldest waiting trigger has missed the target of its topic, by `partition`.
+pub const PAST_TARGET: &str = "bosingak_past_target_seconds";
+/// First attempts that were handed out, by `partition` and `result`: they met or missed the target of their topic.
+pub const TARGET_TRIGGERS: &str = "bosingak_target_triggers_total";
 /// Triggers that fired and wait to be handed out, as far as the dispatcher has read, by `partition` and `cause`.
 pub const WAITING: &str = "bosingak_waiting_triggers";
 /// How far another node's clock is ahead of this one's, by `peer`.
@@ -167,6 +171,7 @@ fn describe() {
     let counters = [
         (LATE, "Triggers first handed out, or completed, later than late.bound after their due time"),
         (LEASES_EXPIRED, "Leases that ran out, or were given up because their executor came back without them"),
+        (TARGET_TRIGGERS, "First attempts handed out within the target of their topic, or later"),
         (DELIVERIES, "Triggers handed out under a lease"),
         (REDELIVERIES, "Deliveries of second and later attempts"),
         (OUTCOMES, "Verdicts on outcomes that executors reported"),
@@ -203,6 +208,7 @@ fn describe() {
             OLDEST_WAITING,
             "Seconds by which the oldest trigger is late that waits to be handed out and is not held back on purpose",
         ),
+        (PAST_TARGET, "Seconds by which the oldest waiting trigger has missed the target of its topic"),
         (WAITING, "Triggers that fired and wait to be handed out, as far as the dispatcher has read, by cause"),
         (CLOCK_OFFSET, "How far another node's clock is ahead of this one's"),
         (CLOCK_HELD, "1 while replicated time is held"),
@@ -296,6 +302,13 @@ pub fn delivered(now: Timestamp, deliveries: &[Delivery]) {
     }
     if again > 0 {
         counter!(REDELIVERIES).increment(again);
+    }
+}
+
+/// So many triggers met the target of their topic, and so many missed it.
+pub fn targets(partition: u32, (met, missed): (u64, u64)) {
+    for (result, count) in [("met", met), ("missed", missed)] {
+        counter!(TARGET_TRIGGERS, "partition" => partition.to_string(), "result" => result).increment(count);
     }
 }
 

@@ -379,7 +379,8 @@ impl Server {
         until_closing(Box::pin(warnings::exchange(node.clone())));
         until_closing(Box::pin(figures(node.clone())));
         until_closing(Box::pin(guard_disk(node.clone())));
-        until_closing(Box::pin(services::topics::reconcile(node.clone())));
+        until_closing(Box::pin(crate::settings::reconcile(node.clone())));
+        until_closing(Box::pin(crate::alerts::run(services.clone())));
         serving.0.spawn(grpc::serve(services, listeners.client, metrics.clone(), serving.1.clone()));
         serving.0.spawn(admin::serve(node.clone(), listeners.admin, metrics, serving.1.clone()));
 
@@ -535,12 +536,19 @@ async fn figures(node: Node) {
             let number = partition.number();
             m::of_partition(m::PENDING, number, partition.feed().pending() as f64);
             m::of_partition(m::CLOCK_HELD, number, f64::from(u8::from(partition.clock_hold().is_some())));
-            let (mut executors, mut found) = (0, Backlog::default());
+            let (mut executors, mut found, mut past_target) = (0, Backlog::default(), None);
             // One that does not answer in time has no figures; the other partitions have theirs.
             if let Some(standing) = backlog::standing(partition).await {
                 let sessions = &standing.status.sessions;
                 executors = sessions.iter().filter(|session| !canary::is_session(session)).count();
-                found = Backlog::of_partition(partition, &standing.status, node.clock().wall());
+                let now = node.clock().wall();
+                found = Backlog::of_partition(partition, &standing.status, now);
+                past_target = standing
+                    .status
+                    .lanes
+                    .iter()
+                    .map(|lane| backlog::past_target(partition, &standing, lane, now))
+                    .max();
             }
             let seconds =
                 |delay: Option<scheduler::time::Delay>| delay.map_or(0.0, |delay| delay.as_millis() as f64 / 1_000.0);
@@ -548,6 +556,9 @@ async fn figures(node: Node) {
             m::of_partition(m::IN_FLIGHT, number, found.held as f64);
             m::of_partition(m::OVERDUE, number, (found.ready + found.held) as f64);
             m::waiting(number, &found.waiting);
+            m::of_partition(m::PAST_TARGET, number, seconds(past_target));
+            // There from the start, so that the first burst is an increase.
+            m::targets(number, (0, 0));
             m::of_partition(m::OLDEST_OVERDUE, number, seconds(found.oldest));
             m::of_partition(m::OLDEST_WAITING, number, seconds(found.oldest_waiting));
         }

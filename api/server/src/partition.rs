@@ -364,11 +364,19 @@ impl Partition {
         grid: Grid,
         topic: Option<TopicId>,
     ) -> Result<(Part, Arc<Vec<Topic>>, raft::Snapshot), Error> {
+        self.with_wheel(|wheel| wheel.forecast(grid, topic)).await
+    }
+
+    /// Reads the wheel, and returns the topics and rows of the same point of the log.
+    pub(crate) async fn with_wheel<T>(
+        &self,
+        read: impl Fn(&scheduler::wheel::Wheel) -> T,
+    ) -> Result<(T, Arc<Vec<Topic>>, raft::Snapshot), Error> {
         let mut progress = self.0.feed.progress();
         loop {
             progress.mark_unchanged();
             let store = self.0.group.store().ok_or_else(|| self.not_open())?;
-            if let Some(found) = self.0.feed.forecast(&store, grid, topic) {
+            if let Some(found) = self.0.feed.with_wheel(&store, &read) {
                 return Ok(found);
             }
             // Entries are being applied; their publication is close.

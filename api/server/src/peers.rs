@@ -1,5 +1,5 @@
 //! What nodes ask each other beside raft: what time it is, how their canaries are and whether they are drained, what their build knows, and
-//! to propose settings of a topic.
+//! to propose settings of a topic or a namespace.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
-use scheduler::command::{Kind, SetTopic};
+use scheduler::command::{SetNamespace, SetTopic};
 use scheduler::machine::FEATURE_LEVEL;
 use scheduler::time::{Delay, Timestamp};
 
 use crate::clock::Clock;
 use crate::machine::Adapter;
 use crate::partition::Partition;
+use crate::settings::Change;
 use crate::time_rules::Sample;
 use crate::warnings::Reports;
 
@@ -37,6 +38,8 @@ pub(crate) const ASK_REPORT: u8 = b'h';
 pub(crate) const ASK_LEVEL: u8 = b'l';
 /// Then the partition in four bytes and the command.
 const ASK_SET_TOPIC: u8 = b't';
+/// The same for a namespace.
+const ASK_SET_NAMESPACE: u8 = b'n';
 
 /// The nodes off which an operator took leadership, as this one did or was told; clones share it.
 #[derive(Clone, Debug, Default)]
@@ -94,18 +97,27 @@ impl Answerer {
         answer.into()
     }
 
-    fn set_topic(&self, request: &[u8]) -> Result<(), String> {
+    fn set<C: Message + Default>(&self, request: &[u8], change: fn(C) -> Change) -> Result<(), String> {
         let (partition, command) = request.split_first_chunk::<4>().ok_or("too short")?;
         let partition = self.partitions.get(u32::from_be_bytes(*partition) as usize).ok_or("no such partition")?;
-        let command = SetTopic::decode(command).map_err(|error| error.to_string())?;
+        let command = C::decode(command).map_err(|error| error.to_string())?;
         // Whoever asks sees in its own replica whether it was applied.
-        partition.proposer().propose_internal(Kind::SetTopic(command)).map(drop).map_err(|error| error.to_string())
+        change(command).propose(partition).map(drop).map_err(|error| error.to_string())
     }
 }
 
 /// Asks the leader of a partition to propose settings of a topic.
 pub fn set_topic(partition: u32, command: &SetTopic) -> Bytes {
-    let mut request = vec![ASK_SET_TOPIC];
+    proposal(ASK_SET_TOPIC, partition, command)
+}
+
+/// Asks the leader of a partition to propose settings of a namespace.
+pub fn set_namespace(partition: u32, command: &SetNamespace) -> Bytes {
+    proposal(ASK_SET_NAMESPACE, partition, command)
+}
+
+fn proposal(question: u8, partition: u32, command: &impl Message) -> Bytes {
+    let mut request = vec![question];
     request.extend(partition.to_be_bytes());
     request.extend(command.encode_to_vec());
     request.into()
@@ -117,7 +129,8 @@ impl raft::CallHandler for Answerer {
             Some((&ASK_CLOCK, _)) => Ok(self.standing()),
             Some((&ASK_REPORT, _)) => self.reports.answer(),
             Some((&ASK_LEVEL, _)) => Ok(FEATURE_LEVEL.to_be_bytes().to_vec().into()),
-            Some((&ASK_SET_TOPIC, rest)) => self.set_topic(rest).map(|()| Bytes::new()),
+            Some((&ASK_SET_TOPIC, rest)) => self.set(rest, Change::Topic).map(|()| Bytes::new()),
+            Some((&ASK_SET_NAMESPACE, rest)) => self.set(rest, Change::Namespace).map(|()| Bytes::new()),
             _ => Err(format!("unknown question of {} bytes", request.len())),
         }
     }

@@ -26,6 +26,8 @@ pub async fn page(node: &Node) -> String {
     forecast(&mut page, &led, node.clock().wall());
     dead_letters(&mut page, &led);
     capacity(&mut page, &led).await;
+    crate::work::figures(&mut page, node).await;
+    crate::gift::figures(&mut page, node);
     sale::figures(&mut page, &led);
     sale::attention(&mut page, &led);
     sale::payments(&mut page, &led);

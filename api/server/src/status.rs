@@ -187,7 +187,7 @@ pub fn rpc_status(error: Error) -> pb::Status {
         }
         Error::Forbidden { .. } => Reason::PermissionDenied,
         Error::NotConfigured { .. } => Reason::NotConfigured,
-        Error::WaitsForAccount => Reason::WrongState,
+        Error::WaitsForAccount | Error::NotPaused { .. } => Reason::WrongState,
         Error::NotLeader { partition, leader } => {
             details.metadata("partition", partition);
             if let Some(leader) = leader {
@@ -239,7 +239,10 @@ pub fn rpc_status(error: Error) -> pb::Status {
             Reason::ShuttingDown
         }
         Error::NoSuchCall { .. } => Reason::NoSuchCall,
-        Error::Internal(_) => Reason::Internal,
+        Error::Internal(_) => {
+            crate::alerts::raise("internal error", &message);
+            Reason::Internal
+        }
     };
     details.status(reason, message)
 }

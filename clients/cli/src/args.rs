@@ -14,6 +14,8 @@ use crate::{
 ///
 /// Exit codes: 0 done, 1 error, 2 wrong usage or a field the server refused, 3 not found, 4 conflict or wrong state,
 /// 5 done in part or unhealthy, 6 unavailable or too late, 7 denied.
+///
+/// Text shows times in UTC, or in the zone that BOSINGAK_TIME_ZONE names, such as Asia/Seoul. JSON is always in UTC.
 #[derive(Parser)]
 #[command(name = "bosingak", version, arg_required_else_help = true)]
 pub struct Args {
@@ -53,7 +55,11 @@ impl Global {
     /// Filter of the logs when the environment says nothing.
     pub fn quiet_logs(&self) -> &'static str {
         // Of an executor, that its trouble is over. The verifier would repeat the error of the command with every try.
-        if self.verbose { "info,client=debug,executor=debug" } else { "warn,executor::runtime=info,rustls_platform_verifier=off" }
+        if self.verbose {
+            "info,client=debug,executor=debug"
+        } else {
+            "warn,executor::runtime=info,rustls_platform_verifier=off"
+        }
     }
 }
 
@@ -69,6 +75,15 @@ pub enum Command {
     /// Handlers that triggers are for, and their limits.
     #[command(subcommand, visible_alias = "topics")]
     Topic(topic::Verb),
+    /// Tenants: pauses all their work.
+    #[command(subcommand, visible_alias = "namespaces")]
+    Namespace(crate::namespace::Verb),
+    /// Cancels, shifts or skips all triggers that match a filter, after a preview.
+    #[command(subcommand)]
+    Bulk(crate::bulk::Verb),
+    /// What the cluster tells its operators.
+    #[command(subcommand)]
+    Alert(crate::alert::Verb),
     /// How many triggers are due when.
     Forecast(forecast::Options),
     /// Nodes, partitions, leaders.

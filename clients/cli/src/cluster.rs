@@ -6,6 +6,7 @@ use proto::admin::v1::{
     StatusResponse, TransferLeaderRequest,
 };
 
+use crate::backlog;
 use crate::confirm::Confirm;
 use crate::context::Context;
 use crate::failure::{Failure, PARTIAL};
@@ -130,12 +131,21 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     let status = context.client.cluster_status().await?;
     let troubles = troubles(&status);
     let code = if troubles.is_empty() { 0 } else { PARTIAL };
+    // Waiting work leaves the exit code alone: scripts ask for the health of the servers.
+    let work = backlog::of_cluster(&context.client).await;
     if context.out.is_json() {
-        context.out.message(&status)?;
+        let mut value = json::value(&status)?;
+        value["work"] = work.iter().map(backlog::Finding::to_json).collect();
+        context.out.json(&value)?;
         return Ok(code);
     }
     let out = &mut context.out;
-    let health = if troubles.is_empty() { "all is well".to_owned() } else { out.alarming(&troubles) };
+    let well = if work.iter().all(|one| one.command.is_empty()) {
+        "all is well"
+    } else {
+        "the nodes are well, but work needs attention"
+    };
+    let health = if troubles.is_empty() { well.to_owned() } else { out.alarming(&troubles) };
     let (cluster, node, version) = (clean(&status.cluster), status.node, clean(&status.version));
     out.line(&format!("cluster {cluster}: {health} (as node {node} sees it, version {version})"))?;
     for alarm in &status.alarms {
@@ -144,6 +154,9 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     }
     for warning in &status.warnings {
         out.line(&format!("warning: {}", clean(warning)))?;
+    }
+    for finding in &work {
+        finding.print(out)?;
     }
     out.line("")?;
     out.table(&nodes(&status))?;

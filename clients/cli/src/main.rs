@@ -1,7 +1,10 @@
 //! `bosingak`: the command line. Speaks the public protocol and links no storage.
 
+mod alert;
 mod api_key;
 mod args;
+mod backlog;
+mod bulk;
 mod clock;
 mod cluster;
 mod confirm;
@@ -17,8 +20,10 @@ mod gift;
 mod json;
 mod moment;
 mod money;
+mod namespace;
 mod notification;
 mod output;
+mod pause;
 mod payment;
 mod product;
 mod sale;
@@ -76,6 +81,7 @@ fn main() -> ExitCode {
 
 async fn run(args: Args) -> Result<u8, Failure> {
     let mut out = Output::new(args.global.output);
+    moment::read_zone(out.is_json())?;
     match args.command {
         Command::Completion { shell } => {
             let mut script = Vec::new();
@@ -117,6 +123,9 @@ async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
         Command::Trigger(verb) => trigger::run(context, verb).await,
         Command::DeadLetter(verb) => dead_letter::run(context, verb).await,
         Command::Topic(verb) => topic::run(context, verb).await,
+        Command::Namespace(verb) => namespace::run(context, verb).await,
+        Command::Bulk(verb) => bulk::run(context, verb).await,
+        Command::Alert(verb) => alert::run(context, verb).await,
         Command::Forecast(options) => forecast::run(context, options).await,
         Command::Cluster(verb) => cluster::run(context, verb).await,
         Command::Executor(verb) => executor::run(context, *verb).await,

@@ -1,12 +1,36 @@
 //! Moments as people read them.
 
+use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
 
 use prost_types::Timestamp;
 
 use crate::duration;
+use crate::failure::Failure;
 
-/// RFC 3339 in UTC, with milliseconds only where there are any.
+const ZONE_VARIABLE: &str = "BOSINGAK_TIME_ZONE";
+
+/// The zone of text output, unless that is UTC.
+static ZONE: OnceLock<jiff::tz::TimeZone> = OnceLock::new();
+
+/// Takes the zone of text output from the environment. JSON stays in UTC.
+pub fn read_zone(is_json: bool) -> Result<(), Failure> {
+    let name = input::text::plain(&std::env::var(ZONE_VARIABLE).unwrap_or_default());
+    if !name.is_empty() && !is_json {
+        let unknown = || {
+            Failure::usage(
+                ZONE_VARIABLE,
+                format!("no time zone is called {name:?}"),
+                format!("{ZONE_VARIABLE}=Asia/Seoul"),
+            )
+        };
+        let zone = input::time::zone(&name).ok_or_else(unknown)?;
+        ZONE.get_or_init(|| zone);
+    }
+    Ok(())
+}
+
+/// RFC 3339 in UTC or the chosen zone, with milliseconds only where there are any.
 pub fn show(moment: Option<Timestamp>) -> String {
     let Some(moment) = moment.and_then(|moment| SystemTime::try_from(moment).ok()) else {
         return String::new();
@@ -14,7 +38,11 @@ pub fn show(moment: Option<Timestamp>) -> String {
     let Ok(moment) = jiff::Timestamp::try_from(moment) else {
         return String::new();
     };
-    if moment.subsec_nanosecond() == 0 { moment.to_string() } else { format!("{moment:.3}") }
+    let digits = if moment.subsec_nanosecond() == 0 { 0 } else { 3 };
+    match ZONE.get() {
+        Some(zone) => format!("{:.digits$}", moment.display_with_offset(zone.to_offset(moment))),
+        None => format!("{moment:.digits$}"),
+    }
 }
 
 /// How far from now, by this machine's clock: `in 3d 4h`, `5s ago`.
@@ -52,6 +80,9 @@ pub fn korean(moment: Option<Timestamp>) -> String {
 
 /// As [`both`], and in Korean time.
 pub fn with_korean(moment: Option<Timestamp>) -> String {
+    if ZONE.get().is_some() {
+        return both(moment);
+    }
     moment.map(|_| format!("{} = {}", both(moment), korean(moment))).unwrap_or_default()
 }
 

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use proto::v1::{
-    GetTopicRequest, ListTopicsRequest, PauseTopicRequest, ResumeTopicRequest, RetryPolicy, Topic, TopicLimits,
-    UpdateTopicRequest,
+    GetTopicRequest, ListTopicsRequest, PauseDeliveryRequest, PauseTopicRequest, ResumeTopicRequest, RetryPolicy,
+    SetTopicTargetRequest, Topic, TopicLimits, UpdateTopicRequest,
 };
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::Format;
+use crate::output::{Format, remark};
+use crate::pause::{self, Stopped};
 use crate::table::{Table, clean};
 use crate::{duration, json};
 
@@ -27,10 +28,12 @@ pub enum Verb {
     },
     /// Creates or changes a topic; what is left out keeps its value.
     Update(Box<Update>),
-    /// Stops firing. What falls due waits and can still be cancelled.
+    /// Stops handing out its work, also what has fired. What falls due waits and can still be cancelled.
     Pause {
         /// Which.
         name: String,
+        #[command(flatten)]
+        options: pause::Options,
     },
     /// Fires again, what fell due meanwhile first.
     Resume {
@@ -71,6 +74,9 @@ pub struct Update {
     /// How long an ended trigger can be read: 1s to 400d.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     retention: Option<Duration>,
+    /// How late its work may be handed out before alerts count it; 0s is the default.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    target: Option<Duration>,
     /// Only if this is still its version.
     #[arg(long, default_value_t = 0, value_name = "VERSION")]
     expected: u64,
@@ -81,20 +87,54 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let topic = match verb {
         Verb::List => return list(context).await,
         Verb::Get { name } => client.get_topic(GetTopicRequest { name, ..Default::default() }).await?,
-        Verb::Update(update) => client.update_topic(update.request()).await?,
-        Verb::Pause { name } => client.pause_topic(PauseTopicRequest { name, ..Default::default() }).await?,
+        Verb::Update(update) => {
+            let target = update.target.map(duration::proto);
+            let topic = client.update_topic(update.request()).await?;
+            let request = SetTopicTargetRequest { name: topic.name.clone(), target, ..Default::default() };
+            if target.is_some() { client.send(request).await?.topic.unwrap_or_default() } else { topic }
+        }
+        Verb::Pause { name, options } => return stop(context, name, options).await,
         Verb::Resume { name } => client.resume_topic(ResumeTopicRequest { name, ..Default::default() }).await?,
     };
     if context.out.is_json() {
         context.out.message(&topic)?;
     } else {
-        for (name, text) in detail(&topic) {
-            if !text.is_empty() {
-                context.out.line(&format!("{name:<16} {text}"))?;
-            }
-        }
+        show(context, &topic)?;
     }
     Ok(0)
+}
+
+fn show(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
+    let mut rows = detail(topic).into_iter().filter(|(_, text)| !text.is_empty());
+    rows.try_for_each(|(name, text)| context.out.line(&format!("{name:<16} {text}")))
+}
+
+async fn stop(context: &mut Context, name: String, options: pause::Options) -> Result<u8, Failure> {
+    let request = PauseDeliveryRequest { name: name.clone(), reason: options.reason, ..Default::default() };
+    let (topic, mut stopped) = match context.client.send(request).await {
+        Ok(answer) => (
+            answer.topic.unwrap_or_default(),
+            Stopped { outstanding: Some(answer.outstanding), unconfirmed: answer.unconfirmed },
+        ),
+        Err(error) if pause::is_too_new(&error) => {
+            let topic = context.client.pause_topic(PauseTopicRequest { name, ..Default::default() }).await?;
+            (topic, Stopped { outstanding: None, unconfirmed: Vec::new() })
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if topic.counts == Some(Default::default()) {
+        remark(
+            context.out.format,
+            "this topic has no triggers; check its name and -n NAMESPACE with `bosingak topic list`",
+        );
+    }
+    if options.wait {
+        stopped.wait(context, &topic.namespace, &topic.name).await?;
+    }
+    if !context.out.is_json() {
+        show(context, &topic)?;
+    }
+    stopped.tell(context, &topic)
 }
 
 impl Update {
@@ -139,8 +179,8 @@ async fn list(context: &mut Context) -> Result<u8, Failure> {
         let counts = topic.counts.unwrap_or_default();
         let limits = topic.limits.unwrap_or_default();
         table.row([
-            topic.name,
-            if topic.paused { "PAUSED".to_owned() } else { "RUNNING".to_owned() },
+            topic.name.clone(),
+            state(&topic),
             counts.scheduled.to_string(),
             counts.fired.to_string(),
             counts.retrying.to_string(),
@@ -152,6 +192,10 @@ async fn list(context: &mut Context) -> Result<u8, Failure> {
     }
     context.out.table(&table)?;
     Ok(0)
+}
+
+fn state(topic: &Topic) -> String {
+    if topic.paused || topic.pause.is_some() { "PAUSED" } else { "RUNNING" }.to_owned()
 }
 
 fn length(length: Option<prost_types::Duration>) -> String {
@@ -176,9 +220,11 @@ fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
     let mut rows = vec![
         ("NAME", clean(&topic.name)),
         ("NAMESPACE", clean(&topic.namespace)),
-        ("STATE", if topic.paused { "PAUSED".to_owned() } else { "RUNNING".to_owned() }),
+        ("STATE", state(topic)),
+        ("PAUSE", topic.pause.as_ref().map(pause::describe).unwrap_or_default()),
         ("VERSION", topic.version.to_string()),
         ("LEASE", length(limits.lease)),
+        ("TARGET", length(topic.target)),
         ("RETENTION", length(limits.retention)),
         ("RATE", per_second(limits.rate_per_second)),
         ("MAX CONCURRENCY", concurrency(limits.max_concurrency.unwrap_or(0), topic.max_concurrency_in_force)),

@@ -99,6 +99,18 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("topic get", &["gift"], 0, "/limits/ratePerSecond"),
     ("topic update", &["gift", "--lease", "1m", "--rate", "5", "--max-attempts", "3"], 0, "/limits/lease"),
     ("topic pause", &["gift"], 0, "/paused"),
+    // A node of the first release does not tell what executors hold.
+    ("topic pause", &["released"], 5, "/paused"),
+    ("topic pause", &["leaderless", "--wait"], 5, "/unconfirmed/0"),
+    ("namespace list", &[], 0, "/namespaces/0/pause/reason"),
+    ("namespace pause", &["*", "--reason", "provider down", "--wait"], 0, "/outstanding"),
+    ("namespace resume", &["shop"], 0, "/name"),
+    ("bulk cancel", &["--topic", "gift", "--dry-run"], 0, "/token"),
+    ("bulk shift", &["-30m", "--due-to", "2027-02-14", "--yes"], 0, "/changed"),
+    ("bulk skip", &["-l", "a=b", "--token", "t"], 0, "/outstanding"),
+    ("trigger explain", &["x"], 0, "/findings/1/command"),
+    ("gift summary", &["--due", "내일"], 0, "/sent"),
+    ("alert test", &["--timeout", "1s"], 5, "/state"),
     ("topic resume", &["gift"], 0, "/version"),
     ("forecast", &["--step", "1m", "--span", "1h"], 0, "/cells/0/topics/0/count"),
     // There is an alarm.

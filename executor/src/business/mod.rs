@@ -9,12 +9,14 @@
 //! | `gift.send` | `SendWork` | [`SendGift`] | `Sent`, `SendLater`, `SendUnknown` |
 //! | `gift.find` | `SendWork` | [`FindGift`] | `SendFound` |
 //! | `notify.kakao`, `.sms`, `.email`, `.push`, `.operator` | `Notice` | [`Notify`] | `Told` |
+//! | `operator.alert`, with `notify.operator` and Slack | JSON with a `text` | [`SendAlert`] | nothing |
 //!
 //! A report goes with the completion of its trigger and is applied in the same step, or both are refused and the trigger is delivered
 //! again. Handlers keep nothing between deliveries: whatever one of them knows, the next one on another machine can find out.
 //!
 //! Set up by hand with [`Services`], or from a file with [`config::Config`] (`bosingak-executor --gift FILE`).
 
+mod alert;
 pub mod config;
 mod confirm;
 mod find;
@@ -35,6 +37,7 @@ use std::time::Duration;
 
 use client::Client;
 
+pub use alert::SendAlert;
 pub use confirm::ConfirmPayment;
 pub use find::FindGift;
 pub use messengers::Messengers;
@@ -106,6 +109,10 @@ impl Services {
             "gift.send" => builder.handler(topic, SendGift::new(client, messengers, templates, settle)),
             "gift.find" => builder.handler(topic, FindGift::new(client, messengers, settle)),
             topic if MESSAGE_TOPICS.contains(&topic) => {
+                let builder = match SendAlert::new(&messengers).filter(|_| topic == "notify.operator") {
+                    Some(alerts) => builder.handler("operator.alert", alerts),
+                    None => builder,
+                };
                 builder.handler(topic, Notify::new(client, messengers, templates, operators, settle))
             }
             _ => builder,

@@ -170,3 +170,22 @@ async fn news_of_a_gift_whose_link_is_void_is_no_news() {
     assert!(retry(world.tell(&unknown, 1).await).1.ends_with("not 99"));
     world.close().await;
 }
+
+#[tokio::test]
+async fn an_alert_arrives_once_after_slack_was_busy() {
+    let world = World::open().await;
+    let handler = executor::business::SendAlert::new(&world.services.messengers).unwrap();
+    let send = |payload: &'static str| {
+        let facts = proto::v1::Delivery { id: "alert-1".into(), payload: payload.into(), ..Default::default() };
+        handler.handle(executor::Delivery::from_proto(facts))
+    };
+    world.switch(Switch::new(slack::NAME, Mode::Fail(Failure::new(429, "rate_limited"))).reach(Reach::Next(2))).await;
+    let alert = r#"{"text": "node 2 is unreachable"}"#;
+    retry(send(alert).await);
+    retry(send(alert).await);
+    assert_eq!(send(alert).await, Outcome::Success);
+    let [received] = world.inbox(OPERATORS).try_into().unwrap();
+    assert!(format!("{received:?}").contains("node 2 is unreachable"));
+    assert!(failure(send("plain").await).contains("expected JSON with a text"));
+    world.close().await;
+}

@@ -206,6 +206,7 @@ fn has_arrived(
     sending.begun = None;
     sending.sent = Some(attempt);
     go(cx, gift, State::Sent, &format!("sent by {}", channel.name()))?;
+    super::outcomes::count(cx, State::Sent)?;
     ledger::post(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
     settle_attention(cx, gift)?;
     lifetime::plan_next(cx, gift, 0)?;
@@ -281,6 +282,7 @@ pub(crate) fn send_unknown(cx: &mut Context<'_, '_, '_, '_>, command: SendUnknow
 /// Nobody knows whether it was sent: the provider is asked, then a human.
 fn lose_sight(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     go(cx, gift, State::SendUnknown, "it may have been sent")?;
+    super::outcomes::count(cx, State::SendUnknown)?;
     let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
     let due = cx.now().after(FIND_AFTER);
     triggers::plan(
@@ -343,6 +345,7 @@ fn fail(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, why: &str) -> Result<
         gift.trouble = why.to_owned();
     }
     go(cx, gift, State::Failed, why)?;
+    super::outcomes::count(cx, State::Failed)?;
     if let Some((link, code)) = gift.draw.as_ref().and_then(super::Draw::whole) {
         let (link, code) = (keys::link(cx.namespace(), &link.hash), keys::code(cx.namespace(), &code.hash));
         cx.delete(&link)?;

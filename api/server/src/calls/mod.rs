@@ -115,6 +115,9 @@ fn decoded<R: Request>(message: Bytes) -> Result<R, Error> {
 /// The namespace that a request is about. What the request says of it stays as it is.
 fn namespace<R: Request>(message: &mut R) -> Result<String, Error> {
     let given = message.namespace().cloned().unwrap_or_default();
+    if given == scheduler::record::EVERY_NAMESPACE && R::CALL.service == "bosingak.v1.NamespaceService" {
+        return Ok(given);
+    }
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", given);
     v.finish(namespace)
@@ -162,7 +165,12 @@ impl Services {
         let channel = self.node.forwarder().channel(&leader)?;
         let request = call.passed_on(message.encode_to_vec().into());
         // Passing on is rare and its future is kilobytes: those who are answered here do not carry it.
-        let answer = Box::pin(grpc::pass_on(channel, R::CALL.path, request)).await?;
+        let answer = Box::pin(grpc::pass_on(channel, R::CALL.path, request)).await.map_err(|error| match error {
+            Error::Passed(status) if status.code() == tonic::Code::Unimplemented => {
+                Error::UpgradeUnfinished { partition: partition.number() }
+            }
+            error => error,
+        })?;
         let unreadable = |error| Error::Internal(format!("the leader's answer to {}: {error}", R::CALL.name));
         R::Response::decode(answer).map(Some).map_err(unreadable)
     }

@@ -153,6 +153,8 @@ pub struct Config {
     pub clock_behind: Duration,
     /// `canary.interval`; `None` is never.
     pub canary_interval: Option<Duration>,
+    /// `alerts.namespace`.
+    pub alerts_namespace: Option<String>,
     /// `late.bound`.
     pub late_bound: Duration,
     /// `shutdown.grace`.
@@ -305,6 +307,7 @@ impl Config {
             virtual_clock,
             clock_behind,
             canary_interval: Some(canary_interval).filter(|interval| !interval.is_zero()),
+            alerts_namespace: alerts_namespace(values)?,
             late_bound: values.duration("late.bound")?,
             shutdown_grace: values.duration("shutdown.grace")?,
             log_json: values.text("log.format")? == "json",
@@ -327,6 +330,16 @@ impl Config {
 
 fn path(values: &Values, key: &str) -> Result<Option<PathBuf>, Error> {
     Ok(Some(values.text(key)?).filter(|text| !text.is_empty()).map(PathBuf::from))
+}
+
+fn alerts_namespace(values: &Values) -> Result<Option<String>, Error> {
+    let name = values.text("alerts.namespace")?;
+    let mut v = crate::validate::Violations::new();
+    v.not_reserved_namespace("", &name);
+    v.namespace("", name.clone());
+    let refuse =
+        |_| values.refuse("alerts.namespace", "1 to 64 characters of [a-z0-9-] other than bosingak, or nothing".into());
+    v.finish(Some(name).filter(|name| !name.is_empty())).map_err(refuse)
 }
 
 fn link_base(values: &Values) -> Result<String, Error> {

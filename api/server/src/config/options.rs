@@ -362,6 +362,12 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "alerts.namespace",
+        meaning: "namespace in which errors, alarms and dead letters become triggers of operator.alert; empty: no alerts",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
         key: "late.bound",
         meaning: "a trigger handed out, or completed, later than this after its due time counts as late, with the cause",
         kind: Kind::Duration(10, 3_600 * SECOND),

@@ -28,6 +28,8 @@ pub fn topic(namespace: String, name: String, settings: &TopicSettings, version:
         paused: settings.paused,
         version,
         counts: None,
+        pause: None,
+        target: None,
         max_concurrency_in_force: super::concurrency_in_force(settings, partitions),
     }
 }

@@ -10,7 +10,10 @@ mod people;
 mod receive;
 mod reserve;
 mod results;
+mod summary;
 mod watch;
+
+pub(crate) use summary::{figures, refused};
 
 use futures::Stream;
 use proto::gift::v1;

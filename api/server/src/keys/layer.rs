@@ -89,9 +89,9 @@ impl Gate {
             crate::metrics::called_without_key();
             return Ok(Caller::Anonymous);
         }
-if head.extensions.get::<crate::secure::MissingCertificate>().is_some() {
-return Err(Error::Unauthenticated { why: "a client certificate is required: use an access file" });
-}
+        if head.extensions.get::<crate::secure::MissingCertificate>().is_some() {
+            return Err(Error::Unauthenticated { why: "a client certificate is required: use an access file" });
+        }
         let caller = node.keys().caller(shown)?;
         match &caller {
             Caller::Node(_) => {

@@ -9,6 +9,7 @@ pub mod executor;
 pub mod forecast;
 mod health;
 pub mod list;
+mod namespaces;
 pub mod poll;
 mod relay;
 pub mod scheduler;
@@ -34,6 +35,8 @@ pub struct Services {
     pub(crate) sales: Arc<sale::Memory>,
     /// Held while a topic is read and changed in partition 0.
     topic_change: Arc<tokio::sync::Mutex<()>>,
+    /// Bulk calls that run here.
+    pub(crate) bulk: crate::bulk::Slots,
 }
 
 /// A stream of answers.
@@ -42,7 +45,7 @@ pub type Answers<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Sta
 impl Services {
     /// The services of this node.
     pub fn new(node: Node) -> Services {
-        Services { node, sales: Arc::default(), topic_change: Arc::default() }
+        Services { node, sales: Arc::default(), topic_change: Arc::default(), bulk: Default::default() }
     }
 
     /// Answers a unary gRPC call.
@@ -80,7 +83,7 @@ impl Services {
 /// What is known about a call beside its message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call {
-    forwarded: bool,
+    pub(crate) forwarded: bool,
     key_id: &'static str,
     given: Duration,
     until: Instant,

@@ -1,13 +1,12 @@
 //! TopicService: settings of topics, the same in every partition.
 //!
 //! Partition 0 decides about a change and gives it a version; then every partition applies it, and only then is it
-//! acknowledged. [`reconcile`] brings a change to partitions that did not hear of it when it was made.
+//! acknowledged. `settings::reconcile` brings a change to partitions that did not hear of it when it was made.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use proto::v1;
-use scheduler::command::{Kind, SetTopic, TopicSettings};
+use scheduler::command::{SetTopic, TopicSettings};
 use scheduler::read;
 use scheduler::record::{self, Topic};
 use scheduler::reply::{Refusal, Reply};
@@ -16,20 +15,17 @@ use super::Services;
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
-use crate::node::Node;
-use crate::partition::Partition;
+use crate::settings::Change;
 use crate::validate::Violations;
+use crate::work::{pause, target};
 
-/// How often a change is offered again to a partition that has not applied it.
-const OFFER_EVERY: Duration = Duration::from_millis(100);
-/// How often the leader of partition 0 looks for partitions that missed a change.
-const RECONCILE_EVERY: Duration = Duration::from_secs(2);
+/// The longest target: a day.
+const TARGET_MS_MAX: u64 = 86_400_000;
 
 impl Lead<v1::GetTopicRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::GetTopicRequest) -> Result<v1::GetTopicResponse, Error> {
         check(at.namespace, &message.name)?;
-        let stored = self.stored(at.namespace, &message.name).await?;
-        Ok(v1::GetTopicResponse { topic: Some(self.shown(at.namespace, &message.name, stored)?) })
+        Ok(v1::GetTopicResponse { topic: Some(self.topic(at.namespace, &message.name).await?) })
     }
 }
 
@@ -62,14 +58,38 @@ impl Lead<v1::UpdateTopicRequest> for Services {
 
 impl Lead<v1::PauseTopicRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::PauseTopicRequest) -> Result<v1::PauseTopicResponse, Error> {
-        let pause = |before: &TopicSettings| Ok(TopicSettings { paused: true, ..before.clone() });
-        Ok(v1::PauseTopicResponse { topic: Some(self.change(at, &message.name, 0, pause).await?) })
+        let request = v1::PauseDeliveryRequest { name: message.name, ..Default::default() };
+        let change = self.pause(at, &request).await?;
+        // This answer cannot name partitions, so it waits for all of them.
+        change.spread(&self.node).await;
+        self.confirm_pause(at, &request.name, &change).await;
+        Ok(v1::PauseTopicResponse { topic: Some(self.topic(at.namespace, &request.name).await?) })
+    }
+}
+
+impl Lead<v1::PauseDeliveryRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::PauseDeliveryRequest) -> Result<v1::PauseDeliveryResponse, Error> {
+        let change = self.pause(at, &message).await?;
+        let (outstanding, unconfirmed) = self.confirm_pause(at, &message.name, &change).await;
+        let topic = Some(self.topic(at.namespace, &message.name).await?);
+        Ok(v1::PauseDeliveryResponse { topic, outstanding, unconfirmed })
+    }
+}
+
+impl Lead<v1::SetTopicTargetRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::SetTopicTargetRequest) -> Result<v1::SetTopicTargetResponse, Error> {
+        let mut v = Violations::new();
+        let target =
+            convert::delay_of(&mut v, "target", &message.target.unwrap_or_default(), convert::Range(0, TARGET_MS_MAX));
+        let target_ms = v.finish(target.as_millis())?;
+        let change = |before: &TopicSettings| Ok(TopicSettings { target_ms, ..before.clone() });
+        Ok(v1::SetTopicTargetResponse { topic: Some(self.change(at, &message.name, 0, change).await?) })
     }
 }
 
 impl Lead<v1::ResumeTopicRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::ResumeTopicRequest) -> Result<v1::ResumeTopicResponse, Error> {
-        let resume = |before: &TopicSettings| Ok(TopicSettings { paused: false, ..before.clone() });
+        let resume = |before: &TopicSettings| Ok(TopicSettings { paused: false, pause: None, ..before.clone() });
         Ok(v1::ResumeTopicResponse { topic: Some(self.change(at, &message.name, 0, resume).await?) })
     }
 }
@@ -80,6 +100,21 @@ impl Services {
         self.node.partition(0)?.read(|rows| read::find_topic(rows, namespace, name)).await
     }
 
+    async fn topic(&self, namespace: &str, name: &str) -> Result<v1::Topic, Error> {
+        self.shown(namespace, name, self.stored(namespace, name).await?)
+    }
+
+    /// Pauses a topic in partition 0.
+    async fn pause(&self, at: At<'_>, message: &v1::PauseDeliveryRequest) -> Result<Change, Error> {
+        // While an upgrade is unfinished, apply would drop the reason.
+        let is_kept = at.partition.writes_at() >= scheduler::upgrade::LEVEL_CORRECTED;
+        let pause = |before: &TopicSettings| {
+            let pause = pause::noted(at, &message.reason, before.pause.clone())?;
+            Ok(TopicSettings { paused: true, pause: is_kept.then_some(pause), ..before.clone() })
+        };
+        self.decide_change(at, &message.name, 0, pause).await
+    }
+
     /// Changes a topic in partition 0, then everywhere; answers when every partition has applied it.
     async fn change(
         &self,
@@ -88,11 +123,23 @@ impl Services {
         expected_version: u64,
         change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
     ) -> Result<v1::Topic, Error> {
+        self.decide_change(at, name, expected_version, change).await?.spread(&self.node).await;
+        self.topic(at.namespace, name).await
+    }
+
+    /// Changes a topic in partition 0.
+    async fn decide_change(
+        &self,
+        at: At<'_>,
+        name: &str,
+        expected_version: u64,
+        change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
+    ) -> Result<Change, Error> {
         let At { partition: meta, namespace, call } = at;
         check(namespace, name)?;
         // The loop is still needed: the change of a call that was given up may be under way.
         let turn = self.topic_change.lock().await;
-        let (version, settings) = loop {
+        let decided = loop {
             let stored = self.stored(namespace, name).await?;
             let found = stored.as_ref().map_or(0, |topic| topic.version);
             if expected_version != 0 && expected_version != found {
@@ -100,12 +147,13 @@ impl Services {
                 return Err(Error::Refused { partition: 0, refusal });
             }
             let settings = change(&stored.map_or_else(record::default_settings, |topic| topic.settings))?;
-            let command = set_topic(namespace, name, found + 1, &settings, meta, &self.node);
-            match self.decide(meta, Kind::SetTopic(command.clone())).await {
+            let settings = Some(convert::share_of(&settings, 0, self.node.config().partitions));
+            let command = SetTopic { namespace: namespace.into(), topic: name.into(), version: found + 1, settings };
+            match Change::Topic(command.clone()).propose(meta)?.answer().await?.accepted(0) {
                 // An equal version is answered as done: whether it is ours shows in what is stored.
                 Ok(Reply::Done) => match self.stored(namespace, name).await? {
                     Some(topic) if topic.version == found + 1 && Some(&topic.settings) == command.settings.as_ref() => {
-                        break (found + 1, settings);
+                        break Change::Topic(command);
                     }
                     Some(topic) if topic.version > found + 1 && expected_version != 0 => {
                         return Err(Error::OutcomeUnknown {
@@ -124,12 +172,7 @@ impl Services {
             }
         };
         drop(turn);
-        let everywhere = self.node.partitions().iter().skip(1).map(|partition| {
-            bring(&self.node, partition, set_topic(namespace, name, version, &settings, partition, &self.node))
-        });
-        futures::future::join_all(everywhere).await;
-        let stored = self.stored(namespace, name).await?;
-        self.shown(namespace, name, stored)
+        Ok(decided)
     }
 
     /// A topic with its counts over all partitions, from this node's replicas.
@@ -140,8 +183,12 @@ impl Services {
             let found = partition.read_local(|rows| {
                 let Some(topic) = read::find_topic(rows, namespace, name)? else { return Ok(None) };
                 read::topic_counts(rows, topic.id).map(Some)
-            })?;
-            let Some(found) = found else { continue };
+            });
+            // A replica that is not open here must not hide that a pause has worked elsewhere.
+            if found.is_err() && stored.as_ref().is_some_and(Topic::is_paused) {
+                continue;
+            }
+            let Some(found) = found? else { continue };
             exists = true;
             counts.scheduled += found.scheduled;
             counts.fired += found.fired;
@@ -157,84 +204,9 @@ impl Services {
         let partitions = self.node.config().partitions;
         let mut topic = convert::topic(namespace.into(), name.into(), &settings, version, partitions);
         topic.counts = Some(counts);
+        topic.pause = self.node.partition(0)?.read_local(|rows| pause::of_topic(rows, namespace, name, &settings))?;
+        topic.target = Some(convert::delay(target::of(name, &settings, self.node.config().late_bound)));
         Ok(topic)
-    }
-}
-
-/// Offers a change to a partition until this node's replica of it shows that it was applied.
-async fn bring(node: &Node, partition: &Partition, command: SetTopic) {
-    let mut progress = partition.feed().progress();
-    loop {
-        progress.mark_unchanged();
-        if applied_version(partition, &command.namespace, &command.topic) >= command.version {
-            return;
-        }
-        offer(node, partition, &command).await;
-        let applied = async {
-            while applied_version(partition, &command.namespace, &command.topic) < command.version {
-                if progress.changed().await.is_err() {
-                    return;
-                }
-            }
-        };
-        let _ = tokio::time::timeout(OFFER_EVERY, applied).await;
-    }
-}
-
-/// Has the leader of a partition propose a change; whether it did shows in what is applied.
-async fn offer(node: &Node, partition: &Partition, command: &SetTopic) {
-    if partition.proposer().is_leading() {
-        if let Ok(awaited) = partition.proposer().propose_internal(Kind::SetTopic(command.clone())) {
-            let _ = awaited.answer().await;
-        }
-        return;
-    }
-    let leader = partition.group().leadership().borrow().leader.clone();
-    if let Some(leader) = leader {
-        let request = crate::peers::set_topic(partition.number(), command);
-        if let Err(error) = node.raft().call(leader.node, request, OFFER_EVERY * 5).await {
-            tracing::debug!(partition = partition.number(), %error, "the leader did not take a topic's settings");
-        }
-    }
-}
-
-fn applied_version(partition: &Partition, namespace: &str, name: &str) -> u64 {
-    let topics = partition.feed().topics();
-    topics.iter().find(|topic| topic.namespace == namespace && topic.name == name).map_or(0, |topic| topic.version)
-}
-
-fn set_topic(
-    namespace: &str,
-    name: &str,
-    version: u64,
-    settings: &TopicSettings,
-    partition: &Partition,
-    node: &Node,
-) -> SetTopic {
-    SetTopic {
-        namespace: namespace.into(),
-        topic: name.into(),
-        version,
-        settings: Some(convert::share_of(settings, partition.number(), node.config().partitions)),
-    }
-}
-
-/// While this node leads partition 0: brings settings to partitions that have older ones.
-pub async fn reconcile(node: Node) {
-    let mut turn = tokio::time::interval(RECONCILE_EVERY);
-    turn.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        turn.tick().await;
-        let Some(meta) = node.partitions().first().filter(|meta| meta.proposer().is_leading()) else { continue };
-        for topic in meta.feed().topics().iter().filter(|topic| topic.version > 0) {
-            for partition in node.partitions().iter().skip(1) {
-                if applied_version(partition, &topic.namespace, &topic.name) < topic.version {
-                    let settings = &topic.settings;
-                    let command = set_topic(&topic.namespace, &topic.name, topic.version, settings, partition, &node);
-                    offer(&node, partition, &command).await;
-                }
-            }
-        }
     }
 }
 

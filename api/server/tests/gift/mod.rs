@@ -7,3 +7,4 @@ mod refusals;
 mod shops;
 mod story;
 mod three_nodes;
+mod tonight;

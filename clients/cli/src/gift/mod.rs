@@ -4,6 +4,7 @@ mod people;
 mod redeem;
 mod reserve;
 mod show;
+mod summary;
 
 use clap::{Args, Subcommand};
 use futures::{Stream, TryStreamExt};
@@ -30,6 +31,12 @@ pub enum Verb {
         id: String,
         #[command(flatten)]
         sender: OfSender,
+    },
+    /// Counts the gifts of a day: due, waiting, sent, failed.
+    Summary {
+        /// The day in Korea on which they are sent: 2027-02-14, today, tomorrow or yesterday.
+        #[arg(long, value_name = "DAY", value_parser = day)]
+        due: jiff::civil::Date,
     },
     /// Lists gifts: all, or those of a sender, a shop or a day.
     List {
@@ -150,6 +157,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let gift = context.client.get_gift(request).await?;
             whole(context, &gift)
         }
+        Verb::Summary { due } => summary::run(context, due).await,
         // Nodes of the first release answer this too.
         Verb::List { sender: Some(sender_id), shop: None, day: None, limit } => {
             let request = ListGiftsRequest { sender_id, page_size: page(limit), ..Default::default() };
@@ -222,7 +230,14 @@ fn page(limit: usize) -> u32 {
 }
 
 fn day(text: &str) -> Result<jiff::civil::Date, &'static str> {
-    input::time::day(text).ok_or("expected a day such as 2027-02-14")
+    let today = jiff::tz::offset(9).to_datetime(jiff::Timestamp::now()).date();
+    let day = match text.trim() {
+        "yesterday" | "어제" => today.yesterday().ok(),
+        "today" | "오늘" => Some(today),
+        "tomorrow" | "내일" => today.tomorrow().ok(),
+        text => input::time::day(text),
+    };
+    day.ok_or("expected a day such as 2027-02-14")
 }
 
 async fn list(

@@ -1,7 +1,8 @@
 //! `bosingak trigger`: the pieces of work themselves.
 
 mod batch;
-mod list;
+mod explain;
+pub mod list;
 mod schedule;
 mod watch;
 
@@ -30,6 +31,11 @@ pub enum Verb {
     },
     /// Lists triggers in order of partition, topic, priority, due.
     List(list::Options),
+    /// Says why a trigger waits, and what helps.
+    Explain {
+        /// Which.
+        id: String,
+    },
     /// Cancels triggers that have not fired.
     Cancel(batch::CancelOptions),
     /// Moves a trigger that has not fired.
@@ -58,6 +64,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Schedule(options) => schedule::run(context, *options).await,
         Verb::Get { id } => get(context, id).await,
+        Verb::Explain { id } => explain::run(context, id).await,
         Verb::List(options) => list::run(context, options).await,
         Verb::Cancel(options) => batch::cancel(context, options).await,
         Verb::Reschedule { id, when, expected } => {

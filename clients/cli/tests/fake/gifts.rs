@@ -131,6 +131,10 @@ impl PaymentService for Fake {
 
 #[tonic::async_trait]
 impl GiftService for Fake {
+    async fn summarize_gifts(&self, _: Request<SummarizeGiftsRequest>) -> Answer<SummarizeGiftsResponse> {
+        ok(SummarizeGiftsResponse { sent: 3, ..Default::default() })
+    }
+
     async fn reserve(&self, request: Request<ReserveRequest>) -> Answer<ReserveResponse> {
         let given = request.into_inner();
         refused(&given.gift_id)?;

@@ -5,6 +5,7 @@ mod notifications;
 mod sales;
 pub mod shops;
 mod wallets;
+mod work;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -46,6 +47,9 @@ pub fn start() -> (SocketAddr, tokio::runtime::Runtime) {
             .add_service(SchedulerServiceServer::new(fake.clone()))
             .add_service(ExecutorServiceServer::new(fake.clone()))
             .add_service(TopicServiceServer::new(fake.clone()))
+            .add_service(proto::v1::namespace_service_server::NamespaceServiceServer::new(fake.clone()))
+            .add_service(proto::v1::bulk_service_server::BulkServiceServer::new(fake.clone()))
+            .add_service(proto::admin::v1::alert_service_server::AlertServiceServer::new(fake.clone()))
             .add_service(DeadLetterServiceServer::new(fake.clone()))
             .add_service(GiftServiceServer::new(fake.clone()))
             .add_service(ProductServiceServer::new(fake.clone()))
@@ -277,6 +281,18 @@ impl TopicService for Fake {
         let request = request.into_inner();
         let topic = Topic { limits: request.limits, ..topic(&request.name).unwrap_or_default() };
         ok(UpdateTopicResponse { topic: Some(topic) })
+    }
+
+    async fn pause_delivery(&self, request: Request<PauseDeliveryRequest>) -> Answer<PauseDeliveryResponse> {
+        let name = request.into_inner().name;
+        if name == "released" {
+            return Err(Status::unimplemented(""));
+        }
+        ok(PauseDeliveryResponse {
+            topic: topic(&name),
+            outstanding: 2,
+            unconfirmed: Vec::from_iter((name == "leaderless").then_some(1)),
+        })
     }
 
     async fn pause_topic(&self, request: Request<PauseTopicRequest>) -> Answer<PauseTopicResponse> {

@@ -19,5 +19,6 @@ mod pause;
 mod races;
 mod restart;
 mod setup;
+mod stop;
 mod top;
 mod upgrade;

@@ -1,0 +1,26 @@
+//! Counters of how the sending of gifts ended.
+
+use scheduler::domain::DomainError;
+use scheduler::overlay::decode_counter;
+use scheduler::store::{Read, StoreError};
+
+use super::State;
+use crate::context::Context;
+use crate::keys;
+
+pub(super) fn count(cx: &mut Context<'_, '_, '_, '_>, state: State) -> Result<(), DomainError> {
+    if cx.is_corrected() { cx.add(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
+}
+
+/// How many gifts of a namespace became SENT, FAILED or SEND_UNKNOWN when they were sent, since feature level 2.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn send_outcomes(rows: &dyn Read, namespace: &str) -> Result<Vec<(State, i64)>, StoreError> {
+    let read = |state: State| {
+        let value = rows.get(&keys::send_outcomes(namespace, state.name()))?;
+        Ok((state, value.map_or(0, |value| decode_counter(&value))))
+    };
+    [State::Sent, State::Failed, State::SendUnknown].into_iter().map(read).collect()
+}

@@ -1,0 +1,83 @@
+//! PreviewBulk: counts what a change would touch.
+
+use proto::v1;
+use scheduler::read::{self, ListQuery};
+use scheduler::reply::Outcome;
+
+use super::plan::{Plan, Verdict};
+use super::token::{Mark, Token};
+use crate::calls::Anywhere;
+use crate::convert;
+use crate::error::Error;
+use crate::services::{Call, Services};
+
+/// Triggers that a preview shows.
+const SAMPLES: usize = 20;
+
+impl Anywhere<v1::PreviewBulkRequest> for Services {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        mut message: v1::PreviewBulkRequest,
+        call: Call,
+    ) -> Result<v1::PreviewBulkResponse, Error> {
+        let plan = Plan::of(namespace, message.change.as_ref())?;
+        let (mut sum, reserve) = (v1::PreviewBulkResponse::default(), call.left() / 2);
+        loop {
+            let page = self.preview_page(&plan, &message, call).await?;
+            page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
+            sum.kept += page.kept;
+            sum.first.extend(page.first);
+            sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
+            sum.first.truncate(SAMPLES);
+            if page.next_page_token.is_empty() || call.forwarded || call.left() < reserve {
+                return Ok(v1::PreviewBulkResponse { next_page_token: page.next_page_token, token: page.token, ..sum });
+            }
+            message.page_token = page.next_page_token;
+        }
+    }
+}
+
+impl Services {
+    async fn preview_page(
+        &self,
+        plan: &Plan,
+        message: &v1::PreviewBulkRequest,
+        call: Call,
+    ) -> Result<v1::PreviewBulkResponse, Error> {
+        let mut at = Token::read("page_token", &message.page_token, plan)?;
+        let partition = self.node.partition(at.partition)?;
+        if let Some(answer) = self.elsewhere(partition, message, call).await? {
+            return Ok(answer);
+        }
+        let _slot = self.bulk.take()?;
+        let query = ListQuery { states: vec![Outcome::Scheduled, Outcome::Fired], ..plan.query.clone() };
+        let (status, page) =
+            partition.read(|rows| Ok((read::status(rows)?, read::list(rows, &query, at.cursor())?))).await?;
+        if at.marks.len() == at.partition as usize {
+            at.marks.push(Mark { index: status.applied, time: status.watermark_ms });
+        }
+        let mut answer = v1::PreviewBulkResponse::default();
+        for view in page.items {
+            match plan.judge(&view, &at.marks[at.partition as usize]) {
+                // One that fired while the preview ran is counted, because the change will count it as fired.
+                Verdict::Change | Verdict::Fired => {
+                    plan.check_paused(partition, &view)?;
+                    *answer.topics.entry(view.topic.clone()).or_default() += 1;
+                    answer.first.push(v1::BulkSample {
+                        id: view.id,
+                        topic: view.topic,
+                        due: Some(convert::moment(view.due)),
+                    });
+                }
+                Verdict::Keep => answer.kept += 1,
+                Verdict::Ignore => {}
+            }
+        }
+        answer.next_page_token = at.next(page.next, self.node.config().partitions);
+        if answer.next_page_token.is_empty() {
+            answer.token = Token { digest: at.digest, marks: at.marks, ..Token::default() }.text();
+        }
+        Ok(answer)
+    }
+}

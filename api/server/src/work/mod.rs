@@ -1,0 +1,9 @@
+//! Work as operators see it: what is due in each topic, whether it is on time, and whether a pause has stopped it.
+
+mod counts;
+mod figures;
+mod list;
+pub(crate) mod pause;
+pub mod target;
+
+pub(crate) use figures::figures;

@@ -1,0 +1,173 @@
+//! `bosingak bulk`: changes all triggers that match a filter, after a preview.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use proto::v1::{ApplyBulkRequest, ApplyBulkResponse, BulkAction, BulkChange, PreviewBulkRequest, PreviewBulkResponse};
+
+use crate::confirm::Confirm;
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::output::remark;
+use crate::table::{Table, clean};
+use crate::trigger::list::{Filter, label};
+use crate::{duration, moment};
+
+/// Triggers that a preview shows.
+const SAMPLES: usize = 20;
+
+/// What can be done with many triggers.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Cancels triggers that have not fired.
+    Cancel(Options),
+    /// Moves triggers that have not fired. To keep them from firing meanwhile, pause their topic first.
+    Shift {
+        /// How far, as in +30m or -1h.
+        #[arg(allow_hyphen_values = true, value_parser = signed)]
+        by: (bool, Duration),
+        #[command(flatten)]
+        options: Options,
+    },
+    /// Makes dead letters of what is due in paused topics. Gifts among them fail and are refunded.
+    Skip(Options),
+}
+
+#[derive(clap::Args)]
+pub struct Options {
+    /// Only triggers of this topic.
+    #[arg(long, required_unless_present_any = ["labels", "due_from", "due_to"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    topic: Option<String>,
+    /// Only triggers with this label; may be repeated.
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    labels: Vec<(String, String)>,
+    /// Only triggers due at or after this time.
+    #[arg(long, value_name = "TIME")]
+    due_from: Option<String>,
+    /// Only triggers due before this time.
+    #[arg(long, value_name = "TIME")]
+    due_to: Option<String>,
+    /// Shows the preview and its token, and changes nothing.
+    #[arg(long, conflicts_with = "token")]
+    dry_run: bool,
+    /// Changes what an earlier preview counted. Use it to finish a command that broke off: nothing is changed twice.
+    #[arg(long)]
+    token: Option<String>,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+/// Whether it is earlier, and by how much.
+fn signed(text: &str) -> Result<(bool, Duration), String> {
+    let text = input::text::plain(text);
+    Ok((text.starts_with('-'), duration::parse(text.strip_prefix(['+', '-']).unwrap_or(&text))?))
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let (action, doing, done, by, options) = match verb {
+        Verb::Cancel(options) => (BulkAction::Cancel, "cancelling", "cancelled", None, options),
+        Verb::Shift { by, options } => (BulkAction::Shift, "shifting", "shifted", Some(by), options),
+        Verb::Skip(options) => (BulkAction::Skip, "skipping", "skipped", None, options),
+    };
+    let Options { topic, labels, due_from, due_to, dry_run, token, confirm } = options;
+    let change = BulkChange {
+        action: action.into(),
+        filter: Some(Filter { topic, labels, due_from, due_to, states: Vec::new() }.to_proto()?),
+        by: by.map(|(_, by)| duration::proto(by)),
+        earlier: by.is_some_and(|(earlier, _)| earlier),
+    };
+    let (token, count) = match token {
+        Some(token) => (token, None),
+        None => {
+            let preview = preview(context, &change).await?;
+            let count: u64 = preview.topics.values().sum();
+            show(context, &preview, dry_run)?;
+            if dry_run {
+                return Ok(0);
+            }
+            if count > 0 {
+                confirm.ask(&format!("{doing} {count} triggers"))?;
+                remark(context.out.format, &format!("if this breaks off, repeat it with --token {}", preview.token));
+            }
+            (preview.token, Some(count))
+        }
+    };
+    let again = format!("unfinished, repeat it with --token {token}");
+    let sum = apply(context, change, token)
+        .await
+        .map_err(|failure| if count.is_some() { failure.about(&again) } else { failure })?;
+    if context.out.is_json() {
+        context.out.message(&sum)?;
+        return Ok(0);
+    }
+    let left = if action == BulkAction::Skip {
+        format!("{} are with executors", sum.outstanding)
+    } else {
+        format!("{} had fired", sum.fired)
+    };
+    let others = count.map(|count| {
+        format!(", {} were changed already", count.saturating_sub(sum.changed + sum.fired + sum.outstanding))
+    });
+    context.out.line(&format!("{} {done}, {left}{}", sum.changed, others.unwrap_or_default()))?;
+    Ok(0)
+}
+
+async fn preview(context: &Context, change: &BulkChange) -> Result<PreviewBulkResponse, Failure> {
+    let mut request = PreviewBulkRequest { change: Some(change.clone()), ..Default::default() };
+    let mut sum = PreviewBulkResponse::default();
+    loop {
+        let page = context.client.send(request.clone()).await?;
+        page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
+        sum.kept += page.kept;
+        sum.first.extend(page.first);
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
+            sum.first.truncate(SAMPLES);
+            return Ok(PreviewBulkResponse { token: page.token, ..sum });
+        }
+    }
+}
+
+fn show(context: &mut Context, preview: &PreviewBulkResponse, dry_run: bool) -> Result<(), Failure> {
+    let out = &mut context.out;
+    if out.is_json() {
+        return if dry_run { out.message(preview) } else { Ok(()) };
+    }
+    let mut table = Table::new(&["FIRST", "TOPIC", "DUE"]);
+    for sample in &preview.first {
+        table.row([sample.id.clone(), sample.topic.clone(), moment::show(sample.due)]);
+    }
+    match preview.topics.is_empty() {
+        true => out.line(&format!("nothing to change in namespace {}", context.namespace))?,
+        false => out.table(&table)?,
+    }
+    for (topic, count) in &preview.topics {
+        out.line(&format!("{count} triggers of {}", clean(topic)))?;
+    }
+    if preview.kept > 0 {
+        out.line(&format!(
+            "{} triggers of gifts and orders stay; to stop them, pause their topic and skip them when they are due",
+            preview.kept
+        ))?;
+    }
+    if dry_run {
+        out.line(&format!("nothing was changed; to change exactly these, use --token {}", clean(&preview.token)))?;
+    }
+    out.flush()
+}
+
+async fn apply(context: &Context, change: BulkChange, token: String) -> Result<ApplyBulkResponse, Failure> {
+    let mut request = ApplyBulkRequest { change: Some(change), token, ..Default::default() };
+    let mut sum = ApplyBulkResponse::default();
+    loop {
+        let page = context.client.send(request.clone()).await?;
+        sum.changed += page.changed;
+        sum.fired += page.fired;
+        sum.outstanding += page.outstanding;
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            return Ok(sum);
+        }
+    }
+}

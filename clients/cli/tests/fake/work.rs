@@ -1,0 +1,53 @@
+//! A paused namespace, bulk changes, and an alert that nobody delivers.
+
+use proto::admin::v1::alert_service_server::AlertService;
+use proto::admin::v1::{TestAlertRequest, TestAlertResponse};
+use proto::v1::*;
+use tonic::Request;
+
+use super::{Answer, Fake, ok};
+
+fn shop() -> Namespace {
+    let pause = Pause { reason: "down\u{1b}[31m".into(), namespace: "shop".into(), ..Pause::default() };
+    Namespace { name: "shop".into(), pause: Some(pause), topics: 1 }
+}
+
+#[tonic::async_trait]
+impl namespace_service_server::NamespaceService for Fake {
+    async fn pause_namespace(&self, _: Request<PauseNamespaceRequest>) -> Answer<PauseNamespaceResponse> {
+        ok(PauseNamespaceResponse { namespace: Some(shop()), outstanding: 1, ..Default::default() })
+    }
+
+    async fn resume_namespace(&self, _: Request<ResumeNamespaceRequest>) -> Answer<ResumeNamespaceResponse> {
+        ok(ResumeNamespaceResponse { namespace: Some(shop()) })
+    }
+
+    async fn list_namespaces(&self, _: Request<ListNamespacesRequest>) -> Answer<ListNamespacesResponse> {
+        ok(ListNamespacesResponse { namespaces: vec![shop()] })
+    }
+
+    async fn list_backlog(&self, _: Request<ListBacklogRequest>) -> Answer<ListBacklogResponse> {
+        ok(ListBacklogResponse {
+            topics: vec![TopicBacklog { stopped: true, pause: shop().pause, ..Default::default() }],
+            ..Default::default()
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl bulk_service_server::BulkService for Fake {
+    async fn preview_bulk(&self, _: Request<PreviewBulkRequest>) -> Answer<PreviewBulkResponse> {
+        ok(PreviewBulkResponse { topics: [("gift".into(), 2)].into(), token: "t".into(), ..Default::default() })
+    }
+
+    async fn apply_bulk(&self, _: Request<ApplyBulkRequest>) -> Answer<ApplyBulkResponse> {
+        ok(ApplyBulkResponse { changed: 2, ..Default::default() })
+    }
+}
+
+#[tonic::async_trait]
+impl AlertService for Fake {
+    async fn test_alert(&self, _: Request<TestAlertRequest>) -> Answer<TestAlertResponse> {
+        ok(TestAlertResponse { namespace: "default".into(), id: "x".into() })
+    }
+}

@@ -1,0 +1,147 @@
+//! An operator stops wrong work by command line: pauses, bulk changes, and what explains them. The cases share a cluster.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use e2e::{PATIENCE, Scene, in_ms};
+use harness::cluster::Options;
+use harness::worker::{Act, Setup, Worker};
+use harness::{caller, record, wait};
+use proto::v1;
+use serde_json::Value;
+
+use crate::cli;
+
+async fn json(scene: &Scene, line: &str) -> Value {
+    cli::json(scene, &line.split(' ').collect::<Vec<_>>()).await
+}
+
+async fn expect(scene: &Scene, line: &str, code: i32, words: &[&str]) {
+    let said = cli::bosingak(scene, &line.split(' ').collect::<Vec<_>>()).await;
+    let text = said.out + &said.error;
+    assert!(said.code == code && words.iter().all(|word| text.contains(word)), "{line}: exit {}\n{text}", said.code);
+}
+
+async fn until_said(scene: &Scene, line: &str, words: &str) {
+    wait::until(words, PATIENCE, || async {
+        let said = cli::bosingak(scene, &line.split(' ').collect::<Vec<_>>()).await;
+        if said.out.contains(words) { Ok(()) } else { Err(said.out + &said.error) }
+    })
+    .await
+    .unwrap();
+}
+
+fn number(value: &Value) -> u64 {
+    value.as_str().unwrap().parse().unwrap()
+}
+
+async fn schedule(scene: &Scene, topic: &str, numbers: std::ops::Range<i64>, due_ms: impl Fn(i64) -> i64) {
+    let all: Vec<_> =
+        numbers.map(|number| record::request(format!("{topic}-{number}"), topic, due_ms(number))).collect();
+    for items in all.chunks(1_000) {
+        let call = |channel| async move {
+            caller::scheduler(channel).batch_schedule(v1::BatchScheduleRequest { items: items.to_vec() }).await
+        };
+        wait::until("a batch", PATIENCE, || async {
+            let answer = format!("{:?}", scene.caller.call(call).await.unwrap());
+            if answer.contains("Error(") { Err(answer) } else { Ok(()) }
+        })
+        .await
+        .unwrap();
+    }
+}
+
+fn delivered(scene: &Scene) -> BTreeSet<String> {
+    scene.recorder.look(|history| history.deliveries.iter().map(|one| one.trigger.id.to_string()).collect())
+}
+
+#[tokio::test]
+async fn an_operator_stops_wrong_work() {
+    let mut scene = Scene::with(Options::default().with("alerts.namespace", "\"default\"")).await.unwrap();
+    until_said(&scene, "topic update burst --target 1m", "TARGET").await;
+    a_burst_is_paused_and_skipped(&scene).await;
+    only_what_was_previewed_is_changed_and_only_once(&mut scene).await;
+    pauses_survive_a_restart_and_work_on_a_full_disk(&mut scene).await;
+}
+
+async fn a_burst_is_paused_and_skipped(scene: &Scene) {
+    schedule(scene, "burst", 0..10_000, |_| in_ms(0) / 1_000 * 1_000).await;
+    expect(scene, "cluster status", 0, &["default/burst: 10000 due, and no executor", "executor run --topic burst"])
+        .await;
+    expect(scene, "trigger explain burst-7", 0, &["has been due since", "no executor is connected"]).await;
+    // It completes 500, then holds what it gets: the pause finds the burst half done on any machine.
+    let seen = AtomicU64::new(0);
+    let script = Arc::new(
+        move |_: &v1::Delivery| if seen.fetch_add(1, Ordering::Relaxed) < 500 { Act::Succeed } else { Act::Hold },
+    );
+    json(scene, "topic update burst --lease 10m").await;
+    let worker = Worker::start(Setup { max_in_flight: 25, ..scene.setup("e1", "burst", script) }).await.unwrap();
+    scene
+        .until("500 completions", PATIENCE, |history| {
+            history.completions.len() >= 500 && history.deliveries.len() > 500
+        })
+        .await
+        .unwrap();
+    expect(scene, "bulk skip --topic burst --yes", 4, &["WRONG_STATE", "topic pause burst"]).await;
+
+    let outstanding = number(&json(scene, "topic pause burst --reason wrong").await["outstanding"]);
+    assert!(outstanding > 0);
+    // Without the pause this one would get the rest.
+    let _idle = scene.worker("e2", "burst", |_| Act::Succeed).await.unwrap();
+    expect(scene, "trigger explain burst-9999", 0, &["is paused since", ": wrong", "topic resume burst"]).await;
+    let skipped = json(scene, "bulk skip --topic burst --yes").await;
+    assert_eq!((number(&skipped["changed"]), number(&skipped["outstanding"])), (9_500 - outstanding, outstanding));
+    delivered(scene).iter().for_each(|id| worker.finish(id, Act::Succeed));
+    assert_eq!(number(&json(scene, "topic pause burst --wait").await["outstanding"]), 0);
+    let counts = &json(scene, "topic resume burst").await["counts"];
+    let counts = ["completedTotal", "deadLettered", "fired"].map(|name| number(&counts[name]));
+    assert_eq!(counts, [500 + outstanding, 9_500 - outstanding, 0]);
+    assert_eq!(delivered(scene).len() as u64, 500 + outstanding);
+    until_said(scene, "trigger list --topic operator.alert -o json", "burst is a dead letter").await;
+}
+
+async fn only_what_was_previewed_is_changed_and_only_once(scene: &mut Scene) {
+    let start = in_ms(86_400_000) / 1_000 * 1_000;
+    let at = |ms| jiff::Timestamp::from_millisecond(start + ms).unwrap();
+    // The last is at the end of the window, and so outside.
+    schedule(scene, "window", 0..1_001, |number| start + number * 300).await;
+    let shift = format!("bulk shift +1m --due-from {} --due-to {}", at(0), at(300_000));
+    let preview = json(scene, &format!("{shift} --dry-run")).await;
+    assert_eq!((number(&preview["topics"]["window"]), &preview["first"][19]["id"]), (1_000, &"window-19".into()));
+    schedule(scene, "later", 0..3, |_| start).await;
+    let token = format!("--token {}", preview["token"].as_str().unwrap());
+    expect(scene, &format!("bulk cancel --topic window {token}"), 2, &["the same filter and change"]).await;
+    assert_eq!(number(&json(scene, &format!("{shift} {token}")).await["changed"]), 1_000);
+    let leader = scene.cluster.busiest_leader().await.unwrap();
+    scene.cluster.kill(leader).unwrap();
+    assert_eq!(number(&json(scene, &format!("{shift} {token} --timeout 25s")).await["changed"]), 0);
+    for (id, due) in [("window-0", 60_000), ("window-990", 357_000), ("window-1000", 300_000), ("later-0", 0)] {
+        assert_eq!(json(scene, &format!("trigger get {id}")).await["due"], at(due).to_string(), "{id}");
+    }
+    let token = json(scene, "bulk cancel --topic later --dry-run").await["token"].as_str().unwrap().to_owned();
+    schedule(scene, "later", 3..5, |_| start).await;
+    json(scene, "topic pause window").await;
+    expect(scene, &format!("bulk cancel --topic later --token {token}"), 0, &["3 cancelled, 0 had fired"]).await;
+}
+
+async fn pauses_survive_a_restart_and_work_on_a_full_disk(scene: &mut Scene) {
+    let pause = json(scene, "namespace pause * --reason outage").await["pause"].clone();
+    schedule(scene, "new", 0..1, |_| in_ms(0)).await;
+    let alerts = scene.worker("e3", "operator.alert", |_| Act::Succeed).await.unwrap();
+    expect(scene, "alert test", 0, &["delivered by e3"]).await;
+    drop(alerts);
+    scene.cluster.kill_all().unwrap();
+    for node in 1..=3 {
+        scene.cluster.spawn_set(node, &[("storage.free_space_min", "\"1024GiB\"")]).unwrap();
+    }
+    scene.cluster.ready().await.unwrap();
+    assert_eq!(json(scene, "namespace list").await["namespaces"][0]["pause"], pause);
+    assert_eq!(json(scene, "trigger get new-0").await["state"], "TRIGGER_STATE_SCHEDULED");
+    until_said(scene, "cluster status", "1 due, paused with all namespaces").await;
+    until_said(scene, "cluster status", "writes are refused").await;
+    expect(scene, "topic pause later --timeout 20s", 0, &["PAUSED"]).await;
+    json(scene, "namespace resume *").await;
+    assert_eq!(json(scene, "trigger get new-0").await["state"], "TRIGGER_STATE_FIRED");
+    assert_eq!(json(scene, "topic get window").await["paused"], true);
+}
