@@ -81,6 +81,9 @@ pub struct Arguments {
     /// What a unit costs in flash-sale, in won. Orders are paid then, and one payment in ten is declined.
     #[arg(long, default_value_t = 0)]
     pub price: u64,
+    /// flash-sale, coupon-rush: all users sign up first, and place their orders with their session tokens.
+    #[arg(long)]
+    pub user_tokens: bool,
     /// Sales: measures `echo` and `schedule` first, for --seconds each, and reports rates as ratios to theirs.
     #[arg(long)]
     pub compare: bool,

@@ -64,6 +64,14 @@ pub const WALLET_TOTAL: u8 = 0x9b;
 pub const ORDER_UNKNOWN: u8 = 0x9c;
 /// (namespace, provider, outcome) → counter of payments of orders.
 pub const PAYMENT_OUTCOMES: u8 = 0x9d;
+/// (namespace, user) → user, with its sessions.
+pub const USER: u8 = 0x9e;
+/// (namespace, keyed hash of the login) → user id.
+pub const LOGIN: u8 = 0x9f;
+/// (due, user), for all namespaces → erased user whose gifts are still to be overwritten.
+pub const ERASURE: u8 = 0xa0;
+/// (time, number), for all namespaces → entry of the audit log.
+pub const AUDIT: u8 = 0xa1;
 
 /// (namespace, state) → counter of gifts whose sending ended in this state.
 pub const SEND_OUTCOMES: u8 = 0xa7;
@@ -351,6 +359,26 @@ pub fn send_outcomes(namespace: &str, state: &str) -> Vec<u8> {
 /// How many payments of orders had this outcome.
 pub fn payment_outcomes(namespace: &str, provider: &str, outcome: &str) -> Vec<u8> {
     pair(PAYMENT_OUTCOMES, namespace, provider, outcome)
+}
+
+/// A user.
+pub fn user(namespace: &str, id: &str) -> Vec<u8> {
+    named(USER, namespace, id.as_bytes())
+}
+
+/// The user who has a login.
+pub fn login(namespace: &str, hash: &[u8]) -> Vec<u8> {
+    named(LOGIN, namespace, hash)
+}
+
+/// An erasure that is due at this time.
+pub fn erasure(due: u64, user: &str) -> Vec<u8> {
+    [&[ERASURE][..], &due.to_be_bytes(), user.as_bytes()].concat()
+}
+
+/// An entry of the audit log.
+pub fn audit(time: u64, number: u64) -> Vec<u8> {
+    [&[AUDIT][..], &time.to_be_bytes(), &number.to_be_bytes()].concat()
 }
 
 /// A wallet.

@@ -5,6 +5,7 @@
 //! cannot come apart. Like the scheduler this is a calculation: no asynchrony, I/O, clock, randomness or hash-map order.
 //! Whatever has to be drawn or looked up (codes, links, local times) is drawn before proposing and travels in the command.
 
+pub mod audit;
 pub mod command;
 pub mod gift;
 pub mod gifticon;
@@ -23,6 +24,7 @@ pub mod shop;
 pub mod stored;
 pub mod subject;
 pub mod triggers;
+pub mod users;
 pub mod wallet;
 
 mod business;

@@ -45,6 +45,11 @@ impl Party {
         self.channels(&[Channel::Push, Channel::Kakao, Channel::Sms, Channel::Email])
     }
 
+    /// Without the name and the addresses.
+    pub(crate) fn erased(&self) -> Party {
+        Party { id: self.id.clone(), zone: self.zone.clone(), language: self.language.clone(), ..Party::default() }
+    }
+
     fn channels(&self, order: &[Channel]) -> Vec<Channel> {
         let reaches = |channel: &Channel| match channel {
             // A message to a phone number of Korea reaches the Kakao account with that number.

@@ -20,11 +20,7 @@ impl Services {
         let command = Proposed::Business(Wrapped { namespace: namespace.to_owned(), body: encode(kind) });
         let number = partition.number();
         let answer = partition.proposer().propose(command)?.answer().await?.accepted(number);
-        match answer.map_err(refused)? {
-            Answer::Business(body) => Reply::decode(body)
-                .map_err(|error| Error::Internal(format!("the reply of a domain cannot be read: {error}"))),
-            other => Err(Error::Internal(format!("a business command was answered {other:?}"))),
-        }
+        reply_of(answer)
     }
 }
 
@@ -40,8 +36,34 @@ impl Services {
             return Err(Error::UpgradeUnfinished { partition: partition.number() });
         }
         let reply = self.business(partition, namespace, Kind::Own(Own::of::<B>(&command))).await?;
-        reply.own::<B>().map_err(|error| Error::Internal(format!("the reply of a domain cannot be read: {error}")))
+        reply.own::<B>().map_err(unreadable)
     }
+
+    /// As [`own`](Self::own), for small commands that must not wait for room on the disk: an audit entry, the end of a session.
+    pub(crate) async fn own_despite_disk<B: Business>(
+        &self,
+        partition: &Partition,
+        namespace: &str,
+        command: B::Command,
+    ) -> Result<Answered<B::Answer>, Error> {
+        if partition.writes_at() < B::LEVEL {
+            return Err(Error::UpgradeUnfinished { partition: partition.number() });
+        }
+        let command = Wrapped { namespace: namespace.to_owned(), body: encode(Kind::Own(Own::of::<B>(&command))) };
+        let answer = partition.proposer().propose_internal(Proposed::Business(command))?.answer().await?;
+        reply_of(answer.accepted(partition.number()))?.own::<B>().map_err(unreadable)
+    }
+}
+
+fn reply_of(answer: Result<Answer, Error>) -> Result<Reply, Error> {
+    match answer.map_err(refused)? {
+        Answer::Business(body) => Reply::decode(body).map_err(unreadable),
+        other => Err(Error::Internal(format!("a business command was answered {other:?}"))),
+    }
+}
+
+fn unreadable(error: prost::DecodeError) -> Error {
+    Error::Internal(format!("the reply of a domain cannot be read: {error}"))
 }
 
 /// The bytes of a command.

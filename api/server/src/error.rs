@@ -57,6 +57,12 @@ pub enum Error {
         /// What the caller is limited to.
         why: String,
     },
+    /// The login had too many wrong passwords. This one was not looked at.
+    #[error("too many wrong passwords: this login gets one try every 10 s")]
+    TooManyTries {
+        /// When the next try is taken.
+        retry_after: Duration,
+    },
     /// The caller does not know how a gift waits for an account. Somebody who does may ask next.
     #[error("no channel takes the gift until an account at a provider is mended")]
     WaitsForAccount,
@@ -186,6 +192,7 @@ impl Error {
             Error::NotLeader { .. }
             | Error::NoQuorum { .. }
             | Error::Overloaded { .. }
+            | Error::TooManyTries { .. }
             | Error::DiskLow { .. }
             | Error::OutcomeUnknown { .. }
             | Error::ClockHeld { .. }

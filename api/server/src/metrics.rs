@@ -75,6 +75,8 @@ pub const CALLS: &str = "bosingak_calls_total";
 pub const CALL_SECONDS: &str = "bosingak_call_seconds";
 /// Calls passed on to the leader's node.
 pub const FORWARDED: &str = "bosingak_calls_forwarded_total";
+/// Passwords that were hashed, to store or to compare them.
+pub const PASSWORD_HASHES: &str = "bosingak_password_hashes_total";
 /// Calls that `api.anonymous` let in, on a node with a keys file.
 pub const CALLS_WITHOUT_KEY: &str = "bosingak_calls_without_key_total";
 /// Attempts of shops' terminals to redeem a code, by `result`: right, wrong_code, wrong_secret, locked.
@@ -184,6 +186,7 @@ fn describe() {
         (WHEEL_DRIFT, "Recounts that found another number than the wheel had"),
         (CALLS, "Answered calls"),
         (FORWARDED, "Calls passed on to the leader's node"),
+        (PASSWORD_HASHES, "Passwords that were hashed"),
         (CALLS_WITHOUT_KEY, "Calls without an API key that api.anonymous let in"),
         (TERMINAL_ATTEMPTS, "Attempts of shops' terminals to redeem a code, by result"),
         (TERMINALS_LOCKED, "Terminals of shops that were locked"),
@@ -234,6 +237,7 @@ fn start_at_zero() {
         GIVEN_UP,
         WHEEL_DRIFT,
         FORWARDED,
+        PASSWORD_HASHES,
         CALLS_WITHOUT_KEY,
         TERMINALS_LOCKED,
     ] {
@@ -366,6 +370,11 @@ pub fn called(method: &'static str, code: tonic::Code, took: Duration) {
 /// A call was passed on.
 pub fn forwarded() {
     counter!(FORWARDED).increment(1);
+}
+
+/// A password is hashed.
+pub fn password_hashed() {
+    counter!(PASSWORD_HASHES).increment(1);
 }
 
 /// `api.anonymous` let a call in.

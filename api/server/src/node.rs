@@ -370,6 +370,7 @@ impl Server {
         for partition in node.partitions() {
             until_closing(Box::pin(partition.clone().run()));
             until_closing(Box::pin(remote::run(services.clone(), partition.clone())));
+            until_closing(Box::pin(crate::users::run(services.clone(), partition.clone())));
         }
         let (raft, clock) = (node.raft().clone(), node.clock().clone());
         until_closing(Box::pin(peers::ask(raft, clock, node.partitions().to_vec(), node.drained().clone())));

@@ -101,6 +101,8 @@ reasons! {
     TerminalNotAuthenticated = "TERMINAL_NOT_AUTHENTICATED", Unauthenticated;
     /// The terminal was wrong ten times within an hour; RetryInfo says when it may try again.
     TerminalLocked = "TERMINAL_LOCKED", ResourceExhausted;
+    /// The login had ten wrong passwords within 15 minutes; RetryInfo says when it may try again.
+    TooManyTries = "TOO_MANY_TRIES", ResourceExhausted;
     /// There is no such method, path or page, or it does not take this verb.
     NoSuchCall = "NO_SUCH_CALL", Unimplemented;
     /// Nodes of an older release do not know this yet: it works once all nodes are upgraded.
@@ -186,6 +188,10 @@ pub fn rpc_status(error: Error) -> pb::Status {
             Reason::PermissionDenied
         }
         Error::Forbidden { .. } => Reason::PermissionDenied,
+        Error::TooManyTries { retry_after } => {
+            details.retry_after(retry_after);
+            Reason::TooManyTries
+        }
         Error::NotConfigured { .. } => Reason::NotConfigured,
         Error::WaitsForAccount | Error::NotPaused { .. } => Reason::WrongState,
         Error::NotLeader { partition, leader } => {
@@ -518,6 +524,7 @@ mod tests {
                 "PERMISSION_DENIED",
                 "TERMINAL_NOT_AUTHENTICATED",
                 "TERMINAL_LOCKED",
+                "TOO_MANY_TRIES",
                 "NO_SUCH_CALL",
                 "UPGRADE_UNFINISHED",
                 "NOT_OPEN",

@@ -124,6 +124,12 @@ pub enum Command {
     /// Prepaid money of users.
     #[command(subcommand, visible_alias = "wallets")]
     Wallet(crate::wallet::Verb),
+    /// Users and their sessions.
+    #[command(subcommand, visible_alias = "users")]
+    User(crate::user::Verb),
+    /// The audit log: who did what.
+    #[command(subcommand)]
+    Audit(crate::audit::Verb),
     /// The virtual clock of a development server.
     #[command(subcommand)]
     Clock(clock::Verb),
@@ -157,6 +163,7 @@ impl Command {
                 "`bosingak sale list`, `bosingak line join SALE --user ID`",
                 "`bosingak line get SALE --user ID`",
             )),
+            Command::User(_) => Some(("a login or a user id", "`bosingak user get LOGIN`")),
             Command::Wallet(_) => Some(("`bosingak wallet get USER`", "`bosingak wallet get USER`")),
             Command::Voucher(_) => Some(("the code as it was printed", "`bosingak voucher get`")),
             // The gift is new: what is not there is the product.

@@ -71,6 +71,14 @@ impl Failure {
         self
     }
 
+    /// Without advice about API keys, for a call that is refused because of a user.
+    pub fn of_login(mut self) -> Self {
+        if matches!(self.reason, Some(Reason::Unauthenticated | Reason::PermissionDenied)) {
+            self.hint = Some("`bosingak user get LOGIN`".to_owned());
+        }
+        self
+    }
+
     /// Says what it is about.
     pub fn about(mut self, what: &str) -> Self {
         self.message = format!("{what}: {}", self.message);
@@ -209,7 +217,7 @@ fn hint(error: &Error) -> Option<&'static str> {
             Some("`bosingak shop unlock-terminal SHOP TERMINAL`, once it is known who was guessing")
         }
         Reason::Unauthenticated => Some("--api-key-file FILE, or BOSINGAK_API_KEY_FILE; with TLS --access FILE"),
-        Reason::PermissionDenied => Some("a key with another role"),
+        Reason::PermissionDenied => Some("a key with another role, or for this namespace and topic"),
         // The message says what there is to say.
         _ => None,
     }

@@ -3,6 +3,7 @@
 mod alert;
 mod api_key;
 mod args;
+mod audit;
 mod backlog;
 mod bulk;
 mod clock;
@@ -34,6 +35,7 @@ mod text_file;
 mod top;
 mod topic;
 mod trigger;
+mod user;
 mod wallet;
 mod when;
 
@@ -138,6 +140,8 @@ async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
         Command::Order(verb) => sale::order::run(context, verb).await,
         Command::Voucher(verb) => sale::voucher::run(context, verb).await,
         Command::Line(verb) => sale::line::run(context, verb).await,
+        Command::User(verb) => user::run(context, verb).await,
+        Command::Audit(verb) => audit::run(context, verb).await,
         Command::Wallet(verb) => wallet::run(context, verb).await,
         Command::Clock(verb) => clock::run(context, verb).await,
         Command::ApiKey(_) | Command::Setup(_) | Command::Completion { .. } | Command::Version | Command::Top(_) => {

@@ -1,4 +1,4 @@
-//! The files of sales and seats.
+//! Text files that commands read.
 
 use std::io::Read;
 use std::path::Path;

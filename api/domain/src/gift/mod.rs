@@ -8,6 +8,7 @@ mod attention;
 mod check;
 mod command;
 mod delivered;
+mod erase;
 mod given_up;
 mod lifetime;
 mod manage;
@@ -34,6 +35,7 @@ pub use command::{
     SendWork, Sent, Transfer, Turn,
 };
 pub(crate) use delivered::told;
+pub(crate) use erase::erase_of_sender;
 pub(crate) use given_up::given_up;
 pub(crate) use lifetime::{expire, remind};
 pub(crate) use manage::{cancel, edit};

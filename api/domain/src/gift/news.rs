@@ -20,6 +20,10 @@ pub(super) fn tell_otherwise(
     news: News,
     failed: &[Channel],
 ) -> Result<bool, DomainError> {
+    // The news would keep what `save` is about to overwrite.
+    if gift.erased && gift.has_ended() && news != News::Attention {
+        return Ok(false);
+    }
     let to = match news {
         News::Arrived | News::ExpiresSoon => Some(gift.recipient().clone()),
         News::Attention | News::TerminalLocked | News::Unspecified => None,

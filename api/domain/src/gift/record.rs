@@ -184,6 +184,9 @@ pub struct Gift {
     /// Its link reached nobody: it waits for a human for that, whatever else it waits for.
     #[prost(bool, tag = "29")]
     pub untold: bool,
+    /// Its sender was erased: what is left of personal data goes when the gift ends.
+    #[prost(bool, tag = "41")]
+    pub erased: bool,
 }
 
 impl Gift {
@@ -210,6 +213,13 @@ impl Gift {
     /// Whether nothing more becomes of it. A FAILED one that was paid for is not over until the money is back.
     pub fn has_ended(&self) -> bool {
         matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.unpaid
+    }
+
+    /// Overwrites what is known about the sender, and the message.
+    pub(super) fn erase_sender(&mut self) {
+        let name = if self.recipient().language == "en" { "A former user" } else { "탈퇴한 회원" };
+        self.sender = Some(Party { name: name.to_owned(), ..self.sender().erased() });
+        self.message.clear();
     }
 
     pub(crate) fn price(&self) -> u64 {

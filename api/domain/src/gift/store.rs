@@ -25,6 +25,11 @@ pub(super) fn find_by(cx: &Context<'_, '_, '_, '_>, key: &[u8], what: &str) -> R
 /// Writes the gift as this command leaves it, and tells watchers.
 pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     gift.version = cx.generation().number();
+    if gift.erased && gift.has_ended() {
+        gift.erase_sender();
+        gift.recipient = Some(gift.recipient().erased());
+        crate::notification::erase_readers(cx, &gift.id)?;
+    }
     let key = keys::gift(cx.namespace(), &gift.id);
     cx.put(&key, gift)?;
     cx.changed(&watched(&gift.id));

@@ -198,6 +198,17 @@ pub(crate) fn not_delivered(
     Ok((news, failed))
 }
 
+/// Removes the masked names and addresses from the news about a gift.
+pub(crate) fn erase_readers(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result<(), DomainError> {
+    let key = keys::notifications(cx.namespace(), gift);
+    let Some(mut found) = cx.get::<Notifications>("notifications", &key)? else { return Ok(()) };
+    for news in &mut found.kept {
+        news.to.clear();
+        news.ways.iter_mut().for_each(|way| way.address.clear());
+    }
+    cx.put(&key, &found)
+}
+
 /// The newest [`KEPT_MAX`] pieces of news about a gift, in order.
 ///
 /// # Errors

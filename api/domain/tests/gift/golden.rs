@@ -80,6 +80,7 @@ fn gift() -> Gift {
         taken_back: false,
         unpaid: false,
         untold: false,
+        erased: false,
     }
 }
 

@@ -3,6 +3,7 @@
 //! After every entry, in stories as in random runs, [`invariants`] are checked.
 
 mod at_once;
+mod audit;
 mod delivered;
 mod docs;
 mod golden;
@@ -19,4 +20,5 @@ mod reserve;
 mod resolve;
 mod send;
 mod shop;
+mod users;
 mod world;

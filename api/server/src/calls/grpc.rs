@@ -69,7 +69,8 @@ impl Service<Request<Bytes>> for Unary {
         let (services, served) = (services.clone(), *served);
         Box::pin(async move {
             let caller = Caller::of(request.extensions());
-            let answer = async |message, call| served.answer(&services, &caller, message, call).await;
+            let address = services.address_of(request.extensions(), request.metadata().as_ref());
+            let answer = async |message, call| served.answer(&services, &caller, address, message, call).await;
             services.answer(served.call.name, request, answer).await
         })
     }

@@ -6,6 +6,8 @@
 
 mod grpc;
 
+use std::net::IpAddr;
+
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use prost::Message;
@@ -13,6 +15,7 @@ use proto::calls::{Place, Request};
 
 pub(crate) use grpc::router;
 
+use crate::audit;
 use crate::error::Error;
 use crate::keys::Caller;
 use crate::partition::Partition;
@@ -62,11 +65,22 @@ impl Served {
         &self,
         services: &Services,
         caller: &Caller,
-        message: Bytes,
+        address: Option<IpAddr>,
+        mut message: Bytes,
         call: Call,
     ) -> Result<Bytes, Error> {
         caller.check_scope(self, &message)?;
-        (self.answer)(services, message, call.by(caller)).await
+        if caller.is_customer() {
+            message = Box::pin(services.confine(caller, self.call.name, message)).await?;
+        }
+        let entry = audit::is_audited(self.call, caller, call).then(|| {
+            Box::new(services.audit_entry(caller, address, self.call.name, self.call.request, message.clone()))
+        });
+        let answer = (self.answer)(services, message, call.by(caller));
+        match entry {
+            Some(entry) => Box::pin(services.audited(*entry, call, answer)).await,
+            None => answer.await,
+        }
     }
 
     /// The field `namespace` of a request, if it has one.
@@ -108,7 +122,7 @@ where
     })
 }
 
-fn decoded<R: Request>(message: Bytes) -> Result<R, Error> {
+pub(crate) fn decoded<R: Request>(message: Bytes) -> Result<R, Error> {
     R::decode(message).map_err(|error| Error::invalid("request", format!("expected a {}: {error}", R::CALL.request)))
 }
 

@@ -125,6 +125,10 @@ pub struct Config {
     pub api_keys_file: Option<PathBuf>,
     /// `api.anonymous`: callers without a key may do everything.
     pub anonymous: bool,
+    /// `api.public_namespaces`.
+    pub public_namespaces: Vec<String>,
+    /// `audit.retention`.
+    pub audit_retention: Duration,
     /// `api.allowed_origins`, as browsers send them.
     pub allowed_origins: Vec<String>,
     /// `wallet.enabled`.
@@ -293,6 +297,8 @@ impl Config {
             connection_age_max: Some(connection_age_max).filter(|age| !age.is_zero()),
             api_keys_file: values.file("api.keys_file")?,
             anonymous: values.text("api.anonymous")? == "true",
+            public_namespaces: public_namespaces(values)?,
+            audit_retention: values.duration("audit.retention")?,
             allowed_origins: allowed_origins(values)?,
             wallet_enabled: values.text("wallet.enabled")? == "true",
             trial_page: false,
@@ -355,6 +361,18 @@ fn link_base(values: &Values) -> Result<String, Error> {
         return Err(values.refuse("gift.link_base", expected.into()));
     }
     Ok(base)
+}
+
+fn public_namespaces(values: &Values) -> Result<Vec<String>, Error> {
+    let checked = |given: &String| {
+        let mut v = crate::validate::Violations::new();
+        let name = v.namespace("", given.trim().to_owned());
+        let name = v.finish(name).ok().filter(|name| name == given.trim());
+        name.ok_or_else(|| {
+            values.refuse("api.public_namespaces", format!("namespaces such as \"shop\", not {given:?}"))
+        })
+    };
+    values.list("api.public_namespaces")?.iter().map(checked).collect()
 }
 
 /// People copy them from the address bar, with a slash at the end. Browsers send none, and no default port.

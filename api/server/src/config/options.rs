@@ -298,6 +298,18 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "api.public_namespaces",
+        meaning: "namespaces in which products, sales, free seats, sign-up and login need no key, limited by gift.page_rate",
+        kind: Kind::List,
+        default: "",
+    },
+    Opt {
+        key: "audit.retention",
+        meaning: "how long entries of the audit log are kept; the same on all nodes",
+        kind: Kind::Duration(DAY, 36_500 * DAY),
+        default: "730d",
+    },
+    Opt {
         key: "wallet.enabled",
         meaning: "whether users can have prepaid wallets and pay orders from them; the same on all nodes; `bosingakd dev` turns it on",
         kind: Kind::OneOf(&["false", "true"]),

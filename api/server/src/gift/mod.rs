@@ -49,8 +49,10 @@ impl GiftService for Services {
         &self,
         request: Request<v1::WatchGiftRequest>,
     ) -> Result<Response<Answers<v1::WatchGiftResponse>>, Status> {
-        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
-        let gifts = self.watch_gift(request.into_inner()).map_err(Status::from)?;
+        let (caller, mut message) = (Caller::of(request.extensions()), request.into_inner());
+        caller.check_namespace(&message.namespace)?;
+        caller.claim(&mut message.sender_id)?;
+        let gifts = self.watch_gift(message).map_err(Status::from)?;
         Ok(Response::new(answers(gifts)))
     }
 }

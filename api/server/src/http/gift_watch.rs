@@ -18,6 +18,7 @@ use super::json::{Path, Query};
 use super::watch::{failed, with_json};
 use super::{Api, Problem};
 use crate::error::Error;
+use crate::keys::Caller;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
     OpenApiRouter::new().routes(routes!(watch))
@@ -60,12 +61,14 @@ async fn watch(
     State(api): State<Api>,
     Path((namespace, gift_id)): Path<(String, String)>,
     Query(query): Query<AsSender>,
+    caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let place = api.place_to_watch()?;
     let seen = headers.get("last-event-id").and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
     let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
-    let message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
+    let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
+    caller.claim(&mut message.sender_id)?;
     let told = api.services.watch_gift(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
     let mut told = Box::pin(told);
     // What is wrong from the beginning is an answer of its own.

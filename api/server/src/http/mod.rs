@@ -41,6 +41,7 @@ use utoipa_swagger_ui::SwaggerUi;
 pub use json::BODY_BYTES_MAX;
 pub(crate) use line_token::LineToken;
 pub(crate) use origins::allow_origins;
+pub(crate) use page::Limit as AddressLimit;
 pub use problem::{FieldError, Problem};
 
 use crate::error::Error;

@@ -83,9 +83,11 @@ impl Told {
 async fn watch_order(
     State(api): State<Api>,
     Path((namespace, sale_id, order_id)): Path<(String, String, String)>,
+    caller: Caller,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
+    api.services.check_buyer(&caller, &sale_id, &order_id).await?;
     let orders = api.services.orders(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
     Ok(events(&api, &headers, begin(&api, "order", uri, orders).await?))
 }
@@ -114,10 +116,11 @@ async fn watch_place(
     State(api): State<Api>,
     Path(sale): Path<(String, String)>,
     Query(whose): Query<Whose>,
+    caller: Caller,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    Ok(events(&api, &headers, places(&api, sale, whose, uri, &headers).await?))
+    Ok(events(&api, &headers, places(&api, &caller, sale, whose, uri, &headers).await?))
 }
 
 /// Watches a place in a line over WebSocket.
@@ -153,7 +156,8 @@ async fn place_socket(
     if !origins::is_allowed(&headers, &config.allowed_origins) {
         return Err(Problem::field("Origin", "expected a site of api.allowed_origins"));
     }
-    let (mut told, heartbeat) = (places(&api, sale, whose, uri.clone(), &headers).await?, config.event_heartbeat);
+    let (mut told, heartbeat) =
+        (places(&api, &caller, sale, whose, uri.clone(), &headers).await?, config.event_heartbeat);
     if let Some(revoked) = api.services.revocation(&caller) {
         told = cut_off(told, async move { Told::problem(revoked.await, &uri) }).boxed();
     }
@@ -166,6 +170,7 @@ async fn place_socket(
 
 async fn places(
     api: &Api,
+    caller: &Caller,
     (namespace, sale_id): (String, String),
     whose: Whose,
     uri: Uri,
@@ -176,7 +181,8 @@ async fn places(
         return Err(Error::Overloaded { what: "the number of watches over HTTP", retry_after }.into());
     }
     let token = LineToken::of(headers, &uri).0.or(whose.token).unwrap_or_default();
-    let (user_id, seen) = (whose.user_id.unwrap_or_default(), whose.seen);
+    let (mut user_id, seen) = (whose.user_id.unwrap_or_default(), whose.seen);
+    caller.claim(&mut user_id)?;
     let places = api.services.places(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
     begin(api, "place", uri, places).await
 }

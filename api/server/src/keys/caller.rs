@@ -8,8 +8,9 @@ use axum::extract::FromRequestParts;
 use http::Extensions;
 use http::request::Parts;
 
-use super::{Key, Scope};
+use super::{Key, Role, Scope, or_default};
 use crate::error::Error;
+use crate::users::Token;
 
 /// Who calls. The layer puts it into the extensions of a request.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +21,10 @@ pub(crate) enum Caller {
     Key(Arc<Key>),
     /// Another node, on behalf of the key with this id; empty: of no key.
     Node(&'static str),
+    /// A user whose session was checked.
+    User(Arc<Token>),
+    /// Somebody without a key, who may make public calls in these namespaces.
+    Public(Arc<[String]>),
 }
 
 impl Caller {
@@ -32,8 +37,27 @@ impl Caller {
         match self {
             Caller::Key(key) => key.id,
             Caller::Node(id) => id,
-            Caller::Anonymous => "",
+            Caller::Anonymous | Caller::User(_) | Caller::Public(_) => "",
         }
+    }
+
+    pub fn is_operator(&self) -> bool {
+        matches!(self, Caller::Key(key) if key.role == Role::Operator)
+    }
+
+    /// Whether it is a person's phone or browser, and not a program of the business.
+    pub fn is_customer(&self) -> bool {
+        matches!(self, Caller::User(_) | Caller::Public(_))
+    }
+
+    /// Puts a user's own id into a field that names a user, and refuses another id.
+    pub fn claim(&self, id: &mut String) -> Result<(), Error> {
+        let Caller::User(token) = self else { return Ok(()) };
+        if !id.is_empty() && *id != token.user {
+            return Err(Error::Forbidden { why: "the request names another user than the session token".into() });
+        }
+        id.clone_from(&token.user);
+        Ok(())
     }
 
     /// The limits of its key, if there are any.
@@ -44,8 +68,17 @@ impl Caller {
 
     /// Refuses a namespace that is not the caller's. The refusal is the same whether it exists or not.
     pub fn check_namespace(&self, namespace: &str) -> Result<(), Error> {
-        match self.scope() {
-            Some(scope) if !scope.has_namespace(namespace) => Err(self.limited_to("namespaces", &scope.namespaces)),
+        let namespace = or_default(namespace);
+        match self {
+            Caller::Key(key) if !key.scope.has_namespace(namespace) => {
+                Err(self.limited_to("namespaces", &key.scope.namespaces))
+            }
+            Caller::User(token) if token.namespace != namespace => {
+                Err(Error::Forbidden { why: format!("the session token is for the namespace {}", token.namespace) })
+            }
+            Caller::Public(public) if !public.iter().any(|public| public == namespace) => {
+                Err(Error::Unauthenticated { why: "no authorization, and the namespace is not public" })
+            }
             _ => Ok(()),
         }
     }

@@ -2,9 +2,11 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Instant;
 
 use axum::Router;
 use axum::extract::Request;
+use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
@@ -16,14 +18,17 @@ use tower::Service;
 use super::{Caller, caller, host, http_routes, roles, streams};
 use crate::error::Error;
 use crate::services::Services;
-use crate::{forward, http};
+use crate::users::Token;
+use crate::{audit, forward, http};
 
 /// Asked before the process says anything about itself: load balancers have no key.
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
 /// Puts the check of callers around every route.
 pub(crate) fn authenticate(router: Router, services: Services) -> Router {
-    let gate = Arc::new(Gate { services });
+    let config = services.node.config();
+    let (public, limit) = (config.public_namespaces.clone().into(), config.gift_page_rate.map(http::AddressLimit::new));
+    let gate = Arc::new(Gate { services, public, limit, began: Instant::now() });
     router.layer(tower::layer::layer_fn(move |mut route: Route| {
         let gate = gate.clone();
         tower::service_fn(move |request: Request| {
@@ -38,39 +43,58 @@ pub(crate) fn authenticate(router: Router, services: Services) -> Router {
 
 struct Gate {
     services: Services,
+    /// `api.public_namespaces`.
+    public: Arc<[String]>,
+    /// How often one address may call them without a key.
+    limit: Option<http::AddressLimit>,
+    began: Instant,
 }
 
 impl Gate {
     fn has_work(&self, request: &Request) -> bool {
-        self.services.node.keys().are_asked_for() || self.is_for_another_host(request)
+        self.services.node.keys().are_asked_for()
+            || session_token(request.headers()).is_some()
+            || self.is_for_another_host(request)
     }
 
     fn is_for_another_host(&self, request: &Request) -> bool {
         self.services.node.config().loopback_hosts_only && !host::is_allowed(request)
     }
 
-    async fn pass(self: Arc<Self>, request: Request, mut route: Route) -> Result<Response, Infallible> {
+    async fn pass(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
         if self.is_for_another_host(&request) {
             let why = "bosingakd dev answers only to the hosts localhost, 127.0.0.1 and [::1]".into();
             return Ok(refuse(&request, Error::Forbidden { why }));
         }
         let (head, body) = request.into_parts();
         let over_http = http_routes::method_of(&head.method, head.uri.path());
-        let identified = self.identify(&head, over_http);
+        let identified = self.identify(&head, over_http).await;
         let mut request = Request::from_parts(head, body);
         let caller = match identified {
             Ok(caller) => caller,
             Err(error) => return Ok(refuse(&request, error)),
         };
-        if streams::is_long(over_http.unwrap_or(request.uri().path())) {
-            return Box::pin(streams::serve(&self.services, caller, request, route)).await;
-        }
+        let method = over_http.unwrap_or(request.uri().path());
+        let (is_long, audited) =
+            (streams::is_long(method), audit::audited_method(&caller, method, over_http.is_some()));
         request.extensions_mut().insert(caller);
+        let Some(method) = audited else { return self.answer(request, route, is_long).await };
+        let address = self.services.address_of(request.extensions(), request.headers());
+        Box::pin(
+            self.services.audited_request(method, address, request, |request| self.answer(request, route, is_long)),
+        )
+        .await
+    }
+
+    async fn answer(&self, request: Request, mut route: Route, is_long: bool) -> Result<Response, Infallible> {
+        if is_long {
+            return Box::pin(streams::serve(&self.services, request, route)).await;
+        }
         route.call(request).await
     }
 
     /// Who calls, if the method is for that caller. `over_http` is the method of a call over HTTP/JSON.
-    fn identify(&self, head: &Parts, over_http: Option<&str>) -> Result<Caller, Error> {
+    async fn identify(&self, head: &Parts, over_http: Option<&str>) -> Result<Caller, Error> {
         let (node, path) = (&self.services.node, head.uri.path());
         if path.starts_with(HEALTH) || http_routes::is_open(path) {
             return Ok(Caller::Anonymous);
@@ -83,7 +107,22 @@ impl Gate {
         }
         // What is in neither table is for nobody but operators, who are told that it is not there.
         let method = over_http.unwrap_or(path);
-        let shown = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
+        let mut shown = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
+        let is_public = || roles::is_declared_for("public", method);
+        match session_token(&head.headers) {
+            // Apps send their old token with a new login.
+            Some(_) if is_public() && !roles::is_for_users(method) => shown = None,
+            Some(token) => return Box::pin(self.identify_user(token, method, path)).await,
+            None => {}
+        }
+        if shown.is_none()
+            && node.keys().are_asked_for()
+            && !node.config().anonymous
+            && !self.public.is_empty()
+            && is_public()
+        {
+            return self.admit_public(head);
+        }
         // From here on a key is needed.
         if shown.is_none() && node.config().anonymous {
             crate::metrics::called_without_key();
@@ -104,13 +143,45 @@ impl Gate {
             }
             _ => {}
         }
-        match http_routes::namespace_of(path) {
-            Some(namespace) => caller.check_namespace(namespace)?,
-            None if caller.scope().is_none() || roles::checks_namespace(method) => {}
-            None => caller.check_all_namespaces()?,
+        if caller.scope().is_some() && !roles::checks_namespace(method) {
+            caller.check_all_namespaces()?;
         }
-        Ok(caller)
+        within_path(caller, path)
     }
+
+    async fn identify_user(&self, token: &str, method: &str, path: &str) -> Result<Caller, Error> {
+        let token = Token::parse(token)?;
+        self.services.check_session(&token).await?;
+        if !roles::is_for_users(method) {
+            return Err(Error::Denied { role: "user", method: method.trim_start_matches('/').into() });
+        }
+        if streams::is_long(method) {
+            self.services.check_room_for_stream(&token)?;
+        }
+        within_path(Caller::User(Arc::new(token)), path)
+    }
+
+    fn admit_public(&self, head: &Parts) -> Result<Caller, Error> {
+        if let Some((limit, address)) =
+            self.limit.as_ref().zip(self.services.address_of(&head.extensions, &head.headers))
+        {
+            let taken = limit.take(address, self.began.elapsed());
+            taken.map_err(|retry_after| Error::Overloaded {
+                what: "this address's share of public calls",
+                retry_after,
+            })?;
+        }
+        within_path(Caller::Public(self.public.clone()), head.uri.path())
+    }
+}
+
+/// The caller, unless the path names a namespace that is not for it.
+fn within_path(caller: Caller, path: &str) -> Result<Caller, Error> {
+    http_routes::namespace_of(path).map_or(Ok(()), |namespace| caller.check_namespace(namespace)).map(|()| caller)
+}
+
+fn session_token(headers: &HeaderMap) -> Option<&str> {
+    Token::in_header(headers.get(AUTHORIZATION)?.as_bytes())
 }
 
 fn refuse(request: &Request, error: Error) -> Response {

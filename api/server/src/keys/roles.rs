@@ -36,13 +36,24 @@ impl Role {
 
     /// Whether it may call a method, by its path `/package.Service/Method`.
     pub(crate) fn may_call(self, path: &str) -> bool {
-        if matches!(self, Role::Operator | Role::Node) {
-            return true;
+        match self {
+            Role::Node => true,
+            Role::Operator => !is_declared_for("node", path),
+            _ => is_declared_for(self.name(), path) || allowed(path).is_some_and(|roles| roles.contains(&self)),
         }
-        let declared = CALLS.iter().find(|call| call.path == path);
-        declared.is_some_and(|call| call.roles.contains(&self.name()))
-            || allowed(path).is_some_and(|roles| roles.contains(&self))
     }
+}
+
+/// Whether the declaration of a call lists a role.
+pub(super) fn is_declared_for(role: &str, path: &str) -> bool {
+    CALLS.iter().any(|call| call.path == path && call.roles.contains(&role))
+}
+
+/// Whether a session token may call a method.
+pub(super) fn is_for_users(path: &str) -> bool {
+    is_declared_for("user", path)
+        || matches!(path.rsplit('/').next(), Some("WatchGift" | "WatchOrder" | "WatchPlace" | "Leaders"))
+            && allowed(path).is_some()
 }
 
 use Role::{Executor, Reader, Service, Shop};

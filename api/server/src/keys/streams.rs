@@ -40,13 +40,8 @@ pub(super) fn is_long(method: &str) -> bool {
 }
 
 /// Answers such a call for as long as the caller has its rights.
-pub(super) async fn serve(
-    services: &Services,
-    caller: Caller,
-    mut request: Request,
-    mut route: Route,
-) -> Result<Response, Infallible> {
-    request.extensions_mut().insert(caller.clone());
+pub(super) async fn serve(services: &Services, request: Request, mut route: Route) -> Result<Response, Infallible> {
+    let caller = Caller::of(request.extensions());
     let Some(revoked) = services.revocation(&caller) else { return route.call(request).await };
     let (revoked, path) = (revoked.shared(), request.uri().path().to_owned());
     if path.starts_with("/v1/") {
@@ -69,7 +64,8 @@ impl Services {
                 let why = "the key was removed or has fewer rights now";
                 Some(key.revoked.clone().cancelled_owned().map(move |()| Error::Unauthenticated { why }).boxed())
             }
-            Caller::Anonymous | Caller::Node(_) => None,
+            Caller::User(token) => Some(self.clone().session_end(token.clone()).boxed()),
+            Caller::Public(_) | Caller::Anonymous | Caller::Node(_) => None,
         }
     }
 }

@@ -24,9 +24,9 @@ use crate::status::Reason;
 const NEED_LINKS: &[&str] = &[GIFT_SEND, GIFT_FIND, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
 
 impl Caller {
-    /// Refuses a declared call that is beyond the limits of the key.
+    /// Refuses a declared call that is beyond the caller's namespaces and topics.
     pub fn check_scope(&self, served: &Served, message: &Bytes) -> Result<(), Error> {
-        if self.scope().is_none() {
+        if self.scope().is_none() && !self.is_customer() {
             return Ok(());
         }
         match served.call.name {

@@ -167,8 +167,10 @@ impl SaleService for Services {
         &self,
         request: Request<v1::WatchOrderRequest>,
     ) -> Result<Response<Answers<v1::WatchOrderResponse>>, Status> {
-        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
-        let orders = self.orders(request.into_inner())?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) });
+        let (caller, message) = (Caller::of(request.extensions()), request.into_inner());
+        caller.check_namespace(&message.namespace)?;
+        self.check_buyer(&caller, &message.sale_id, &message.order_id).await?;
+        let orders = self.orders(message)?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) });
         Ok(Response::new(Box::pin(orders.err_into())))
     }
 
@@ -176,8 +178,10 @@ impl SaleService for Services {
         &self,
         request: Request<v1::WatchPlaceRequest>,
     ) -> Result<Response<Answers<v1::WatchPlaceResponse>>, Status> {
-        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
-        let places = self.places(request.into_inner())?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) });
+        let (caller, mut message) = (Caller::of(request.extensions()), request.into_inner());
+        caller.check_namespace(&message.namespace)?;
+        caller.claim(&mut message.user_id)?;
+        let places = self.places(message)?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) });
         Ok(Response::new(Box::pin(places.err_into())))
     }
 }

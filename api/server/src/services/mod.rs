@@ -33,6 +33,7 @@ use crate::sale;
 pub struct Services {
     pub(crate) node: Node,
     pub(crate) sales: Arc<sale::Memory>,
+    pub(crate) users: Arc<crate::users::Memory>,
     /// Held while a topic is read and changed in partition 0.
     topic_change: Arc<tokio::sync::Mutex<()>>,
     /// Bulk calls that run here.
@@ -45,7 +46,13 @@ pub type Answers<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Sta
 impl Services {
     /// The services of this node.
     pub fn new(node: Node) -> Services {
-        Services { node, sales: Arc::default(), topic_change: Arc::default(), bulk: Default::default() }
+        Services {
+            users: Arc::new(crate::users::Memory::new(node.partitions().len())),
+            node,
+            sales: Arc::default(),
+            topic_change: Arc::default(),
+            bulk: Default::default(),
+        }
     }
 
     /// Answers a unary gRPC call.
@@ -103,6 +110,11 @@ impl Call {
     /// Of a stream: each item has the time of a unary call.
     pub(crate) fn of_item(metadata: &MetadataMap, cap: Duration) -> Call {
         Call { forwarded: forward::is_forwarded(metadata), key_id: "", given: cap, until: Instant::now() + cap }
+    }
+
+    /// Whether it says that another node passed it on.
+    pub(crate) fn is_forwarded(&self) -> bool {
+        self.forwarded
     }
 
     /// The same call, made by this caller.

@@ -1,9 +1,15 @@
 //! Who may do what: keys with limits, the audit log, and users.
 
+mod audit;
 mod scopes;
+mod users;
 
 use std::path::PathBuf;
 
+use proto::payment::v1::PaymentOutcome;
+use proto::payment::v1::payment_outcome::Kind as Paid;
+use proto::v1::Success;
+use proto::v1::delivery_outcome::Outcome;
 use reqwest::Method;
 use serde_json::{Value, json};
 use server::config::{Origin, Values};
@@ -13,7 +19,7 @@ use tonic::Request;
 use tonic::transport::Channel;
 
 use crate::http::support::{Answer, with_json};
-use crate::support::{channel, until, within};
+use crate::support::{channel, outcome, until, within};
 
 /// Id, role and further fields of each key. The secret of all is `s`.
 const KEYS: &[(&str, &str, &str)] = &[
@@ -128,6 +134,29 @@ fn by<T>(bearer: &str, message: T) -> Request<T> {
         request.metadata_mut().insert("authorization", format!("Bearer {bearer}").parse().expect("ASCII"));
     }
     request
+}
+
+/// Reserves a gift as 김보신, and plays the executor that reports this of its payment. Returns the gift.
+async fn reserve(nodes: &Guarded, bearer: &str, id: &str, sender: &str, paid: Paid) -> Value {
+    let pay = async {
+        let delivery = scopes::take(nodes, "payer.s", "shop", "payment.confirm").await;
+        let came = PaymentOutcome { payment: id.into(), kind: paid.into(), captured_won: 4_500, ..Default::default() };
+        let result = Some(crate::world::any("bosingak.payment.v1.PaymentOutcome", &came));
+        scopes::complete(nodes, 0, "payer.s", outcome(&delivery, Outcome::Success(Success { result }))).await;
+    };
+    tokio::join!(nodes.ok(bearer, "POST gifts", wish(id, sender)), pay).0["gift"].take()
+}
+
+fn wish(id: &str, sender: &str) -> Value {
+    json!({
+        "id": id,
+        "productId": "coffee",
+        "sender": { "id": sender, "name": "김보신", "phone": "010-1111-2222" },
+        "recipient": { "name": "이종각", "phone": "010-3333-4444" },
+        "message": "김보신 드림",
+        "send": { "date": (jiff::Zoned::now().date() + jiff::Span::new().days(30)).to_string() },
+        "payment": { "paymentKey": format!("key-of-{id}"), "amountWon": 4_500 },
+    })
 }
 
 /// A problem without what differs from request to request.

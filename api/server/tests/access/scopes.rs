@@ -88,8 +88,8 @@ async fn every_method_checks_the_namespace(nodes: &Guarded) {
                 method.name()
             );
         }
-        // A pause would hold up the cases that follow.
-        if about(method.input(), "shop").is_some() && method.name() != "PauseNamespace" {
+        // A pause would hold up the cases that follow, and only nodes erase gifts.
+        if about(method.input(), "shop").is_some() && !["PauseNamespace", "EraseGifts"].contains(&method.name()) {
             assert_ne!(probe(nodes, "tenant.s", method, "shop").await, Code::PermissionDenied, "{}", method.name());
         }
     }

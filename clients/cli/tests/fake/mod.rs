@@ -4,6 +4,7 @@ mod gifts;
 mod notifications;
 mod sales;
 pub mod shops;
+mod users;
 mod wallets;
 mod work;
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use prost_types::Timestamp;
+use proto::admin::v1::audit_service_server::AuditServiceServer;
 use proto::admin::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
 use proto::admin::v1::*;
 use proto::gift::v1::gift_service_server::GiftServiceServer;
@@ -22,6 +24,7 @@ use proto::payment::v1::payment_service_server::PaymentServiceServer;
 use proto::product::v1::product_service_server::ProductServiceServer;
 use proto::sale::v1::sale_service_server::SaleServiceServer;
 use proto::shop::v1::shop_service_server::ShopServiceServer;
+use proto::user::v1::user_service_server::UserServiceServer;
 use proto::v1::dead_letter_service_server::{DeadLetterService, DeadLetterServiceServer};
 use proto::v1::executor_service_server::{ExecutorService, ExecutorServiceServer};
 use proto::v1::scheduler_service_server::{SchedulerService, SchedulerServiceServer};
@@ -56,6 +59,8 @@ pub fn start() -> (SocketAddr, tokio::runtime::Runtime) {
             .add_service(PaymentServiceServer::new(fake.clone()))
             .add_service(ShopServiceServer::new(fake.clone()))
             .add_service(SaleServiceServer::new(fake.clone()))
+            .add_service(UserServiceServer::new(fake.clone()))
+            .add_service(AuditServiceServer::new(fake.clone()))
             .add_service(WalletServiceServer::new(fake.clone()))
             .add_service(NotificationServiceServer::new(fake.clone()))
             .add_service(ClusterServiceServer::new(fake))

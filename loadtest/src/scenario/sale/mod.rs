@@ -5,6 +5,7 @@ mod rush;
 mod seat_churn;
 mod shop;
 mod ticket_opening;
+mod users;
 
 use super::Run;
 use crate::arguments::{Arguments, Scenario};

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 
 use super::Run;
 use super::shop::{self, CALL_WITHIN, Shop, lock};
+use super::users::Users;
 use crate::arguments::Scenario;
 use crate::gifts::World;
 use crate::histogram::Times;
@@ -157,7 +158,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let rush = Rush::of(run);
     // At most 24 characters, and another one for every run against a cluster.
     let sale = format!("load-{:x}", harness::clock::now_ms());
-    Shop::new(&target.router, &sale).put(rush.sale(&sale)).await?;
+    let shop = Shop::new(&target.router, &sale);
+    shop.put(rush.sale(&sale)).await?;
+    let users = Arc::new(Users::sign_up(&shop, if run.arguments.user_tokens { rush.users } else { 0 }).await?);
     run.progress.say(&format!(
         "{} requests of {} users for {} coupons",
         rush.requests,
@@ -170,13 +173,14 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let mut callers = JoinSet::new();
     for _ in 0..rush.callers {
         let (stage, told, next, sale, bar) = (stage.clone(), told.clone(), next.clone(), sale.clone(), bar.clone());
+        let users = users.clone();
         callers.spawn(async move {
             loop {
                 let number = next.fetch_add(1, Ordering::Relaxed);
                 if number >= rush.requests {
                     return;
                 }
-                want(&stage, rush.request(&sale, number), number, &told).await;
+                want(&stage, &users, rush.request(&sale, number), number, &told).await;
                 bar.inc(1);
             }
         });
@@ -196,10 +200,10 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
 }
 
 /// A user wants a unit: orders it, pays for it if it has a price, and asks again while others have not paid for theirs.
-async fn want(stage: &Stage, request: PlaceOrderRequest, number: u64, told: &Told) {
+async fn want(stage: &Stage, users: &Users, request: PlaceOrderRequest, number: u64, told: &Told) {
     let asked = Instant::now();
     let answer = loop {
-        match place(&stage.target().router, &request, told).await {
+        match place(&stage.target().router, users, &request, told).await {
             Err(problem) if problem.metadata.get("held").is_some_and(|held| held != "0") => {
                 tokio::time::sleep(ASK_AGAIN_AFTER).await;
             }
@@ -233,13 +237,18 @@ async fn want(stage: &Stage, request: PlaceOrderRequest, number: u64, told: &Tol
     lock(times).add_us(i64::try_from(asked.elapsed().as_micros()).unwrap_or(i64::MAX));
 }
 
-async fn place(router: &Router, request: &PlaceOrderRequest, told: &Told) -> Result<PlaceOrderResponse, Problem> {
+async fn place(
+    router: &Router,
+    users: &Users,
+    request: &PlaceOrderRequest,
+    told: &Told,
+) -> Result<PlaceOrderResponse, Problem> {
     told.asked.fetch_add(1, Ordering::Relaxed);
     let retried = |_: &str| {
         told.retried.fetch_add(1, Ordering::Relaxed);
     };
     let call = |channel| {
-        let request = request.clone();
+        let request = users.request(request.clone());
         async move { SaleServiceClient::new(channel).place_order(request).await }
     };
     router.call(router.partition(&request.sale_id), CALL_WITHIN, retried, call).await

@@ -32,16 +32,18 @@ type Names = BTreeMap<String, String>;
 /// What the head of any request may say.
 struct Head {
     caller: Caller,
+    address: Option<std::net::IpAddr>,
     deadline: Deadline,
     token: LineToken,
     if_none_match: Option<HeaderValue>,
 }
 
-impl<S: Send + Sync> FromRequestParts<S> for Head {
+impl FromRequestParts<Api> for Head {
     type Rejection = Problem;
 
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Head, Problem> {
+    async fn from_request_parts(parts: &mut Parts, state: &Api) -> Result<Head, Problem> {
         Ok(Head {
+            address: state.services.address_of(&parts.extensions, &parts.headers),
             caller: Caller::of(&parts.extensions),
             deadline: Deadline::from_request_parts(parts, state).await?,
             token: LineToken::of(&parts.headers, &parts.uri),
@@ -131,7 +133,7 @@ async fn answer(
         request.set_field_by_name("token", Field::String(token));
     }
     let id = identified(served, &mut request, key)?;
-    let handle = async |message, call| served.answer(&api.services, &head.caller, message, call).await;
+    let handle = async |message, call| served.answer(&api.services, &head.caller, head.address, message, call).await;
     let answer = api.call(call.name, head.deadline, request.encode_to_vec().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_fields(|field| as_said(call, field)))?;
     let answer = DynamicMessage::decode(protojson::describe(call.response)?, answer).map_err(unreadable)?;

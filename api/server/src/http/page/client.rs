@@ -2,12 +2,22 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use axum::http::HeaderMap;
+use axum::http::{Extensions, HeaderMap};
+use tonic::transport::server::TcpConnectInfo;
 
 use crate::config::Networks;
+use crate::services::Services;
 
 /// Where a proxy says for whom it asks. Each adds the address it was asked from at the end.
 const FORWARDED_FOR: &str = "x-forwarded-for";
+
+impl Services {
+    /// The address of whoever sent a request.
+    pub(crate) fn address_of(&self, extensions: &Extensions, headers: &HeaderMap) -> Option<IpAddr> {
+        let connection = extensions.get::<TcpConnectInfo>()?.remote_addr()?;
+        Some(address(connection.ip(), headers, &self.node.config().trusted_proxies))
+    }
+}
 
 /// The address of the client: that of the connection, unless it is a proxy that is trusted. Of what trusted proxies say the last address
 /// that is not one of them counts: what stands before it, anybody may have written.

@@ -1,4 +1,4 @@
-//! How often one address may ask for pages.
+//! How often one address may ask for pages, or make public calls.
 
 use std::net::IpAddr;
 use std::num::NonZeroU32;
@@ -10,16 +10,16 @@ const CELLS: usize = 1 << 15;
 const BURST: Duration = Duration::from_secs(10);
 
 /// See the module.
-pub(super) struct Limit(crate::limit::Limit);
+pub(crate) struct Limit(crate::limit::Limit);
 
 impl Limit {
     /// So many in a second, ten seconds' worth of them at once.
-    pub(super) fn new(per_second: NonZeroU32) -> Limit {
+    pub(crate) fn new(per_second: NonZeroU32) -> Limit {
         Limit(crate::limit::Limit::new(per_second, BURST, CELLS))
     }
 
     /// Counts one, or says how long it takes until one more is fine.
-    pub(super) fn take(&self, client: IpAddr, now: Duration) -> Result<(), Duration> {
+    pub(crate) fn take(&self, client: IpAddr, now: Duration) -> Result<(), Duration> {
         self.0.take(key(client), now)
     }
 }

@@ -33,7 +33,7 @@ use crate::calls::Lead;
 use crate::gift::take_apart;
 use crate::services::{Call, Services};
 use crate::status::Reason;
-use limit::Limit;
+pub(crate) use limit::Limit;
 
 /// Largest form in bytes: a name and an address, every character escaped, and much room.
 const FORM_BYTES_MAX: usize = 16 << 10;

@@ -1,0 +1,168 @@
+//! Users and their sessions. Logins, passwords and tokens are hashed before a command is proposed, so no log has them.
+
+mod command;
+mod record;
+
+use scheduler::domain::DomainError;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+
+pub use command::{Answer, Block, Command, Kind, LogIn, SignUp};
+pub use record::{Erasure, Password, Session, User};
+
+use crate::business::{Answered, Business};
+use crate::context::Context;
+use crate::refusal::Refusal;
+use crate::{gift, keys, stored};
+
+const SESSION_MS: u64 = 30 * 86_400_000;
+const SESSIONS_MAX: usize = 32;
+/// A reservation that was under way during the first pass of an erasure has ended after this long.
+const SECOND_PASS_MS: u64 = 3_600_000;
+
+/// The business.
+#[derive(Clone, Copy, Debug)]
+pub struct Users;
+
+impl Business for Users {
+    const NUMBER: u32 = 3;
+    const LEVEL: u32 = 2;
+    type Command = Command;
+    type Answer = Answer;
+
+    fn apply(
+        cx: &mut Context<'_, '_, '_, '_>,
+        Command { user: id, kind }: Command,
+    ) -> Result<Answered<Answer>, DomainError> {
+        let kind =
+            kind.ok_or_else(|| DomainError::Halt("a command about a user that this build does not know".to_owned()))?;
+        let mut answer = Answer::default();
+        match kind {
+            Kind::SignUp(command) => answer.user = sign_up(cx, id, command)?,
+            Kind::LogIn(command) => answer.user = log_in(cx, &id, command)?,
+            Kind::LogOut(hash) => {
+                answer.user = change(cx, &id, |user| user.sessions.retain(|session| session.hash != hash))?
+            }
+            Kind::SetPassword(password) => {
+                answer.user = change(cx, &id, |user| (user.password, user.sessions) = (Some(password), Vec::new()))?
+            }
+            Kind::Block(command) => answer.user = change(cx, &id, |user| block(user, command))?,
+            Kind::Erase(()) => erase(cx, id)?,
+            Kind::EraseGifts(before) => answer.next = gift::erase_of_sender(cx, &id, before)?,
+            Kind::EndPass(due) => end_pass(cx, &id, due)?,
+        }
+        Ok(Answered::now(answer))
+    }
+}
+
+/// A user by id.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<User>, StoreError> {
+    stored::read(rows, "user", &keys::user(namespace, id))
+}
+
+/// A user by the keyed hash of the login.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn by_login(rows: &dyn Read, namespace: &str, login: &[u8]) -> Result<Option<User>, StoreError> {
+    let id: Option<String> = stored::read(rows, "login", &keys::login(namespace, login))?;
+    id.map_or(Ok(None), |id| get(rows, namespace, &id))
+}
+
+/// The erasure that has been due for the longest time.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn due_erasure(rows: &dyn Read, now: Timestamp) -> Result<Option<Erasure>, StoreError> {
+    Ok(stored::scan(rows, "erasure", &[keys::ERASURE], &keys::erasure(now.as_millis() + 1, ""), 1)?.pop())
+}
+
+/// What watchers are told about a change of a user: no trigger has such an id.
+pub fn watched(user: &str) -> String {
+    format!("user {user}")
+}
+
+fn sign_up(
+    cx: &mut Context<'_, '_, '_, '_>,
+    id: String,
+    SignUp { login, password, session }: SignUp,
+) -> Result<User, DomainError> {
+    let key = keys::login(cx.namespace(), &login);
+    if cx.raw(&key)?.is_some() {
+        return Err(login_taken().into());
+    }
+    cx.put(&key, &id)?;
+    let user = User { id, login, password, created: cx.now().as_millis(), ..User::default() };
+    open_session(cx, user, session)
+}
+
+/// The refusal of a second sign-up.
+pub fn login_taken() -> Refusal {
+    Refusal::named("ALREADY_EXISTS", "a user has this login already", [])
+}
+
+fn log_in(cx: &mut Context<'_, '_, '_, '_>, id: &str, LogIn { session, verified }: LogIn) -> Result<User, DomainError> {
+    let user = find(cx, id)?;
+    if verified.is_some() && verified != user.password {
+        return Err(Refusal::named("UNAUTHENTICATED", "the password was changed a moment ago", []).into());
+    }
+    if user.blocked {
+        return Err(Refusal::named("PERMISSION_DENIED", "the user is blocked", []).into());
+    }
+    open_session(cx, user, session)
+}
+
+fn open_session(cx: &mut Context<'_, '_, '_, '_>, mut user: User, session: Session) -> Result<User, DomainError> {
+    user.sessions = user.open_sessions(session.epoch, cx.now()).cloned().collect();
+    if user.sessions.len() >= SESSIONS_MAX {
+        user.sessions.remove(0);
+    }
+    user.sessions.push(Session { expires_at: cx.now().as_millis() + SESSION_MS, ..session });
+    save(cx, user)
+}
+
+fn block(user: &mut User, Block { blocked, reason }: Block) {
+    (user.blocked, user.blocked_reason) = (blocked, if blocked { reason } else { String::new() });
+    if blocked {
+        user.sessions.clear();
+    }
+}
+
+fn erase(cx: &mut Context<'_, '_, '_, '_>, id: String) -> Result<(), DomainError> {
+    let (user, namespace, due) = (find(cx, &id)?, cx.namespace(), cx.now().as_millis());
+    cx.delete(&keys::login(namespace, &user.login))?;
+    cx.delete(&keys::user(namespace, &id))?;
+    cx.changed(&watched(&id));
+    cx.put(&keys::erasure(due, &id), &Erasure { namespace: namespace.to_owned(), user: id, due, is_last: false })
+}
+
+fn end_pass(cx: &mut Context<'_, '_, '_, '_>, id: &str, due: u64) -> Result<(), DomainError> {
+    let key = keys::erasure(due, id);
+    let found: Option<Erasure> = cx.get("erasure", &key)?;
+    cx.delete(&key)?;
+    let Some(first) = found.filter(|erasure| !erasure.is_last) else { return Ok(()) };
+    let due = due + SECOND_PASS_MS;
+    cx.put(&keys::erasure(due, id), &Erasure { due, is_last: true, ..first })
+}
+
+fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<User, DomainError> {
+    Ok(get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("user"))?)
+}
+
+fn change(cx: &mut Context<'_, '_, '_, '_>, id: &str, edit: impl FnOnce(&mut User)) -> Result<User, DomainError> {
+    let mut user = find(cx, id)?;
+    edit(&mut user);
+    save(cx, user)
+}
+
+fn save(cx: &mut Context<'_, '_, '_, '_>, user: User) -> Result<User, DomainError> {
+    cx.put(&keys::user(cx.namespace(), &user.id), &user)?;
+    cx.changed(&watched(&user.id));
+    Ok(user)
+}

@@ -1,0 +1,27 @@
+//! The audit log.
+
+use domain::audit::{self, Audit, Entry, Write};
+use domain::{Kind, Own};
+
+use crate::world::*;
+
+fn write(world: &mut World, entry: Entry) -> Entry {
+    let reply = world.ask(Kind::Own(Own::of::<Audit>(&Write { entry, retention_ms: 1_000 })));
+    reply.expect("written").own::<Audit>().expect("an answer").answer
+}
+
+#[test]
+fn an_entry_gets_one_outcome_and_is_deleted_after_its_retention() {
+    let mut world = World::default();
+    let list = |world: &World| audit::list(&world.store, (0, 0), 10).expect("read");
+    let first = write(&mut world, Entry { key_id: "kim".into(), ..Entry::default() });
+    for outcome in ["OK", "INTERNAL"] {
+        write(&mut world, Entry { key_id: "lee".into(), outcome: outcome.into(), ..first.clone() });
+    }
+    world.pass(600);
+    let second = write(&mut world, Entry::default());
+    assert_eq!(list(&world), [Entry { outcome: "OK".into(), ..first }, second.clone()]);
+    world.pass(600);
+    let third = write(&mut world, Entry::default());
+    assert_eq!(list(&world), [second, third]);
+}

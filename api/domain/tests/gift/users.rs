@@ -1,0 +1,152 @@
+//! Sessions, erasure, and the kept bytes of users and of the audit log.
+
+use bytes::Bytes;
+use domain::gift::{Gift, Redeem};
+use domain::users::{self, Answer, Block, Command, Erasure, Kind, LogIn, Password, Session, SignUp, User, Users};
+use domain::{Own, Refusal, audit, keys, stored};
+use golden::Golden;
+use prost::Message;
+use scheduler::time::Timestamp;
+
+use crate::world::*;
+
+fn ask(world: &mut World, kind: Kind) -> Result<Answer, Refusal> {
+    let command = Own::of::<Users>(&Command { user: sender().id, kind: Some(kind) });
+    Ok(world.ask(domain::Kind::Own(command))?.own::<Users>().expect("an answer").answer)
+}
+
+fn session(number: u8) -> Session {
+    Session { hash: vec![number].into(), epoch: 1, expires_at: 2 }
+}
+
+fn password(salt: &'static str) -> Password {
+    Password { salt: salt.into(), hash: "hash".into(), memory_kib: 3, passes: 4 }
+}
+
+fn sign_up() -> Kind {
+    Kind::SignUp(SignUp { login: "login".into(), password: Some(password("old")), session: session(0) })
+}
+
+fn log_in(number: u8) -> Kind {
+    Kind::LogIn(LogIn { session: session(number), verified: Some(password("old")) })
+}
+
+#[test]
+fn sessions_end_by_number_by_age_and_with_the_epoch() {
+    let mut world = World::default();
+    let mut user = ask(&mut world, sign_up()).expect("signed up").user;
+    for number in 1..=32 {
+        user = ask(&mut world, log_in(number)).expect("logged in").user;
+    }
+    let open = |epoch, days: u64| -> Vec<u8> {
+        user.open_sessions(epoch, Timestamp::from_millis(world.now + days * DAY))
+            .map(|session| session.hash[0])
+            .collect()
+    };
+    assert_eq!(open(1, 29), (1..=32).collect::<Vec<_>>());
+    assert!(open(1, 30).is_empty() && open(2, 0).is_empty());
+}
+
+#[test]
+fn a_password_that_changes_while_it_is_compared_opens_no_session() {
+    let mut world = World::default();
+    ask(&mut world, sign_up()).expect("signed up");
+    ask(&mut world, Kind::SetPassword(password("new"))).expect("set");
+    assert_eq!(ask(&mut world, log_in(1)).expect_err("refused").name, "UNAUTHENTICATED");
+}
+
+#[test]
+fn an_erasure_makes_two_passes() {
+    let mut world = World::default();
+    let due = |world: &World| users::due_erasure(&world.store, Timestamp::from_millis(world.now)).expect("read");
+    ask(&mut world, sign_up()).expect("signed up");
+    ask(&mut world, Kind::Erase(())).expect("erased");
+    for _ in 0..2 {
+        let erasure = due(&world).expect("a pass");
+        ask(&mut world, Kind::EndPass(erasure.due)).expect("ended");
+        assert_eq!(due(&world), None);
+        world.pass(DAY);
+    }
+    assert_eq!(due(&world), None);
+}
+
+#[test]
+fn gifts_of_an_erased_user_stay_usable_and_are_overwritten_when_they_end() {
+    let mut world = World::default();
+    world.accepted("held");
+    world.paid("waiting");
+    let next = ask(&mut world, Kind::EraseGifts(0)).expect("erased").next;
+    assert_eq!(ask(&mut world, Kind::EraseGifts(next)).expect("erased").next, 0);
+    let known = |gift: Gift| {
+        [
+            gift.sender().name == sender().name,
+            !gift.sender().news_channels().is_empty(),
+            !gift.recipient().news_channels().is_empty(),
+        ]
+    };
+    assert_eq!((known(world.gift("held")), known(world.gift("waiting"))), ([false, false, true], [true; 3]));
+    let redeem = Redeem { code: world.code("held"), request: request(9), shop: "s".into(), ..Redeem::default() };
+    world.ask(domain::Kind::Redeem(redeem)).expect("used");
+    world
+        .ask(domain::Kind::Cancel(domain::gift::Cancel { gift: "waiting".into(), ..Default::default() }))
+        .expect("cancelled");
+    world.refund("waiting", domain::payment::RefundOutcome::Done);
+    for id in ["held", "waiting"] {
+        assert_eq!(known(world.gift(id)), [false; 3], "{id}");
+        assert!(
+            world
+                .notifications(id)
+                .iter()
+                .all(|news| news.to.is_empty() && news.ways.iter().all(|way| way.address.is_empty())),
+            "{id}"
+        );
+    }
+}
+
+#[test]
+fn stored_bytes_are_kept() {
+    let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/users"));
+    let commands = [
+        sign_up(),
+        log_in(1),
+        Kind::LogOut(Bytes::from("hash")),
+        Kind::SetPassword(password("new")),
+        Kind::Block(Block { blocked: true, reason: "fraud".into() }),
+        Kind::Erase(()),
+        Kind::EraseGifts(5),
+        Kind::EndPass(6),
+    ];
+    let commands = commands.map(|kind| {
+        Own::of::<Users>(&Command { user: "u_1".into(), kind: Some(kind) }).encode_length_delimited_to_vec()
+    });
+    let user = User {
+        id: "u_1".into(),
+        login: "login".into(),
+        password: Some(password("old")),
+        created: 7,
+        blocked: true,
+        blocked_reason: "fraud".into(),
+        sessions: vec![session(1)],
+    };
+    let [key_id, address, method, subject, reason, operator, outcome] =
+        ["a", "b", "c", "d", "e", "f", "g"].map(String::from);
+    let entry =
+        audit::Entry { time: 1, number: 2, node: 3, key_id, address, method, subject, reason, operator, outcome };
+    for (name, bytes) in [
+        ("commands", commands.concat()),
+        (
+            "keys",
+            [keys::user("shop", "u_1"), keys::login("shop", b"login"), keys::erasure(1, "u_1"), keys::audit(1, 2)]
+                .concat(),
+        ),
+        ("user", stored::encode(&user)),
+        ("answer", Answer { user, next: 8 }.encode_to_vec()),
+        ("erasure", stored::encode(&Erasure { namespace: "shop".into(), user: "u_1".into(), due: 9, is_last: true })),
+        ("gift-erased", stored::encode(&Gift { erased: true, ..Gift::default() })),
+        ("audit-entry", stored::encode(&entry)),
+        ("audit-command", Own::of::<audit::Audit>(&audit::Write { entry, retention_ms: 4 }).encode_to_vec()),
+    ] {
+        golden.bytes(name, &bytes);
+    }
+    golden.done();
+}

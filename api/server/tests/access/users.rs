@@ -1,0 +1,245 @@
+//! Users, their sessions and their rights.
+
+use std::path::Path;
+
+use futures::future::join_all;
+use serde_json::Value::{self, Null};
+use serde_json::json;
+use tonic::Code;
+use unicode_normalization::UnicodeNormalization;
+
+use super::scopes::{methods, probe};
+use super::{Guarded, Paid, comparable, reserve, wish};
+use crate::support::{until, within};
+
+const PASSWORD: &str = "종이 울리면 열어요";
+const PUBLIC: &[(&str, &str)] = &[("api.public_namespaces", "shop"), ("gift.page_rate", "0")];
+
+struct User {
+    id: String,
+    token: String,
+}
+
+fn login(login: &str, password: &str) -> Value {
+    json!({ "login": login, "password": password })
+}
+
+fn user(session: Value) -> User {
+    let [id, token] = ["userId", "token"].map(|field| session[field].as_str().expect("text").to_owned());
+    User { id, token }
+}
+
+async fn sign_up(nodes: &Guarded, name: &str) -> User {
+    user(nodes.ok("", "POST users", login(name, PASSWORD)).await)
+}
+
+/// How each node answers the token.
+async fn statuses(nodes: &Guarded, user: &User) -> Vec<u16> {
+    join_all((0..3).map(async |node| nodes.call(node, &user.token, "GET gifts", Null).await.status)).await
+}
+
+fn is_on_disk(path: &Path, text: &str) -> bool {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flatten().any(|entry| is_on_disk(&entry.path(), text)),
+        Err(_) => String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).contains(text),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sessions_begin_and_end_on_all_nodes_at_once() {
+    let nodes = Guarded::start(3, PUBLIC).await;
+    one_of_twenty_gets_the_login(&nodes).await;
+    logging_out_is_immediate(&nodes).await;
+    an_unknown_login_looks_like_a_wrong_password(&nodes).await;
+    guessing_locks_nobody_out(&nodes).await;
+    a_blocked_user_stays_out(&nodes).await;
+    nodes.cluster.shutdown().await;
+}
+
+async fn one_of_twenty_gets_the_login(nodes: &Guarded) {
+    let mut answers =
+        join_all((0..20).map(|number| nodes.call(number % 3, "", "POST users", login("kim@example.com", PASSWORD))))
+            .await;
+    answers.sort_by_key(|answer| answer.status);
+    let won = answers.remove(0);
+    assert_eq!(won.status, 201, "{}", won.json);
+    assert!(answers.iter().all(|answer| answer.reason() == (409, "ALREADY_EXISTS")), "{answers:?}");
+    let kim = user(won.json);
+    assert_eq!(statuses(nodes, &kim).await, [200; 3]);
+    let as_typed = login(" Kim@Example.com", &PASSWORD.nfd().collect::<String>());
+    assert_eq!(nodes.ok("", "POST sessions", as_typed).await["userId"], kim.id);
+    assert_eq!(nodes.ok("app.s", "POST sessions/check", json!({ "token": kim.token })).await["userId"], kim.id);
+    let data = nodes.dir.path().join("data/node-1");
+    until(async || is_on_disk(&data, &kim.id).then_some(())).await;
+    assert_eq!([PASSWORD, "kim@example.com", &kim.token].map(|text| is_on_disk(&data, text)), [false; 3]);
+}
+
+async fn logging_out_is_immediate(nodes: &Guarded) {
+    let first = sign_up(nodes, "lee").await;
+    for round in 0..200 {
+        let lee = user(nodes.ok("app.s", "POST sessions", json!({ "login": "lee", "withoutPassword": true })).await);
+        assert_eq!(nodes.call(round % 3, &lee.token, "POST sessions/log-out", json!({})).await.status, 200);
+        assert_eq!(statuses(nodes, &lee).await, [401; 3], "round {round}");
+    }
+    nodes.ok(&first.token, "POST sales/spring/orders", json!({ "id": "order-1", "itemId": "coupon" })).await;
+    let events = nodes.request(1, &first.token, "GET sales/spring/orders/order-1/watch").send().await.expect("open");
+    nodes.ok(&first.token, "POST sessions/log-out", json!({})).await;
+    let events = within(events.text()).await.expect("ended");
+    assert!(events.contains("event: order") && events.contains("UNAUTHENTICATED"), "{events}");
+}
+
+async fn an_unknown_login_looks_like_a_wrong_password(nodes: &Guarded) {
+    let try_as = async |name| {
+        let before = nodes.counter("bosingak_password_hashes_total").await;
+        let answer = nodes.call(0, "", "POST sessions", login(name, "wrong password")).await;
+        assert_eq!(nodes.counter("bosingak_password_hashes_total").await, before + 1, "{name}");
+        comparable(answer)
+    };
+    assert_eq!(try_as("lee").await, (401, try_as("nobody").await.1));
+}
+
+async fn guessing_locks_nobody_out(nodes: &Guarded) {
+    let park = sign_up(nodes, "park").await;
+    for number in 0..10 {
+        assert_eq!(nodes.call(number % 3, "", "POST sessions", login("park", "wrong password")).await.status, 401);
+    }
+    let refused = nodes.call(0, "", "POST sessions", login("park", PASSWORD)).await;
+    assert_eq!(refused.reason(), (429, "TOO_MANY_TRIES"));
+    assert!((1..=10).contains(&refused.header("retry-after").parse::<u32>().expect("seconds")));
+    assert_eq!(statuses(nodes, &park).await, [200; 3]);
+    nodes.ok("app.s", &format!("POST users/{}/password", park.id), json!({ "password": "a new password" })).await;
+    assert_eq!(statuses(nodes, &park).await, [401; 3]);
+    nodes.ok(&park.token, "POST sessions", login("park", "a new password")).await;
+}
+
+async fn a_blocked_user_stays_out(nodes: &Guarded) {
+    let choi = sign_up(nodes, "choi").await;
+    for (undo, status) in [(false, 403), (true, 201)] {
+        nodes.ok("app.s", "POST users/choi/block", json!({ "reason": "fraud", "undo": undo })).await;
+        assert_eq!(statuses(nodes, &choi).await, [401; 3]);
+        assert_eq!(nodes.call(0, "", "POST sessions", login("choi", PASSWORD)).await.status, status);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn users_reach_only_what_is_theirs() {
+    let nodes = Guarded::start(3, PUBLIC).await;
+    let (kim, lee) = (sign_up(&nodes, "kim@example.com").await, sign_up(&nodes, "lee").await);
+    every_other_method_is_refused(&nodes, &kim).await;
+    ids_are_verified(&nodes, &kim, &lee).await;
+    an_erased_login_is_a_new_user(&nodes, &kim).await;
+    nodes.cluster.shutdown().await;
+}
+
+async fn every_other_method_is_refused(nodes: &Guarded, kim: &User) {
+    let taken = async |bearer: &str, namespace, refusal| {
+        let mut taken = Vec::new();
+        for method in methods().iter().filter(|method| (method.name(), bearer) != ("LogOut", kim.token.as_str())) {
+            if ![refusal, Code::Unauthenticated].contains(&probe(nodes, bearer, method, namespace).await) {
+                taken.push(method.name().to_owned());
+            }
+        }
+        taken.sort();
+        taken.join(" ")
+    };
+    assert_eq!(
+        taken("", "shop", Code::Unauthenticated).await,
+        "GetProduct GetSale ListProducts ListSales ListSeats LogIn SignUp"
+    );
+    assert_eq!(taken("", "mall", Code::Unauthenticated).await, "");
+    assert_eq!(taken(&kim.token, "mall", Code::PermissionDenied).await, "Leaders");
+    assert_eq!(
+        taken(&kim.token, "shop", Code::PermissionDenied).await,
+        "CancelGift CancelOrder EditGift EnterLine GetGift GetOrder GetPlace GetProduct GetSale GetWallet JoinLine Leaders LeaveLine \
+         ListGifts ListNotifications ListOrders ListProducts ListSales ListSeats LogIn PayOrder PlaceOrder Reserve SignUp WatchGift \
+         WatchOrder WatchPlace"
+    );
+}
+
+async fn ids_are_verified(nodes: &Guarded, kim: &User, lee: &User) {
+    assert_eq!(reserve(nodes, &kim.token, "gift-1", "", Paid::Captured).await["sender"]["id"], kim.id);
+    let order = json!({ "id": "order-1", "itemId": "coupon" });
+    assert_eq!(nodes.ok(&kim.token, "POST sales/spring/orders", order.clone()).await["order"]["userId"], kim.id);
+    let mut paid_twice = wish("gift-2", "");
+    paid_twice["payment"]["orderId"] = "gift-1".into();
+    let (id, kim, lee) = (&kim.id, kim.token.as_str(), lee.token.as_str());
+    for (bearer, line, body, status) in [
+        ("", "GET products", Null, 200),
+        ("", "GET /v1/namespaces/mall/products", Null, 401),
+        ("", "POST sessions", json!({ "login": "lee", "withoutPassword": true }), 403),
+        ("", "POST users", login("kakao:4711", PASSWORD), 403),
+        ("", "POST users", login("short", "1234567"), 400),
+        ("app.s", "POST sessions", login("lee", ""), 400),
+        ("app.s", "POST /v1/namespaces/mall/sessions/check", json!({ "token": kim }), 401),
+        (lee, "POST gifts", wish("gift-2", id), 403),
+        (lee, "POST gifts", wish("gift-1", ""), 409),
+        (lee, "GET gifts?senderId=KIM", Null, 403),
+        (lee, "GET gifts/gift-1", Null, 404),
+        (lee, "GET gifts/gift-1/watch", Null, 404),
+        (lee, "GET gifts/gift-1/notifications", Null, 404),
+        (lee, "PATCH gifts/gift-1", json!({ "message": "mine" }), 404),
+        (lee, "POST gifts/gift-1/cancel", json!({}), 404),
+        (lee, "POST sales/spring/orders", order, 409),
+        (lee, "POST sales/spring/orders", json!({ "id": "order-2", "itemId": "coupon", "userId": id }), 403),
+        (lee, "POST sales/spring/orders", json!({ "id": "order-2", "itemId": "coupon", "givenBy": "me" }), 403),
+        (lee, "GET orders?userId=KIM", Null, 403),
+        (lee, "GET orders?attention=true", Null, 400),
+        (lee, "GET sales/spring/orders/order-1", Null, 404),
+        (lee, "GET sales/spring/orders/order-1/watch", Null, 404),
+        (lee, "POST sales/spring/orders/order-1/pay", json!({ "provider": "wallet", "amountWon": 1 }), 404),
+        (lee, "POST sales/spring/orders/order-1/cancel", json!({}), 404),
+        (lee, "POST sales/spring/line/join", json!({ "priority": true }), 403),
+        (lee, "POST sales/spring/line/join", json!({ "userId": id }), 403),
+        (lee, "POST sales/spring/line/leave", json!({ "userId": id }), 403),
+        (lee, "GET sales/spring/line?userId=KIM", Null, 403),
+        (lee, "GET sales/spring/line/watch?userId=KIM", Null, 403),
+        (lee, "GET wallets/KIM", Null, 403),
+        (kim, "GET wallets/KIM", Null, 200),
+        (kim, "GET gifts/gift-1", Null, 200),
+        (kim, "GET /v1/namespaces/mall/gifts/gift-1/watch", Null, 403),
+        (kim, "POST gifts", paid_twice, 403),
+        (kim, "POST sales/spring/orders/order-1/cancel", json!({ "inFull": true }), 403),
+        (kim, "POST sales/spring/orders/order-1/cancel", json!({}), 200),
+    ] {
+        for node in 0..3 {
+            let answer = nodes.call(node, bearer, &line.replace("KIM", id), body.clone()).await;
+            assert_eq!(answer.status, status, "{line} {body}: {}", answer.json);
+        }
+    }
+    assert_eq!(nodes.ok(lee, "GET orders?saleId=spring", Null).await["orders"], json!([]));
+}
+
+async fn an_erased_login_is_a_new_user(nodes: &Guarded, kim: &User) {
+    // One gift that has ended in each partition.
+    let partition = |id: &String| server::routing::partition("shop", id, 3);
+    let ended = [0, 1, 2].map(|wanted| {
+        (0..100).map(|number| format!("ended-{number}")).find(|id| partition(id) == wanted).expect("one")
+    });
+    for id in &ended {
+        reserve(nodes, &kim.token, id, "", Paid::Declined).await;
+    }
+    let is_personal = async |id: &str| {
+        let gift = nodes.ok("app.s", &format!("GET gifts/{id}"), Null).await.to_string();
+        ["김보신", "이종각", "+8210"].iter().any(|text| gift.contains(text))
+    };
+    nodes.ok("app.s", "POST users/kim@example.com/erase", json!({})).await;
+    assert_eq!(statuses(nodes, kim).await, [401; 3]);
+    let again = sign_up(nodes, "kim@example.com").await;
+    assert_ne!(again.id, kim.id);
+    assert_eq!(nodes.ok(&again.token, "GET gifts", Null).await["gifts"], json!([]));
+    for id in &ended {
+        until(async || (!is_personal(id).await).then_some(())).await;
+    }
+    assert!(is_personal("gift-1").await, "it is still to be delivered");
+    assert_eq!(super::audit::entries(nodes).await[0]["subject"], format!("namespace=shop user={}", kim.id));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_address_has_a_share_of_public_calls() {
+    let node = Guarded::start(1, &[("api.public_namespaces", "shop"), ("gift.page_rate", "1")]).await;
+    let refused =
+        until(async || Some(node.call(0, "", "GET products", Null).await).filter(|answer| answer.status != 200)).await;
+    assert_eq!((refused.reason(), refused.header("retry-after")), ((429, "OVERLOADED"), "1"));
+    node.ok("app.s", "GET products", Null).await;
+    node.cluster.shutdown().await;
+}
