@@ -15,8 +15,9 @@ use crate::crash;
 use crate::machine::{Committed, CompactionFilter, Halt, StateMachine};
 use crate::metrics;
 use crate::progress::Progress;
+use crate::skipped::{self, Poison, Skipped};
 use crate::store::{Batch, Snapshot, Store};
-use crate::types::{AnyReply, LogId, StoredMembership, TypeConfig};
+use crate::types::{AnyReply, StoredMembership, TypeConfig};
 
 type Reply = Box<dyn Any + Send + Sync>;
 
@@ -88,10 +89,11 @@ impl Applier {
         store: Store,
         progress: Arc<Progress>,
         applied: watch::Sender<u64>,
+        skipped: Arc<Skipped>,
     ) -> std::io::Result<(Applier, watch::Receiver<()>)> {
         let (jobs, inbox) = channel();
         let applier = Applier { jobs, applied: applied.clone() };
-        let worker = Worker { partition, machine, store, progress, applied };
+        let worker = Worker { partition, machine, store, progress, applied, skipped };
         let (runs, ends) = watch::channel(());
         std::thread::Builder::new().name(format!("apply-{partition}")).spawn(move || {
             // Dropped after the worker, and with it the last write.
@@ -136,6 +138,7 @@ struct Worker {
     store: Store,
     progress: Arc<Progress>,
     applied: watch::Sender<u64>,
+    skipped: Arc<Skipped>,
 }
 
 impl Worker {
@@ -158,20 +161,34 @@ impl Worker {
     fn restored(&mut self, store: Store) -> Result<(), Failure> {
         let mark = store.mark()?;
         let index = mark.applied.map_or(0, |id| id.index);
+        self.skipped.take(index);
         let machine = &mut self.machine;
         guard(index, index, || machine.restored(&store))?;
         self.store = store;
         Ok(())
     }
 
-    fn apply(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> Result<(), Failure> {
-        let mut last: Option<LogId> = None;
+    /// Notes the entry that a halt names, so that an operator can have it skipped. `newer` are members that are not in the store yet.
+    fn poisoned(&self, halt: Halt, entries: &[Committed], newer: Option<&StoredMembership>) -> Halt {
+        let (Some(entry), Ok(mark)) = (entries.iter().find(|entry| entry.index == halt.index), self.store.mark())
+        else {
+            return halt;
+        };
+        let members = newer.unwrap_or(&mark.membership).nodes().map(|(_, member)| member.clone()).collect();
+        let digest = skipped::digest(&entry.payload);
+        self.skipped.halt(Poison { index: halt.index, digest, members });
+        Halt { reason: format!("{} (digest {digest:08x})", halt.reason), ..halt }
+    }
+
+    fn apply(&mut self, mut entries: Vec<EntryResponder<TypeConfig>>) -> Result<(), Failure> {
+        let Some(last) = entries.last().map(|(entry, _)| entry.log_id) else { return Ok(()) };
+        self.skipped.take(last.index);
+        self.skipped.blank(entries.iter_mut().map(|(entry, _)| entry));
         let mut membership = None;
         let mut committed = Vec::with_capacity(entries.len());
         let mut responders = Vec::with_capacity(entries.len());
         let mut bytes = 0;
         for (entry, responder) in entries {
-            last = Some(entry.log_id);
             let is_command = match entry.payload {
                 EntryPayload::Blank => false,
                 EntryPayload::Membership(m) => {
@@ -190,7 +207,6 @@ impl Worker {
             };
             responders.push((is_command, responder));
         }
-        let Some(last) = last else { return Ok(()) };
 
         crash::point("apply-begun");
         let started = std::time::Instant::now();
@@ -198,7 +214,9 @@ impl Worker {
         let mut replies = Vec::new();
         if let (Some(first), Some(end)) = (committed.first(), committed.last()) {
             let (machine, store, batch) = (&mut self.machine, &self.store, &mut batch);
-            replies = guard(first.index, end.index, || machine.apply(store, &committed, batch))?;
+            // A panic does not say which entry caused it, so none of them can be skipped.
+            let applied = guard(first.index, end.index, || Ok(machine.apply(store, &committed, batch)))?;
+            replies = applied.map_err(|halt| self.poisoned(halt, &committed, membership.as_ref()))?;
             if replies.len() != committed.len() {
                 return Err(Halt {
                     index: first.index,

@@ -23,6 +23,7 @@ use crate::machine::StateMachine;
 use crate::metrics;
 use crate::node::Timing;
 use crate::replica::Replica;
+use crate::skipped::Skipped;
 use crate::status::{GroupStatus, Health};
 use crate::store::{Store, Strain};
 use crate::types::{Member, Payload, TypeConfig, node_of};
@@ -223,6 +224,7 @@ pub(crate) struct GroupInner {
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) rebuilds: AtomicU64,
+    pub(crate) skipped: Arc<Skipped>,
     /// When this node became the leader, the last time that it did.
     pub(crate) leads_since: Mutex<Instant>,
     /// The newest term in which this node was told to hand leadership over, which it cannot take back.
@@ -284,6 +286,7 @@ impl GroupInner {
             leadership: watch::Sender::default(),
             applied: watch::Sender::default(),
             rebuilds: AtomicU64::new(0),
+            skipped: Arc::default(),
             leads_since: Mutex::new(Instant::now()),
             handing_over: Arc::default(),
             changing: tokio::sync::Mutex::default(),

@@ -121,6 +121,7 @@ impl NodeInner {
             network,
             log: &log,
             applied: group.applied.clone(),
+            skipped: group.skipped.clone(),
             votes_from: self.votes_from,
             lease: self.config.timing.lease(),
             rhythm: self.rhythm,
@@ -137,6 +138,7 @@ impl NodeInner {
         place: Place,
         current: Current,
     ) -> Result<(), Error> {
+        group.skipped.load(&self.identity.state_dir(group.partition))?;
         let machine = self.machine(group.partition);
         let (shared, partition) = (self.shared.clone(), group.partition);
         let opened = tokio::task::spawn_blocking(move || {

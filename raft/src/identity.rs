@@ -39,6 +39,14 @@ impl Identity {
     /// Opens the directory; refuses one of another cluster, node, format or number of partitions, and one without what it heard.
     /// [`complete`](Self::complete) follows once the log is open.
     pub(crate) fn open(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
+        match crate::restore::unfit(dir) {
+            Some(reason) => Err(Error::Foreign { dir: dir.to_owned(), reason: reason.into() }),
+            None => Self::open_unchecked(dir, cluster, node, partitions),
+        }
+    }
+
+    /// As [`open`](Self::open), also in the middle of a restore.
+    pub(crate) fn open_unchecked(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
         let io = |what: &str| {
             let what = format!("{what} in {}", dir.display());
             move |e| Error::io(what, e)

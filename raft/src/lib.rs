@@ -15,12 +15,15 @@
 //! - `rhythm`: when the groups of a node look at their clocks.
 //! - `contact`, `elections`: what was heard of a leader, and whether it is dead or busy.
 //! - [`verify`]: what is wrong with a data directory that no node has open.
+//! - [`backup`], [`restore`]: a copy of a group's rows, and a new data directory made from such copies.
+//! - `skip`, `skipped`: how members agree to skip an entry that none of them can apply, and the record of it.
 //! - `purge`, `membership`, `balance`: what may leave the log, who belongs to a group, who leads it.
 
 mod acks;
 mod adapter;
 mod addresses;
 mod apply;
+pub mod backup;
 mod balance;
 mod barrier;
 mod contact;
@@ -47,9 +50,12 @@ mod orders;
 mod progress;
 mod purge;
 mod replica;
+pub mod restore;
 mod rhythm;
 mod running;
 mod sealed;
+mod skip;
+mod skipped;
 mod status;
 pub mod store;
 mod supervisor;

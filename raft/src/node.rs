@@ -299,6 +299,20 @@ impl<M: StateMachine> Node<M> {
         self.within(self.inner.everywhere(Order::Remove(node))).await
     }
 
+    /// Has every member apply an entry that halts them as an empty one, and returns those members. Halted replicas then open again.
+    ///
+    /// Refused if a member has applied the entry, if `digest` is not the one that the halt names, or if a majority still runs. Every member
+    /// must answer, except those in `without`. May be called on any node; repeat it after an error.
+    pub async fn skip_entry(
+        &self,
+        partition: u32,
+        index: u64,
+        digest: u32,
+        without: &[u64],
+    ) -> Result<Vec<u64>, ChangeError> {
+        self.within(crate::skip::skip(&self.inner, partition, crate::wire::EntryName { index, digest }, without)).await
+    }
+
     /// Hands leadership of a partition to a node, whoever leads it now.
     pub async fn transfer(&self, partition: u32, node: u64) -> Result<(), ChangeError> {
         self.within(self.inner.at_leader(partition, Order::Transfer(node))).await

@@ -42,6 +42,11 @@ pub(crate) async fn carry_out(node: Arc<NodeInner>, partition: u32, order: Order
             let here = node.config.announce.then(|| node.config.member.clone().into());
             OrderReply { leader: here, ..reply(Kind::Ok, "") }
         }
+        Order::MaySkip(entry) => {
+            group.skipped.check(entry.index, entry.digest).map_or_else(|reason| reply(Kind::Refused, reason), yes_no)
+        }
+        Order::Skip(entry) => into_reply(crate::skip::record(&node, &group, entry).map_err(ChangeError::Refused)),
+        Order::HasSkipped(entry) => yes_no(group.skipped.contains(entry.index, entry.digest)),
         Order::Transfer(to) => into_reply(balance::transfer(&group, to).await),
     }
 }

@@ -22,6 +22,7 @@ use crate::machine::Halt;
 use crate::net::client::Network;
 use crate::progress::{Progress, lock};
 use crate::rhythm::Rhythm;
+use crate::skipped::Skipped;
 use crate::store::{Current, Place, Shared, Store, sync_dir};
 use crate::timing::Timing;
 use crate::types::{LogId, TypeConfig, Vote};
@@ -51,6 +52,7 @@ pub(crate) struct Start<'a> {
     pub(crate) network: Network,
     pub(crate) log: &'a Log,
     pub(crate) applied: watch::Sender<u64>,
+    pub(crate) skipped: Arc<Skipped>,
     /// Until when a replica that may have promised something before grants no vote.
     pub(crate) votes_from: Instant,
     /// For how long followers are loyal.
@@ -102,16 +104,22 @@ impl Replica {
     pub(crate) async fn start(rows: Arc<Rows>, start: Start<'_>) -> Result<Replica, Error> {
         rows.filter.set(start.machine.compaction_filter());
         let store = rows.slot.get();
-        let (applier, applies) =
-            Applier::spawn(start.partition, start.machine, store.clone(), rows.progress.clone(), start.applied)
-                .map_err(|e| Error::io("start an apply thread", e))?;
+        let (applier, applies) = Applier::spawn(
+            start.partition,
+            start.machine,
+            store.clone(),
+            rows.progress.clone(),
+            start.applied,
+            start.skipped.clone(),
+        )
+        .map_err(|e| Error::io("start an apply thread", e))?;
         applier.restored(store).await.map_err(|failure| {
             rows.progress.fail(&failure);
             Error::from(failure)
         })?;
         applier.publish(rows.slot.get().mark()?.applied.map_or(0, |id| id.index));
         let current = lock(&rows.current).clone();
-        let mut log = start.log.group(log_group(start.partition, current.incarnation));
+        let mut log = start.log.group(log_group(start.partition, current.incarnation)).without(start.skipped);
         let promised = {
             let vote = log.get_log_reader().await.read_vote().await;
             vote.map_err(|e| Error::io("read the vote", e))?.is_some()

@@ -100,7 +100,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Repl
 }
 
 /// A replica that cannot go on.
-pub(crate) fn end(node: &NodeInner, group: &GroupInner, error: Error) {
+pub(crate) fn end(node: &Arc<NodeInner>, group: &Arc<GroupInner>, error: Error) {
     match error {
         Error::Halt(halt) => {
             tracing::error!(
@@ -111,6 +111,7 @@ pub(crate) fn end(node: &NodeInner, group: &GroupInner, error: Error) {
             );
             metrics::halted(group.partition);
             group.set(None, Health::Halted(halt.to_string()));
+            crate::skip::watch(node, group);
         }
         // A disk that fails one group fails the others next.
         other => node.die(format!("partition {}: {other}", group.partition)),

@@ -9,5 +9,6 @@ mod log_recovery;
 mod log_suite;
 mod log_support;
 mod members;
+mod skip;
 mod store;
 mod verify;

@@ -16,6 +16,7 @@ use super::group::{State, entry_bytes};
 use super::queue::{Done, Op};
 use super::segment::{Location, Segment};
 use super::{Entry, Group, LogId, Shared, Vote, frame};
+use crate::skipped::Skipped;
 use crate::types::TypeConfig;
 
 /// The log of one group: openraft's storage and its reader at once. Clones are the same log.
@@ -31,11 +32,23 @@ pub struct GroupLog {
     gid: u32,
     group: Arc<Group>,
     shared: Arc<Shared>,
+    skipped: Arc<Skipped>,
 }
 
 impl GroupLog {
     pub(super) fn new(gid: u32, group: Arc<Group>, shared: Arc<Shared>) -> GroupLog {
-        GroupLog { gid, group, shared }
+        GroupLog { gid, group, shared, skipped: Arc::default() }
+    }
+
+    /// The same log, in which replication finds these entries empty.
+    pub(crate) fn without(self, skipped: Arc<Skipped>) -> GroupLog {
+        GroupLog { skipped, ..self }
+    }
+
+    async fn read(&self, plan: Plan) -> io::Result<Vec<Entry>> {
+        let mut entries = plan.read().await?;
+        self.skipped.blank(&mut entries);
+        Ok(entries)
     }
 
     /// Which group it is.
@@ -117,7 +130,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let (start, end) = bounds(&range);
-        self.plan(start, end, usize::MAX).read().await
+        self.read(self.plan(start, end, usize::MAX)).await
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -131,7 +144,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         if plan.start > start {
             return Ok(Vec::new());
         }
-        plan.read().await
+        self.read(plan).await
     }
 
     /// Entries as they were at the call; those on disk are read as the stream is. Fails when `range` begins with purged

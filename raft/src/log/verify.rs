@@ -14,6 +14,7 @@ use super::io::{LogFile, LogIo};
 use super::marks::Marks;
 use super::recover::{self, Replay};
 use super::segment::{self, PREAMBLE_BYTES, Segment};
+use super::{Entry, LogId};
 
 /// What was found.
 #[derive(Debug, Default)]
@@ -37,6 +38,32 @@ pub struct Marked {
     pub purged: u64,
 }
 
+/// The entries of a log that nobody has open.
+pub struct Reader {
+    segments: Vec<Segment>,
+    replay: Replay,
+}
+
+impl Reader {
+    /// Reads the log in `dir`; fails at the first damage.
+    pub fn open(dir: &Path) -> Result<Reader, Error> {
+        replay(dir, &ReadOnly.list(dir).map_err(Error::io("list", dir))?, &mut Looked::default())
+    }
+
+    /// The last entry of a group.
+    pub fn last(&self, gid: u32) -> Option<LogId> {
+        self.replay.groups.get(&gid)?.0.last
+    }
+
+    /// One entry of a group.
+    pub fn entry(&self, gid: u32, index: u64) -> io::Result<Entry> {
+        let missing = || io::Error::other("the log does not have it");
+        let place = self.replay.groups.get(&gid).and_then(|(_, places)| places.get(index)).ok_or_else(missing)?;
+        let segment = self.segments.iter().find(|segment| segment.seq == place.seq).ok_or_else(missing)?;
+        frame::entry(segment.read(gid, place)?).map_err(io::Error::other)
+    }
+}
+
 /// Reads every segment in `dir`. Not being able to read a file is damage of it.
 pub fn look(dir: &Path) -> io::Result<Looked> {
     let mut looked = Looked::default();
@@ -45,7 +72,7 @@ pub fn look(dir: &Path) -> io::Result<Looked> {
     seqs.sort_unstable();
     looked.segments = seqs.len();
     match replay(dir, &names, &mut looked) {
-        Ok(replay) => {
+        Ok(Reader { replay, .. }) => {
             let purged = |marks: &Marks| marks.purged.map_or(0, |id| id.index);
             let groups = replay.groups.iter().filter(|(_, (marks, _))| *marks != Marks::default());
             looked.groups = Some(groups.map(|(gid, (marks, _))| (*gid, Marked { purged: purged(marks) })).collect());
@@ -60,7 +87,7 @@ pub fn look(dir: &Path) -> io::Result<Looked> {
     Ok(looked)
 }
 
-fn replay(dir: &Path, names: &[PathBuf], looked: &mut Looked) -> Result<Replay, Error> {
+fn replay(dir: &Path, names: &[PathBuf], looked: &mut Looked) -> Result<Reader, Error> {
     let segments = recover::open_all(&ReadOnly, dir, names)?;
     let mut replay = Replay::over(segments.iter().map(|segment| segment.bytes).sum());
     for (at, segment) in segments.iter().enumerate() {
@@ -72,7 +99,7 @@ fn replay(dir: &Path, names: &[PathBuf], looked: &mut Looked) -> Result<Replay, 
         }
     }
     replay.whole()?;
-    Ok(replay)
+    Ok(Reader { segments, replay })
 }
 
 /// Reads the entries themselves, which replaying leaves alone. Returns how many records there are.

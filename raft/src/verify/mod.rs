@@ -11,7 +11,7 @@ mod files;
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
 mod manifest;
-mod tables;
+pub(crate) mod tables;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 use crate::identity::offline;
 use crate::log;
 use crate::replica::log_group;
+use crate::skipped::{self, Skipped};
 use crate::store::{Current, Place, Store};
 
 /// What was found somewhere in a data directory.
@@ -49,6 +50,8 @@ pub enum Damage {
     Behind,
     /// A file cannot be read, or is missing: for the disk or its permissions to explain.
     Unreadable,
+    /// A file of a backup is missing or has changed.
+    Backup,
 }
 
 impl Damage {
@@ -61,6 +64,7 @@ impl Damage {
             Damage::Log => "votes or entries that this node acknowledged may be lost; a node refuses to start on it",
             Damage::Rows => "a replica that reads it halts; the other partitions are not affected",
             Damage::Behind => "the entries in between are gone here; only another replica has them",
+            Damage::Backup => "this backup cannot be restored",
             Damage::Unreadable => "nothing is known of what it holds",
         }
     }
@@ -71,6 +75,7 @@ impl Damage {
             Damage::Identity | Damage::Log | Damage::Rows | Damage::Behind => {
                 "keep the directory, remove the node from the cluster, and add one under a new number on an empty directory"
             }
+            Damage::Backup => "use another copy of it, or take a new backup",
             Damage::Unreadable => "look at the disk and at permissions; if the file is gone for good, replace the node",
         }
     }
@@ -133,6 +138,9 @@ pub fn directory(
 ) -> Result<Summary, Error> {
     let unreadable = |source| Error::Io { dir: dir.to_owned(), source };
     fs::read_dir(dir).map_err(unreadable)?;
+    if let Some(reason) = crate::restore::unfit(dir) {
+        return Err(unreadable(io::Error::other(reason)));
+    }
     let known = ["NODE", "HEARD", "LOCK", "log", "state"];
     if !known.iter().any(|name| dir.join(name).exists()) {
         return Err(Error::Foreign(dir.to_owned()));
@@ -190,6 +198,10 @@ impl Look<'_> {
     fn partition(&mut self, number: u32, place: &Place, groups: Option<&Groups>, rows: &mut dyn FnMut(Partition<'_>)) {
         let Some(current) = self.current(place) else { return };
         self.summary.replicas += 1;
+        let state = self.dir.join("state").join(number.to_string());
+        if let Err(error) = Skipped::default().load(&state) {
+            self.found(&state.join(skipped::FILE), None, error.to_string(), Some(Damage::Identity));
+        }
         let dir = place.rows(&current);
         let before = self.leftovers(place, &current);
         if !dir.join("CURRENT").exists() {

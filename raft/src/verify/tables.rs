@@ -36,7 +36,7 @@ impl Drop for Handles {
 }
 
 /// Compares all checksums of the tables that the MANIFEST in `dir` names. The first that is wrong ends it.
-pub(super) fn check(dir: &Path) -> Result<(), String> {
+pub(crate) fn check(dir: &Path) -> Result<(), String> {
     let path = CString::new(dir.as_os_str().as_bytes()).map_err(|_| "a zero byte in the path".to_owned())?;
     let mut error: *mut c_char = null_mut();
     // SAFETY: every pointer handed over is one that RocksDB made, the path, which ends with a zero byte and outlives the call, or the

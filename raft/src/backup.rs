@@ -1,0 +1,59 @@
+//! A copy of a group's rows, taken while the group runs.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use crate::adapter::MarkedCheckpoint;
+use crate::error::StoreError;
+use crate::group::Group;
+use crate::machine::StateMachine;
+use crate::store::Store;
+
+/// The folder of a backup that holds the rows of its partitions. No node starts on a directory that has it.
+pub const PARTITIONS: &str = "partitions";
+
+/// The rows of a replica as of one entry: hard links in its data directory, deleted when this is dropped.
+pub struct Checkpoint(MarkedCheckpoint);
+
+impl Checkpoint {
+    /// The last entry that it contains.
+    pub fn index(&self) -> u64 {
+        self.0.mark.applied.map_or(0, |id| id.index)
+    }
+
+    /// Its files, sorted by name.
+    pub fn files(&self) -> io::Result<Vec<PathBuf>> {
+        files(&self.0.checkpoint.dir)
+    }
+
+    /// Opens its rows for reading.
+    pub fn open(&self) -> Result<Store, StoreError> {
+        Store::open_for_reading(&self.0.checkpoint.dir)
+    }
+}
+
+impl<M: StateMachine> Group<M> {
+    /// Takes a checkpoint of everything applied here. Blocks while the write buffers are flushed.
+    pub fn checkpoint(&self) -> io::Result<Checkpoint> {
+        self.inner.replica().map_err(io::Error::other)?.rows.checkpoint().map(Checkpoint)
+    }
+}
+
+/// Checks every block of a copied checkpoint, and opens it for reading. No file changes.
+pub fn open_checked(dir: &Path) -> Result<Store, StoreError> {
+    crate::verify::tables::check(dir).map_err(StoreError)?;
+    Store::open_for_reading(dir)
+}
+
+/// The files that make up a store, without RocksDB's lock and text log.
+pub(crate) fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.file_name() != "LOCK" && !entry.file_name().to_string_lossy().starts_with("LOG") {
+            files.push(entry.path());
+        }
+    }
+    files.sort();
+    Ok(files)
+}

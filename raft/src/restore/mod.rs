@@ -1,0 +1,158 @@
+//! Builds the data directory of a new one-node cluster from the rows of an old cluster.
+//!
+//! The file `RESTORING` is written first and removed last. No node starts on a directory that has it, and the next restore may empty it.
+
+mod source;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+
+use openraft::storage::RaftLogStorage;
+
+pub use source::{Source, Survivor};
+
+use crate::backup;
+use crate::error::Error;
+use crate::identity::Identity;
+use crate::log::{FileIo, Log};
+use crate::node::Config;
+use crate::replica::log_group;
+use crate::store::{Batch, Current, Place, Shared, Store, make_dir, sync_dir};
+use crate::types::{Membership, StoredMembership, Vote, log_id, replica_id};
+
+const RESTORING: &str = "RESTORING";
+/// Everything else that a restore creates.
+const CREATED: [&str; 6] = ["NODE", "NODE.tmp", "HEARD", "LOCK", "log", "state"];
+
+/// A data directory under construction. Dropped before [`finish`](Self::finish), it is emptied again.
+pub struct Target {
+    config: Config,
+    shared: Shared,
+    is_finished: bool,
+    /// The directory did not exist before.
+    is_new: bool,
+    _lock: File,
+}
+
+impl Target {
+    /// Fails with [`Error::Foreign`] unless the directory is absent, empty, or left by an unfinished restore.
+    pub fn check(dir: &Path) -> Result<(), Error> {
+        let foreign = |reason: String| Err(Error::Foreign { dir: dir.to_owned(), reason });
+        let entries = match fs::read_dir(dir) {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            Err(error) => return foreign(error.to_string()),
+        };
+        match entries.flatten().any(|entry| entry.file_name() != "lost+found") && !dir.join(RESTORING).exists() {
+            true => foreign("it is not empty: move it aside, or name another directory".into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Takes the directory of this configuration.
+    pub fn create(config: Config) -> Result<Target, Error> {
+        config.check()?;
+        let dir = &config.dir;
+        Target::check(dir)?;
+        let is_new = !dir.exists();
+        let lock = make_dir(dir).and_then(|()| File::create(dir.join(RESTORING))).map_err(failed(dir))?;
+        if lock.try_lock().is_err() {
+            return Err(Error::Foreign { dir: dir.clone(), reason: "another restore is writing to it".into() });
+        }
+        clear(dir).map_err(failed(dir))?;
+        let shared = Shared::new(&config.store, config.partitions as usize)?;
+        Ok(Target { config, shared, is_finished: false, is_new, _lock: lock })
+    }
+
+    /// Copies the rows of a partition and opens the copy for changes.
+    pub fn copy(&self, partition: u32, source: &Source) -> Result<Store, Error> {
+        let rows = self.place(partition).rows(&self.current());
+        let copy = || {
+            make_dir(&rows)?;
+            for file in backup::files(&source.rows)? {
+                // Not `fs::copy`: the files of a backup may be read-only.
+                let mut copy = File::create(rows.join(file.file_name().unwrap_or_default()))?;
+                io::copy(&mut File::open(&file)?, &mut copy)?;
+                copy.sync_all()?;
+            }
+            sync_dir(&rows)
+        };
+        copy().map_err(|error| Error::io(format!("copy {} to {}", source.rows.display(), rows.display()), error))?;
+        Ok(Store::open(&rows, &self.shared, None)?)
+    }
+
+    /// Makes this node the only voter of every partition. `stores` has, by partition, the rows and the index after which the new log
+    /// begins. Blocks until everything is durable; not for asynchronous tasks.
+    pub fn finish(mut self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
+        let Config { dir, cluster, member, partitions, .. } = &self.config;
+        let current = self.current();
+        let mut identity = Identity::open_unchecked(dir, cluster, member.node, *partitions)?;
+        let log = Log::open(identity.log_dir(), self.config.log.clone(), Box::new(FileIo))?;
+        let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(failed(dir))?;
+        let voters = vec![BTreeSet::from([current.replica])];
+        let members = Membership::new(voters, BTreeMap::from([(current.replica, member.clone())]))
+            .map_err(|error| Error::Raft(error.to_string()))?;
+        for (partition, (store, index)) in (0..).zip(stores) {
+            let last = log_id(term, index);
+            let mut batch = Batch::default();
+            batch.set_applied(last);
+            batch.set_membership(&StoredMembership::new(Some(last), members.clone()));
+            store.write(batch)?;
+            store.flush()?;
+            self.place(partition).set(&current).map_err(failed(dir))?;
+            let mut log = log.group(log_group(partition, current.incarnation));
+            let begin = async {
+                log.purge(last).await?;
+                log.save_vote(&Vote::new_committed(term, current.replica)).await
+            };
+            runtime.block_on(begin).map_err(failed(dir))?;
+        }
+        drop(log);
+        identity.complete(&[])?;
+        fs::remove_file(dir.join(RESTORING)).and_then(|()| sync_dir(dir)).map_err(failed(dir))?;
+        self.is_finished = true;
+        Ok(())
+    }
+
+    fn place(&self, partition: u32) -> Place {
+        Place::new(self.config.dir.join("state").join(partition.to_string()))
+    }
+
+    fn current(&self) -> Current {
+        Current { replica: replica_id(self.config.member.node, 1), incarnation: 1, epoch: 1 }
+    }
+}
+
+impl Drop for Target {
+    fn drop(&mut self) {
+        let dir = &self.config.dir;
+        // If this fails, `RESTORING` stays and the next restore cleans up.
+        if !self.is_finished && clear(dir).and_then(|()| fs::remove_file(dir.join(RESTORING))).is_ok() && self.is_new {
+            let _ = fs::remove_dir(dir);
+        }
+    }
+}
+
+/// Why no node may start on a directory: it would take it for an empty one, or serve half of the data.
+pub(crate) fn unfit(dir: &Path) -> Option<&'static str> {
+    if dir.join(RESTORING).exists() {
+        Some("a restore into it has not finished: run `bosingakd restore` again")
+    } else if dir.join(backup::PARTITIONS).exists() && !dir.join("NODE").exists() {
+        Some("it holds a backup: `bosingakd restore` makes a data directory from it")
+    } else {
+        None
+    }
+}
+
+fn clear(dir: &Path) -> io::Result<()> {
+    for path in CREATED.iter().map(|name| dir.join(name)).filter(|path| path.exists()) {
+        if path.is_dir() { fs::remove_dir_all(path)? } else { fs::remove_file(path)? }
+    }
+    sync_dir(dir)
+}
+
+fn failed(dir: &Path) -> impl Fn(io::Error) -> Error {
+    move |error| Error::io(format!("write to {}", dir.display()), error)
+}

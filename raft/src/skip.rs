@@ -1,0 +1,134 @@
+//! How the members of a group agree to skip an entry that halts them. The group has no leader then, so they are asked one by one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::ChangeError;
+use crate::group::GroupInner;
+use crate::host::NodeInner;
+use crate::orders;
+use crate::status::Health;
+use crate::types::Member;
+use crate::wire::EntryName;
+use crate::wire::order::Order;
+use crate::wire::order_reply::Result as Kind;
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// How often a halted replica looks whether its entry was skipped.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// See [`Node::skip_entry`](crate::Node::skip_entry).
+pub(crate) async fn skip(
+    node: &Arc<NodeInner>,
+    partition: u32,
+    entry: EntryName,
+    without: &[u64],
+) -> Result<Vec<u64>, ChangeError> {
+    let group = node.groups.get(partition as usize);
+    let group = group.ok_or_else(|| ChangeError::Refused(format!("there is no partition {partition}")))?;
+    let members = members(node, group);
+    if let Some(unknown) = without.iter().find(|id| !members.contains_key(id)) {
+        return Err(ChangeError::UnknownNode(*unknown));
+    }
+    let (mut halted, mut behind) = (Vec::new(), Vec::new());
+    for member in members.values() {
+        match ask(node, member, partition, Order::MaySkip(entry)).await {
+            Ok(true) => halted.push(member),
+            Ok(false) => behind.push(member),
+            // A member that answers counts, even if the operator takes it for lost.
+            Err(ChangeError::Unavailable(_)) if without.contains(&member.node) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    // A majority that still runs may apply the entry at any moment.
+    if halted.is_empty() || behind.len() * 2 > members.len() {
+        let (halted, all, index) = (halted.len(), members.len(), entry.index);
+        let reason = format!("{halted} of {all} members have halted at entry {index}; the others may still apply it");
+        return Err(ChangeError::Refused(reason));
+    }
+    // Those that run come first: only they can still refuse.
+    let mut skipped = Vec::new();
+    for member in behind.into_iter().chain(halted) {
+        ask(node, member, partition, Order::Skip(entry)).await?;
+        skipped.push(member.node);
+    }
+    skipped.sort_unstable();
+    Ok(skipped)
+}
+
+/// Records a skip on this node.
+pub(crate) fn record(node: &NodeInner, group: &GroupInner, entry: EntryName) -> Result<(), String> {
+    group.skipped.add(&node.identity.state_dir(group.partition), entry.index, entry.digest)?;
+    tracing::warn!(partition = group.partition, index = entry.index, "an entry is skipped on an operator's order");
+    Ok(())
+}
+
+/// Opens a halted replica again once its entry is skipped, here or on another member.
+pub(crate) fn watch(node: &Arc<NodeInner>, group: &Arc<GroupInner>) {
+    let Some(poison) = group.skipped.poison() else { return };
+    let entry = EntryName { index: poison.index, digest: poison.digest };
+    let (tasks, node, group) = (&node.tasks, node.clone(), group.clone());
+    tasks.spawn(async move {
+        while matches!(group.health(), Health::Halted(_)) {
+            let look = async {
+                tokio::time::sleep(LOOK_EVERY).await;
+                is_skipped(&node, &group, entry).await
+            };
+            let is_skipped = tokio::select! {
+                is_skipped = look => is_skipped,
+                () = node.stop.cancelled() => return,
+            };
+            if is_skipped {
+                // It fails while a reader still holds the old rows.
+                let Err(error) = reopen(&node, &group, entry).await else { return };
+                tracing::warn!(partition = group.partition, error, "the replica cannot be opened again yet");
+            }
+        }
+    });
+}
+
+async fn is_skipped(node: &Arc<NodeInner>, group: &GroupInner, entry: EntryName) -> bool {
+    if group.skipped.contains(entry.index, entry.digest) {
+        return true;
+    }
+    for member in members(node, group).values() {
+        if let Ok(true) = ask(node, member, group.partition, Order::HasSkipped(entry)).await {
+            return true;
+        }
+    }
+    false
+}
+
+async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName) -> Result<(), String> {
+    let _turn = node.opening.lock().await;
+    if node.stop.is_cancelled() || !matches!(group.health(), Health::Halted(_)) {
+        return Ok(());
+    }
+    if !group.skipped.contains(entry.index, entry.digest) {
+        record(node, group, entry)?;
+    }
+    let place = node.place(group.partition);
+    match place.read().map_err(|error| error.to_string())? {
+        Some(current) if current.replica != 0 => {
+            node.open_replica(group, place, current).await.map_err(|error| error.to_string())
+        }
+        _ => Ok(()),
+    }
+}
+
+fn members(node: &NodeInner, group: &GroupInner) -> BTreeMap<u64, Member> {
+    let known = group.skipped.poison().map(|poison| poison.members).unwrap_or_default();
+    known.into_iter().chain(node.members()).map(|member| (member.node, member)).collect()
+}
+
+async fn ask(node: &Arc<NodeInner>, member: &Member, partition: u32, order: Order) -> Result<bool, ChangeError> {
+    match node.send_order(member, partition, order, ANSWER_WITHIN).await {
+        Ok(reply) if reply.result == i32::from(Kind::No) => Ok(false),
+        Ok(reply) => {
+            let refused = |error| ChangeError::Refused(format!("node {} {error}", member.node));
+            orders::outcome(Ok(reply)).map(|()| true).map_err(refused)
+        }
+        Err(error) => Err(ChangeError::Unavailable(format!("node {} does not answer ({error})", member.node))),
+    }
+}

@@ -1,0 +1,144 @@
+//! The entries of a group that operators have skipped, kept in the file `SKIPPED` beside its rows.
+//!
+//! The log keeps their bytes. They are applied as empty entries, and sent to other replicas as empty entries, so a later build that
+//! could apply them never does.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Mutex;
+use std::{fs, io};
+
+use openraft::EntryPayload;
+
+use crate::error::Error;
+use crate::progress::lock;
+use crate::sealed;
+use crate::store::write_atomic;
+use crate::types::{Entry, Member};
+
+pub(crate) const FILE: &str = "SKIPPED";
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct Skipped(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// Digests by index.
+    entries: BTreeMap<u64, u32>,
+    /// Entries up to here are applied, or being applied.
+    taken: u64,
+    poison: Option<Poison>,
+}
+
+/// The entry at which the replica has halted.
+#[derive(Clone)]
+pub(crate) struct Poison {
+    pub(crate) index: u64,
+    pub(crate) digest: u32,
+    /// A halted replica has no Raft core that knows them.
+    pub(crate) members: Vec<Member>,
+}
+
+/// Names the content of an entry, so that a mistyped index skips nothing.
+pub(crate) fn digest(payload: &[u8]) -> u32 {
+    crc32fast::hash(payload)
+}
+
+impl Skipped {
+    /// Reads the file in the directory of a group whose replica is about to open.
+    pub(crate) fn load(&self, dir: &Path) -> Result<(), Error> {
+        let path = dir.join(FILE);
+        let text = match fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+            read => read.map_err(|error| Error::io(format!("read {}", path.display()), error))?,
+        };
+        let entry = |line| {
+            let (index, digest) = sealed::open(line).ok()?.split_once(' ')?;
+            Some((index.parse().ok()?, u32::from_str_radix(digest, 16).ok()?))
+        };
+        let entries = text.lines().map(entry).collect::<Option<_>>();
+        let entries = entries.ok_or(Error::Foreign { dir: path, reason: "it is damaged".into() })?;
+        *lock(&self.0) = State { entries, ..State::default() };
+        Ok(())
+    }
+
+    /// Empties the skipped ones among these entries.
+    pub(crate) fn blank<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
+        let state = lock(&self.0);
+        if state.entries.is_empty() {
+            return;
+        }
+        for entry in entries {
+            if let EntryPayload::Normal(payload) = &entry.payload
+                && state.entries.get(&entry.log_id.index).is_some_and(|skipped| *skipped == digest(&payload.0))
+            {
+                entry.payload = EntryPayload::Blank;
+            }
+        }
+    }
+
+    /// From now on it is too late to skip entries up to this index.
+    pub(crate) fn take(&self, index: u64) {
+        lock(&self.0).taken = index;
+    }
+
+    /// The state machine could not apply an entry.
+    pub(crate) fn halt(&self, poison: Poison) {
+        let mut state = lock(&self.0);
+        state.taken = poison.index.saturating_sub(1);
+        state.poison = Some(poison);
+    }
+
+    pub(crate) fn poison(&self) -> Option<Poison> {
+        lock(&self.0).poison.clone()
+    }
+
+    pub(crate) fn contains(&self, index: u64, digest: u32) -> bool {
+        lock(&self.0).entries.get(&index) == Some(&digest)
+    }
+
+    /// Whether the replica has halted at this entry or skipped it; `false`: it has not reached it. The error says why it may not skip it.
+    pub(crate) fn check(&self, index: u64, digest: u32) -> Result<bool, String> {
+        lock(&self.0).check(index, digest)
+    }
+
+    /// Records a skip durably, unless [`check`](Self::check) fails. Nothing is applied in between.
+    pub(crate) fn add(&self, dir: &Path, index: u64, digest: u32) -> Result<(), String> {
+        let mut state = lock(&self.0);
+        state.check(index, digest)?;
+        let mut entries = state.entries.clone();
+        entries.insert(index, digest);
+        let text: String =
+            entries.iter().map(|(index, digest)| sealed::line(&format!("{index} {digest:08x}"))).collect();
+        write_atomic(dir, FILE, text.as_bytes()).map_err(|error| format!("cannot write {FILE}: {error}"))?;
+        state.entries = entries;
+        Ok(())
+    }
+}
+
+impl State {
+    fn check(&self, index: u64, digest: u32) -> Result<bool, String> {
+        let halted = self.poison.as_ref().filter(|poison| poison.index == index).map(|poison| poison.digest);
+        match halted.or(self.entries.get(&index).copied()) {
+            Some(found) if found == digest => Ok(true),
+            Some(_) => Err(format!("has another digest than {digest:08x} for entry {index}: copy it from the alarm")),
+            None if self.taken >= index => Err(format!("has applied entry {index}, so it cannot be skipped")),
+            None => Ok(false),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_keeps_its_format_and_damage_is_refused() {
+        let (dir, skipped) = (tempfile::tempdir().unwrap(), Skipped::default());
+        skipped.add(dir.path(), 12, 0xab).unwrap();
+        assert_eq!(fs::read_to_string(dir.path().join(FILE)).unwrap(), "12 000000ab crc=ef7bfb31\n");
+        fs::write(dir.path().join(FILE), "13 000000ab crc=ef7bfb31\n").unwrap();
+        assert!(skipped.load(dir.path()).is_err());
+    }
+}
