@@ -72,6 +72,8 @@ pub const LOGIN: u8 = 0x9f;
 pub const ERASURE: u8 = 0xa0;
 /// (time, number), for all namespaces → entry of the audit log.
 pub const AUDIT: u8 = 0xa1;
+/// () → the time of the newest complete backup. In partition 0.
+pub const LAST_BACKUP: u8 = 0xa5;
 
 /// (namespace, state) → counter of gifts whose sending ended in this state.
 pub const SEND_OUTCOMES: u8 = 0xa7;

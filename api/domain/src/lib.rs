@@ -15,6 +15,7 @@ pub mod notification;
 pub mod party;
 pub mod payment;
 pub mod product;
+pub mod recovery;
 pub mod refusal;
 pub mod remote;
 pub mod results;

@@ -7,8 +7,13 @@ use crate::error::Error;
 
 /// Draws a code that ends in a letter or digit: people take a last `*` for a footnote.
 pub(crate) fn draw(form: CodeForm, slot: u16) -> String {
+    draw_with(form, slot, rand::random)
+}
+
+/// As [`draw`], from these numbers.
+pub(crate) fn draw_with(form: CodeForm, slot: u16, mut dice: impl FnMut() -> u64) -> String {
     loop {
-        let code = gifticon::code(form, slot, Dice(rand::random()));
+        let code = gifticon::code(form, slot, Dice(dice()));
         if code.ends_with(|last: char| last.is_ascii_alphanumeric()) {
             return code;
         }

@@ -2,6 +2,7 @@
 
 use metrics_exporter_prometheus::PrometheusHandle;
 use proto::admin::v1::cluster_service_server::ClusterServiceServer;
+use proto::admin::v1::recovery_service_server::RecoveryServiceServer;
 use proto::gift::v1::gift_service_server::GiftServiceServer;
 use proto::sale::v1::sale_service_server::SaleServiceServer;
 use proto::v1::executor_service_server::ExecutorServiceServer;
@@ -28,6 +29,7 @@ pub async fn serve(services: Services, listener: TcpListener, metrics: Prometheu
         .add_service(HealthServer::new(services.clone()))
         .add_service(SchedulerServiceServer::new(services.clone()).max_decoding_message_size(size))
         .add_service(ExecutorServiceServer::new(services.clone()).max_decoding_message_size(size))
+        .add_service(RecoveryServiceServer::new(services.clone()))
         .add_service(GiftServiceServer::new(services.clone()))
         .add_service(SaleServiceServer::new(services.clone()))
         .add_service(ClusterServiceServer::new(services.clone()));

@@ -16,6 +16,9 @@ use scheduler::time::Timestamp;
 
 use crate::feed::Feed;
 
+/// The test build `bosingakd-next` cannot apply an entry that contains this text.
+const POISON: &[u8] = b"POISON-ENTRY-DRILL";
+
 /// What the proposer of an entry is answered.
 #[derive(Debug)]
 pub struct Answers {
@@ -56,6 +59,9 @@ impl raft::StateMachine for Adapter {
         let mut overlay = Overlay::new(&rows);
         let mut answers = Vec::with_capacity(entries.len());
         for entry in entries {
+            if cfg!(feature = "next") && entry.payload.windows(POISON.len()).any(|bytes| bytes == POISON) {
+                return Err(Halt { index: entry.index, reason: "this test build halts on purpose".into() });
+            }
             // A panic would take the group down without naming the entry.
             let applied =
                 catch_unwind(AssertUnwindSafe(|| self.machine.apply(entry.index, entry.payload.clone(), &mut overlay)));
@@ -72,13 +78,7 @@ impl raft::StateMachine for Adapter {
             answers.push(Answers { time: applied.watermark, replies });
             self.unpublished.push(applied);
         }
-        batch.reserve(overlay.bytes());
-        overlay.each_change(|change| match change {
-            Change::Put { key, value } => batch.put(key, value),
-            Change::Delete { key } => batch.delete(key),
-            Change::DeleteRange { from, to } => batch.delete_range(from, to),
-            Change::Add { key, delta } => batch.add(key, delta),
-        });
+        write(&overlay, batch);
         crate::metrics::applied(started.elapsed());
         Ok(answers)
     }
@@ -108,6 +108,17 @@ impl raft::StateMachine for Adapter {
             marks.read().expect("the marks' lock is never held over a panic").drops(key, value)
         }))
     }
+}
+
+/// Puts the changes of an overlay into a batch.
+pub(crate) fn write(overlay: &Overlay<'_>, batch: &mut Batch) {
+    batch.reserve(overlay.bytes());
+    overlay.each_change(|change| match change {
+        Change::Put { key, value } => batch.put(key, value),
+        Change::Delete { key } => batch.delete(key),
+        Change::DeleteRange { from, to } => batch.delete_range(from, to),
+        Change::Add { key, delta } => batch.add(key, delta),
+    });
 }
 
 /// Rows as the core reads them: those of a store, or as they were at one moment.

@@ -74,13 +74,39 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         ready_file: Option<PathBuf>,
     },
-    /// Looks through a data directory that no node has open, changing nothing: checksums of every file, rows against each other.
+    /// Looks through a backup, or a data directory that no node has open, changing nothing: checksums of every file, rows against each other.
     ///
     /// Exits with 0 when all is fine, 1 when something is damaged, 2 when it cannot be looked at: a node has it open, or it is none.
     Verify {
-        /// Data directory, or a copy of one.
+        /// Data directory, a copy of one, or a backup.
         #[arg(long, value_name = "DIR")]
         data: PathBuf,
+        /// One line of JSON instead of text.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Makes the data directory of a new one-node cluster, with everything paused. Stop all old nodes first.
+    ///
+    /// Exits with 1 when a source is damaged, 2 when the command is refused, 78 when the gift key is missing or wrong.
+    Restore {
+        /// A backup; or the data directory of a stopped node, once for each node that is left.
+        #[arg(long, value_name = "DIR", required = true)]
+        from: Vec<PathBuf>,
+        /// The new data directory: empty or absent.
+        #[arg(long, value_name = "DIR")]
+        data: String,
+        /// The name of the new cluster; not the old one.
+        #[arg(long, value_name = "NAME")]
+        cluster: String,
+        /// Configuration file of the new node, for its number, addresses and gift key.
+        #[arg(long, value_name = "FILE")]
+        config: Option<String>,
+        /// Sets an option: section.key=value. May be given often.
+        #[arg(long = "set", value_name = "KEY=VALUE")]
+        set: Vec<String>,
+        /// Restore without the old gift key. Existing links, codes and logins stop working.
+        #[arg(long)]
+        gift_key_lost: bool,
         /// One line of JSON instead of text.
         #[arg(long)]
         json: bool,
@@ -151,6 +177,19 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
                 let _ = std::fs::remove_dir_all(&data);
             }
             result
+        }
+        Command::Restore { from, data, cluster, config, mut set, gift_key_lost, json } => {
+            set.extend([format!("node.data={data}"), format!("cluster.name={cluster}")]);
+            let config = Config::check(&values(config.as_deref(), &set)?)?;
+            match server::restore::restore(&from, &config, gift_key_lost, Clock::real().wall()) {
+                Ok(report) if json => say(&serde_json::to_string(&report)?),
+                Ok(report) => say(&report.to_string()),
+                Err(error) => {
+                    eprintln!("bosingakd: {error}");
+                    return Ok(ExitCode::from(error.exit_code()));
+                }
+            }
+            Ok(())
         }
         Command::Options => Ok(std::io::stdout().write_all(config::reference().as_bytes())?),
         Command::Check { config } => {

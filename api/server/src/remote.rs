@@ -67,6 +67,7 @@ impl Lead<RunStepRequest> for Services {
         if at.partition.writes_at() < step.level() {
             return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
         }
+        let _open = self.fences.pass(at.partition.number()).await;
         let reply = self.business(at.partition, at.namespace, step.command()).await?;
         Ok(RunStepResponse { reply: reply.encode_to_vec().into() })
     }

@@ -32,6 +32,7 @@ pub async fn page(node: &Node) -> String {
     sale::attention(&mut page, &led);
     sale::payments(&mut page, &led);
     sale::readiness(&mut page, node).await;
+    crate::backup::age(&mut page, node);
     wallet::figures(&mut page, &led);
     remote::figures(&mut page, &led);
     page.text

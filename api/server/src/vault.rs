@@ -35,6 +35,7 @@ struct Keys {
     seal: XChaCha20Poly1305,
     find: Hmac<Sha256>,
     nonce: Hmac<Sha256>,
+    draw: Hmac<Sha256>,
 }
 
 impl std::fmt::Debug for Vault {
@@ -88,6 +89,7 @@ impl Vault {
             seal: XChaCha20Poly1305::new(&Key::from(derived("seal"))),
             find: keyed(&derived("find")),
             nonce: keyed(&derived("nonce")),
+            draw: keyed(&derived("draw")),
         }))
     }
 
@@ -116,6 +118,11 @@ impl Vault {
         let text =
             self.0.seal.decrypt(&XNonce::from(*nonce), Payload { msg: rest, aad: &aad }).map_err(|_| Unreadable)?;
         String::from_utf8(text).map_err(|_| Unreadable)
+    }
+
+    /// Secret bytes that depend only on the key and these names.
+    pub(crate) fn draw(&self, names: &[&str]) -> [u8; KEY_BYTES] {
+        mac(&self.0.draw, &[&joined(names)])
     }
 
     /// The hash a secret is found by.

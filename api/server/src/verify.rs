@@ -1,6 +1,8 @@
-//! `bosingakd verify`: what is wrong with a data directory that no node has open, for a human or for a machine.
+//! `bosingakd verify`: what is wrong with a backup, or a data directory that no node has open, for a human or for a machine.
 //!
 //! Files, the log and checksums are `raft`'s to look through, what rows mean is the core's; here the two are put together and told.
+
+mod backup;
 
 use std::fmt::Write as _;
 use std::io::Write;
@@ -11,6 +13,7 @@ use scheduler::machine::FEATURE_LEVEL;
 use scheduler::verify::{Problem, Summary};
 use serde_json::{Value, json};
 
+use crate::backup::manifest::Manifest;
 use crate::hex;
 use crate::machine::Rows;
 
@@ -27,6 +30,9 @@ pub enum Error {
     /// It is no directory that can be read, or a node has it open.
     #[error(transparent)]
     Directory(#[from] raft::verify::Error),
+    /// A backup was begun in it and not finished.
+    #[error("{} is not a backup: it has no BACKUP.json, so `bosingak cluster backup` did not finish", .0.display())]
+    Unfinished(PathBuf),
     /// What its rows mean is not known to this build.
     #[error("{} holds rows of feature level {level}, this build knows {FEATURE_LEVEL}: use the newer build", dir.display())]
     Newer {
@@ -38,8 +44,11 @@ pub enum Error {
 }
 
 /// What was found in a data directory.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Report {
+    is_backup: bool,
+    /// Of a backup, unless the manifest itself is damaged.
+    pub(crate) manifest: Option<Manifest>,
     dir: PathBuf,
     files: raft::verify::Summary,
     findings: Vec<Finding>,
@@ -64,6 +73,9 @@ struct Checked {
 ///
 /// A node has it open, it is none of a node's, it cannot be read at all, or a newer build wrote it.
 pub fn verify(dir: &Path) -> Result<Report, Error> {
+    if backup::is_in(dir) {
+        return backup::verify(dir);
+    }
     let (mut findings, mut partitions, mut newer) = (Vec::new(), Vec::new(), None);
     let files = raft::verify::directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
         // A record that cannot be read is told with the other rows.
@@ -77,7 +89,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     if let Some(newer) = newer {
         return Err(newer);
     }
-    Ok(Report { dir: dir.to_owned(), files, findings, partitions })
+    Ok(Report { dir: dir.to_owned(), files, findings, partitions, ..Report::default() })
 }
 
 fn rows(partition: &Partition<'_>) -> Checked {
@@ -120,13 +132,19 @@ impl Report {
 
     fn write(&self, out: &mut String) -> std::fmt::Result {
         let dir = self.dir.display();
-        match &self.files.owner {
-            Some((cluster, node, partitions)) => {
+        match (&self.files.owner, &self.manifest) {
+            (Some((cluster, node, partitions)), _) => {
                 writeln!(out, "{dir}: node {node} of cluster {cluster:?}, {partitions} partitions")?;
             }
-            None => writeln!(out, "{dir}: of an unknown node")?,
+            (None, Some(Manifest { cluster, time, partitions, .. })) => {
+                writeln!(out, "{dir}: backup of cluster {cluster:?} as of {time}, {} partitions", partitions.len())?;
+            }
+            (None, None) if self.is_backup => writeln!(out, "{dir}: backup of an unknown cluster")?,
+            (None, None) => writeln!(out, "{dir}: of an unknown node")?,
         }
-        writeln!(out, "log: {} segments, {} records", self.files.log_segments, self.files.log_records)?;
+        if !self.is_backup {
+            writeln!(out, "log: {} segments, {} records", self.files.log_segments, self.files.log_records)?;
+        }
         writeln!(out, "tables: {}, {} bytes", self.files.tables, self.files.table_bytes)?;
         for partition in &self.partitions {
             let Summary { applied, triggers, ids, completed_in_runs, ended, rows, problems, .. } = partition.summary;
@@ -169,7 +187,12 @@ impl Report {
         if !self.partitions.iter().all(Checked::is_fine) {
             writeln!(out, "\nrows that disagree, to do: {ROWS_REMEDY}")?;
         }
-        writeln!(out, "\n{}", if self.is_fine() { "fine" } else { "not fine: do not start a node on this directory" })
+        let verdict = match (self.is_fine(), self.is_backup) {
+            (true, _) => "fine",
+            (false, true) => "not fine: this backup cannot be restored",
+            (false, false) => "not fine: do not start a node on this directory",
+        };
+        writeln!(out, "\n{verdict}")
     }
 
     /// For a machine: one object.
@@ -191,6 +214,7 @@ impl Report {
             "owner": owner.map(|(cluster, node, partitions)| {
                 json!({ "cluster": cluster, "node": node, "partitions": partitions })
             }),
+            "backup": self.manifest.as_ref().map(|backup| json!({ "cluster": backup.cluster, "time": backup.time })),
             "log": { "segments": self.files.log_segments, "records": self.files.log_records },
             "tables": { "files": self.files.tables, "bytes": self.files.table_bytes },
             "partitions": self.partitions.iter().map(Checked::json).collect::<Vec<_>>(),

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use proto::admin::v1::{
     AcceptClockRequest, AddNodeRequest, DrainNodeRequest, ListLateRequest, PartitionStatus, RemoveNodeRequest,
-    StatusResponse, TransferLeaderRequest,
+    SkipEntryRequest, StatusResponse, TransferLeaderRequest,
 };
 
 use crate::backlog;
@@ -28,6 +28,25 @@ pub enum Verb {
         /// At most this many, up to 10,000.
         #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
         limit: u32,
+    },
+    /// Copies all data of the running cluster into a directory on this machine. Key files are not included.
+    Backup {
+        /// An empty directory; created if absent.
+        #[arg(value_name = "DIR")]
+        dir: std::path::PathBuf,
+    },
+    /// Drops a log entry at which the replicas of a partition have halted. Prefer a build that can apply it.
+    SkipEntry {
+        /// As in the alarm.
+        partition: u32,
+        /// As in the alarm.
+        index: u64,
+        /// As in the alarm: 8 hexadecimal digits.
+        #[arg(long)]
+        digest: String,
+        /// A member that is lost for good and need not answer. May be given often.
+        #[arg(long, value_name = "NODE", value_delimiter = ',')]
+        without: Vec<u64>,
     },
     /// Moves the leadership of a partition.
     TransferLeader {
@@ -79,6 +98,15 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Status => return status(context).await,
         Verb::Late { node, limit } => return late(context, node, limit).await,
+        Verb::Backup { dir } => return crate::backup::run(context, &dir).await,
+        Verb::SkipEntry { partition, index, digest, without } => {
+            let answer = client.send(SkipEntryRequest { partition, index, digest, without }).await?;
+            said(
+                context,
+                &answer,
+                &format!("entry {index} of partition {partition} is skipped on {} nodes", answer.nodes.len()),
+            )?;
+        }
         Verb::TransferLeader { partition, to } => {
             let answer = client.transfer_leader(TransferLeaderRequest { partition, to }).await?;
             let text = format!("partition {partition} is led by node {} in term {}", answer.leader, answer.term);

@@ -5,6 +5,7 @@ mod api_key;
 mod args;
 mod audit;
 mod backlog;
+mod backup;
 mod bulk;
 mod clock;
 mod cluster;

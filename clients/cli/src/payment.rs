@@ -1,5 +1,8 @@
 //! `bosingak payment`: what was paid for gifts, where the money is, and what operators decide about it.
 
+mod compare;
+mod statement;
+
 use clap::{Args, Subcommand};
 use proto::payment::v1::{
     Balance, GetPaymentRequest, Payment, ReconcileRequest, ReconcileResponse, ResolvePaymentRequest,
@@ -28,6 +31,11 @@ pub enum Verb {
         /// Also what each day changed.
         #[arg(long)]
         days: bool,
+    },
+    /// Compares the provider's list of payments with the books, as after a restore. Exits with 5 when they differ.
+    Compare {
+        /// CSV with the columns order_id, captured_won and refunded_won; `-` is standard input.
+        file: std::path::PathBuf,
     },
     /// Says what became of a payment that the provider was asked about in vain: for a day, and for an order ten minutes.
     Resolve {
@@ -100,6 +108,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             }
             Ok(0)
         }
+        Verb::Compare { file } => compare::run(context, &file).await,
         Verb::Reconcile { as_of, days } => reconcile(context, as_of, days).await,
         Verb::Resolve { id, found, captured_won, operator, confirm } => {
             let what = if found.not_captured { "was not captured, which ends the gift," } else { "was captured" };

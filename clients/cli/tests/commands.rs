@@ -122,6 +122,7 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("cluster late", &[], 5, "/triggers/0/cause"),
     ("cluster drain", &["3"], 0, "/partitions"),
     ("cluster undrain", &["3"], 0, "/partitions"),
+    ("cluster skip-entry", &["2", "77", "--digest", "9f3a01bc"], 0, "/nodes/2"),
     ("cluster accept-clock", &["0", "-y"], 0, "/accepted"),
     ("executor list", &[], 0, "/executors/0/topics/0"),
     ("executor run", &["--topic", "gift", "--exec", "cat >/dev/null", "--count", "1"], 0, "/accepted"),
@@ -179,6 +180,7 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("voucher use", &["--shop", "종로점"], 0, "/voucher/state"),
     ("voucher return", &[], 0, "/voucher/state"),
     ("payment get", &["gift-1"], 0, "/refund"),
+    ("payment compare", &["tests/payments.csv"], 5, "/differences/0/orderId"),
     ("payment reconcile", &["--days"], 0, "/days/0/change/capturedWon"),
     ("payment resolve", &["gift-1", "--captured", "key", "--operator", "lee", "--yes"], 0, "/state"),
     ("payment resolve-refund", &["gift-1", "--note", "transferred", "--operator", "lee", "--yes"], 0, "/refund"),
@@ -255,6 +257,8 @@ fn no_command_is_left_out() {
     }
     let mut found = BTreeSet::new();
     leaves(&mut Vec::new(), &mut found);
+    // It needs a new directory each time; the end-to-end tests run it in both forms.
+    assert!(found.remove("cluster backup"));
     // Its output is a script, not data.
     assert!(found.remove("completion"));
     // It writes a folder: see the test below.

@@ -23,6 +23,7 @@
 
 #[doc(hidden)]
 pub mod amount;
+mod backup;
 mod batch;
 mod builder;
 mod call;
@@ -53,6 +54,7 @@ mod watch;
 pub mod window;
 mod work;
 
+pub use backup::Backup;
 pub use builder::Builder;
 pub use call::Client;
 pub use error::{Error, FieldViolation, Reason, Refusal, Repeat};

@@ -104,6 +104,11 @@ impl Messenger {
         self.provider.query(key, to, not_before).await
     }
 
+    pub(super) async fn query_any(&self, keys: &[String], to: &Address, not_before: SystemTime) -> FindOutcome {
+        self.pace.turn().await;
+        self.provider.query_any(keys, to, not_before).await
+    }
+
     /// What became of a message that it took. Many are asked about in one call, so it is not counted as one.
     pub(super) async fn result(&self, provider_id: &str) -> FindOutcome {
         self.provider.result(provider_id).await

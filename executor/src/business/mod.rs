@@ -20,6 +20,7 @@ mod alert;
 pub mod config;
 mod confirm;
 mod find;
+mod lost;
 mod messengers;
 mod notify;
 mod pace;

@@ -42,10 +42,10 @@ use crate::providers::message::{FindOutcome, Language, Link, Message, SendOutcom
 
 use super::messengers::{Messenger, Messengers};
 use super::payments::cut;
-use super::person;
 use super::result::{self, Report};
 use super::texts::{self, Facts, Subject, Templates};
 use super::turns::Turns;
+use super::{lost, person};
 
 /// Turns of one attempt: one per channel there is, and one that says that it is over.
 const TURNS_MAX: usize = 8;
@@ -97,7 +97,7 @@ impl SendGift {
                 turn,
                 can_wait: true,
             };
-            let facts = self.turns.begin_send(request).await.map_err(|error| result::refused(&error))?;
+            let mut facts = self.turns.begin_send(request).await.map_err(|error| result::refused(&error))?;
             if facts.over {
                 return Ok(Outcome::Success);
             }
@@ -108,6 +108,18 @@ impl SendGift {
                 return Ok(SendLater { gift, round, error, outage: true, after_ms: 0, turn }.report());
             }
             turn = facts.turn;
+            if let Some(lost) = facts.lost.take() {
+                // A channel without a provider is refused first: a retry would leave it begun, with nobody to ask.
+                let provider = self.messengers.on(facts.channel());
+                if provider.is_some()
+                    && let Some((channel, provider_id)) =
+                        lost::find(&self.messengers, &facts, &lost, self.settle).await.map_err(Outcome::retry)?
+                {
+                    return Ok(sent(&work, channel, provider_id));
+                }
+                // Only a provider that cannot be asked may still have a forgotten message.
+                facts.resumed = lost.resumed || provider.is_some_and(|provider| !provider.can_be_asked());
+            }
             match self.on_channel(&work, &facts).await {
                 Step::End(outcome) => return Ok(outcome),
                 Step::Next(rejection) => rejected.push(rejection),

@@ -39,6 +39,26 @@ pub trait MessageProvider: Send + Sync + 'static {
         not_before: SystemTime,
     ) -> BoxFuture<'a, FindOutcome>;
 
+    /// As [`query`](Self::query), for a message that was sent under any of these keys. One that did not fail counts before one that did.
+    fn query_any<'a>(
+        &'a self,
+        keys: &'a [String],
+        to: &'a Address,
+        not_before: SystemTime,
+    ) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(async move {
+            let mut outcome = FindOutcome::NotFound;
+            for key in keys {
+                match self.query(key, to, not_before).await {
+                    FindOutcome::NotFound => {}
+                    failed @ FindOutcome::Found { delivered: Some(false), .. } => outcome = failed,
+                    other => return other,
+                }
+            }
+            outcome
+        })
+    }
+
     /// What became of a message that was accepted, by the provider's name for it. [`FindOutcome::NotFound`] when it has no more to say about
     /// it, as a provider never has that does not say what becomes of messages.
     fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {

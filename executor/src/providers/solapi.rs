@@ -146,12 +146,13 @@ impl Solapi {
         self.send_gathered(Ready { body, tag, to: message.to.clone(), fallback }).await
     }
 
-    async fn find(&self, key: &str, to: &Address, not_before: SystemTime, types: &[&str]) -> FindOutcome {
+    async fn find(&self, keys: &[String], to: &Address, not_before: SystemTime, types: &[&str]) -> FindOutcome {
         let Some(number) = Number::of(to) else { return FindOutcome::NotFound };
         let since = rfc3339(not_before.checked_sub(CLOCK_MARGIN).unwrap_or(SystemTime::UNIX_EPOCH));
         // The clock by which it was first sent may be ahead of ours.
         let latest = not_before.max(SystemTime::now());
-        let (tag, until) = (tag(key), rfc3339(latest.checked_add(LISTED_AHEAD).unwrap_or(latest)));
+        let until = rfc3339(latest.checked_add(LISTED_AHEAD).unwrap_or(latest));
+        let tags: Vec<String> = keys.iter().map(|key| tag(key)).collect();
         let mut start: Option<String> = None;
         let mut listed = Vec::new();
         let mut is_all = false;
@@ -169,7 +170,7 @@ impl Solapi {
                 Ok(page) => page,
                 Err(reason) => return FindOutcome::CannotTell { reason },
             };
-            listed.extend(page.with_tag(TAG_FIELD, &tag, types));
+            listed.extend(tags.iter().flat_map(|tag| page.with_tag(TAG_FIELD, tag, types)));
             start = page.next_key;
             is_all = start.is_none();
             if is_all || listed.iter().any(|found| found.progress == wire::Progress::Delivered) {
@@ -294,7 +295,16 @@ impl MessageProvider for Kakao {
     }
 
     fn query<'a>(&'a self, key: &'a str, to: &'a Address, not_before: SystemTime) -> BoxFuture<'a, FindOutcome> {
-        Box::pin(self.account.find(key, to, not_before, &["ATA", "SMS", "LMS"]))
+        Box::pin(async move { self.query_any(&[key.to_owned()], to, not_before).await })
+    }
+
+    fn query_any<'a>(
+        &'a self,
+        keys: &'a [String],
+        to: &'a Address,
+        not_before: SystemTime,
+    ) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(self.account.find(keys, to, not_before, &["ATA", "SMS", "LMS"]))
     }
 
     fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {
@@ -395,7 +405,16 @@ impl MessageProvider for Sms {
     }
 
     fn query<'a>(&'a self, key: &'a str, to: &'a Address, not_before: SystemTime) -> BoxFuture<'a, FindOutcome> {
-        Box::pin(self.account.find(key, to, not_before, &["SMS", "LMS"]))
+        Box::pin(async move { self.query_any(&[key.to_owned()], to, not_before).await })
+    }
+
+    fn query_any<'a>(
+        &'a self,
+        keys: &'a [String],
+        to: &'a Address,
+        not_before: SystemTime,
+    ) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(self.account.find(keys, to, not_before, &["SMS", "LMS"]))
     }
 
     fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {

@@ -9,9 +9,11 @@ use client::Client;
 use executor::Outcome;
 use prost::Message;
 use proto::gift::v1::gift_delivery_service_server::{GiftDeliveryService, GiftDeliveryServiceServer};
+use proto::gift::v1::lost_sends::Keys;
 use proto::gift::v1::{
     BatchBeginSendRequest, BatchBeginSendResponse, BatchBeginSendResult, BeginSendRequest, BeginSendResponse, Channel,
-    GetLinkRequest, GetLinkResponse, Party, Rejection, SendLater, SendUnknown, Sent, batch_begin_send_result,
+    GetLinkRequest, GetLinkResponse, LostSends, Party, Rejection, SendLater, SendUnknown, Sent,
+    batch_begin_send_result,
 };
 use proto::product::v1::Product;
 use tokio::net::TcpListener;
@@ -60,6 +62,8 @@ pub struct Gift {
     pub turns: u32,
     /// The link is void.
     pub void: bool,
+    /// The cluster was restored, and may have sent it before.
+    pub restored: bool,
 }
 
 impl Cluster {
@@ -79,7 +83,16 @@ impl Cluster {
     }
 
     pub fn add(&self, id: &str, recipient: Party) {
-        let gift = Gift { recipient, round: 1, begun: None, rejected: vec![], over: None, turns: 0, void: false };
+        let gift = Gift {
+            recipient,
+            round: 1,
+            begun: None,
+            rejected: vec![],
+            over: None,
+            turns: 0,
+            void: false,
+            restored: false,
+        };
         self.gifts.lock().insert(id.to_owned(), gift);
     }
 
@@ -193,6 +206,19 @@ fn key(id: &str, channel: Channel, round: u32) -> String {
     format!("default/{id}/1/send/{}/{round}", channel.as_str_name())
 }
 
+fn lost_sends(id: &str, resumed: bool) -> LostSends {
+    let keys = |channel: Channel| Keys {
+        channel: channel.into(),
+        prefix: key(id, channel, 1).trim_end_matches('1').to_owned(),
+    };
+    LostSends {
+        keys: [Channel::Kakao, Channel::Sms, Channel::Email].map(keys).into(),
+        last_round: 5,
+        restored_at: None,
+        resumed,
+    }
+}
+
 #[tonic::async_trait]
 impl GiftDeliveryService for Gifts {
     async fn begin_send(&self, request: Request<BeginSendRequest>) -> Result<Response<BeginSendResponse>, Status> {
@@ -231,9 +257,10 @@ impl GiftDeliveryService for Gifts {
         Ok(Response::new(BeginSendResponse {
             over: false,
             later: false,
+            lost: gift.restored.then(|| lost_sends(&request.gift_id, begun.is_some())),
             turn: gift.turns,
             channel: channel.into(),
-            resumed: begun.is_some(),
+            resumed: begun.is_some() || gift.restored,
             begun: Some(at.into()),
             idempotency_key: key(&request.gift_id, channel, gift.round),
             link: format!("https://gift.example/g/{}", request.gift_id),

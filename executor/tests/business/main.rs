@@ -8,5 +8,6 @@ mod finds;
 mod gifts;
 mod news;
 mod payments;
+mod restored;
 mod runtime;
 mod world;

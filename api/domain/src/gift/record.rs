@@ -187,6 +187,9 @@ pub struct Gift {
     /// Its sender was erased: what is left of personal data goes when the gift ends.
     #[prost(bool, tag = "41")]
     pub erased: bool,
+    /// When a restore found it due and not sent: the lost cluster may have sent it before this time. 0: never.
+    #[prost(uint64, tag = "40")]
+    pub restored_at: u64,
 }
 
 impl Gift {

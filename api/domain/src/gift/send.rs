@@ -43,6 +43,12 @@ const VALID_MAX: Delay = Delay::from_days(product::VALID_DAYS_MAX as u64 + 2);
 /// When whether a message was sent is asked about.
 const FIND_AFTER: Delay = Delay::from_secs(60);
 
+/// The most rounds that sending can take in so many milliseconds, with outages of at most a day in all.
+pub fn rounds_within(ms: u64) -> u32 {
+    let outages = ms.min(OUTAGE_MAX.as_millis()) / OUTAGE_PAUSE.as_millis();
+    2 + RETRIES_MAX + outages as u32
+}
+
 pub(crate) fn begin_send(cx: &mut Context<'_, '_, '_, '_>, command: BeginSend) -> Result<Reply, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     match gift.state() {

@@ -8,8 +8,8 @@ use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
 use super::manage::check_id;
-use super::receive::{DRAWS_MAX, drawn, is_collision};
-use super::{calendar, convert, link, people};
+use super::receive::{DRAWS_MAX, is_collision};
+use super::{calendar, convert, link, people, restored};
 use crate::calls::{Anywhere, At, Lead};
 use crate::convert::moment;
 use crate::error::Error;
@@ -79,7 +79,7 @@ impl Services {
                 gift: gift.id.clone(),
                 round: message.round,
                 rejected: rejected.clone(),
-                draw: Some(drawn(&setting.vault, namespace, &gift)),
+                draw: Some(restored::first_draw(&setting.vault, namespace, &gift, draws)),
                 expires_at: moments.expires_at,
                 remind_at: moments.remind_at.clone(),
                 turn: message.turn,
@@ -105,8 +105,9 @@ impl Services {
                         later: false,
                         turn: turn.number,
                         channel: convert::shown_channel(turn.channel()).into(),
-                        resumed: turn.resumed,
-                        begun: Some(moment(Timestamp::from_millis(turn.begun_at))),
+                        resumed: turn.resumed || gift.restored_at != 0,
+                        lost: restored::lost_sends(namespace, &gift, turn.resumed),
+                        begun: Some(restored::begun(&gift, turn.begun_at)),
                         idempotency_key: key(namespace, &gift, turn.channel().name()),
                         link: self.link_of(namespace, &gift)?,
                         sender_name: gift.sender.unwrap_or_default().name,
@@ -194,7 +195,7 @@ impl Lead<v1::GetLinkRequest> for Services {
         Ok(v1::GetLinkResponse {
             link,
             channel: convert::shown_channel(attempt.channel()).into(),
-            begun: (attempt.at != 0).then(|| moment(Timestamp::from_millis(attempt.at))),
+            begun: (attempt.at != 0).then(|| restored::begun(&gift, attempt.at)),
             idempotency_key: key(at.namespace, &gift, attempt.channel().name()),
             recipient: Some(people::shown(gift.recipient.unwrap_or_default())),
         })
@@ -204,7 +205,7 @@ impl Lead<v1::GetLinkRequest> for Services {
 /// The same for every attempt of a gift on a channel in a round. In a later round the one before was certainly not accepted.
 fn key(namespace: &str, gift: &Gift, channel: &str) -> String {
     let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
-    format!("{namespace}/{}/{}/send/{channel}/{round}", gift.id, gift.made)
+    format!("{}{round}", restored::key_prefix(namespace, gift, channel))
 }
 
 #[cfg(test)]

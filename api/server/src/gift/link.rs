@@ -26,8 +26,13 @@ pub(crate) struct Token {
 
 /// Draws a token. It ends in a letter or digit: chats take a hyphen or underscore at the end of a link for one of the text around it.
 pub(crate) fn draw(slot: u16) -> String {
+    draw_with(slot, rand::random)
+}
+
+/// As [`draw`], from these bytes.
+pub(crate) fn draw_with(slot: u16, mut dice: impl FnMut() -> [u8; DRAWN_BYTES]) -> String {
     loop {
-        let drawn = rand::random::<[u8; DRAWN_BYTES]>();
+        let drawn = dice();
         let token = URL_SAFE_NO_PAD.encode([&slot.to_be_bytes()[..], &drawn].concat());
         if token.ends_with(|last: char| last.is_ascii_alphanumeric()) {
             return token;

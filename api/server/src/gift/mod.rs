@@ -9,6 +9,7 @@ mod manage;
 mod people;
 mod receive;
 mod reserve;
+mod restored;
 mod results;
 mod summary;
 mod watch;

@@ -79,6 +79,7 @@ const METHODS: &[Rows] = &[
         ("AddNode", OPERATORS_ONLY), ("RemoveNode", OPERATORS_ONLY), ("DrainNode", OPERATORS_ONLY),
         ("AdvanceClock", OPERATORS_ONLY),
     ]),
+    ("bosingak.admin.v1.RecoveryService", &[("Backup", OPERATORS_ONLY)]),
     ("bosingak.gift.v1.GiftService", &[("WatchGift", SERVICE)]),
     ("bosingak.sale.v1.SaleService", &[("WatchOrder", SERVICE), ("WatchPlace", SERVICE)]),
 ];

@@ -92,7 +92,7 @@ pub(super) fn voucher(
 }
 
 /// Under which names the codes of an order are sealed.
-pub(super) fn names_of_code<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&'a str; 4] {
+pub(crate) fn names_of_code<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&'a str; 4] {
     ["voucher", namespace, sale, order]
 }
 

@@ -19,6 +19,7 @@ use domain::Answered;
 use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use proto::sale::v1;
 
+pub(crate) use convert::names_of_code;
 pub(crate) use figures::{attention, figures, payments};
 pub(crate) use readiness::readiness;
 pub(crate) use watch::Watched;

@@ -33,6 +33,7 @@ use crate::sale;
 pub struct Services {
     pub(crate) node: Node,
     pub(crate) sales: Arc<sale::Memory>,
+    pub(crate) fences: Arc<crate::backup::Fences>,
     pub(crate) users: Arc<crate::users::Memory>,
     /// Held while a topic is read and changed in partition 0.
     topic_change: Arc<tokio::sync::Mutex<()>>,
@@ -50,6 +51,7 @@ impl Services {
             users: Arc::new(crate::users::Memory::new(node.partitions().len())),
             node,
             sales: Arc::default(),
+            fences: Arc::default(),
             topic_change: Arc::default(),
             bulk: Default::default(),
         }

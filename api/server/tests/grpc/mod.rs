@@ -8,5 +8,6 @@ mod metrics;
 mod protocol;
 mod reads;
 mod single_node;
+mod skip;
 mod surface;
 mod three_nodes;

@@ -2,6 +2,7 @@
 
 mod gifts;
 mod notifications;
+mod recovery;
 mod sales;
 pub mod shops;
 mod users;
@@ -17,6 +18,7 @@ use futures::{Stream, StreamExt};
 use prost_types::Timestamp;
 use proto::admin::v1::audit_service_server::AuditServiceServer;
 use proto::admin::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
+use proto::admin::v1::recovery_service_server::RecoveryServiceServer;
 use proto::admin::v1::*;
 use proto::gift::v1::gift_service_server::GiftServiceServer;
 use proto::notification::v1::notification_service_server::NotificationServiceServer;
@@ -57,6 +59,7 @@ pub fn start() -> (SocketAddr, tokio::runtime::Runtime) {
             .add_service(GiftServiceServer::new(fake.clone()))
             .add_service(ProductServiceServer::new(fake.clone()))
             .add_service(PaymentServiceServer::new(fake.clone()))
+            .add_service(RecoveryServiceServer::new(fake.clone()))
             .add_service(ShopServiceServer::new(fake.clone()))
             .add_service(SaleServiceServer::new(fake.clone()))
             .add_service(UserServiceServer::new(fake.clone()))

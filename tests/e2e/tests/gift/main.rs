@@ -4,5 +4,6 @@ mod cli;
 mod demo;
 mod faults;
 mod released;
+mod restore;
 mod sales;
 mod story;

@@ -1,0 +1,135 @@
+//! What backups and restores read and write in the rows of the businesses.
+
+use std::ops::ControlFlow;
+
+use scheduler::domain::DomainError;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use crate::business::{Answered, Business};
+use crate::context::Context;
+use crate::gift::{self, Gift, State};
+use crate::{keys, stored};
+
+/// The commands of backups and restores.
+#[derive(Clone, Copy, Debug)]
+pub struct Recovery;
+
+/// An empty command changes nothing: a backup proposes it to bring a partition up to the present.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Command {
+    /// A backup as of this time is complete; 0: none.
+    #[prost(uint64, tag = "1")]
+    pub backup_at: u64,
+    /// This gift may have been sent by the lost cluster; empty: none.
+    #[prost(string, tag = "2")]
+    pub gift: String,
+    /// With a gift: the time of the restore.
+    #[prost(uint64, tag = "3")]
+    pub restored_at: u64,
+}
+
+/// The newest complete backup.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+struct LastBackup {
+    /// Its time, in milliseconds.
+    #[prost(uint64, tag = "1")]
+    pub at: u64,
+}
+
+impl Business for Recovery {
+    const NUMBER: u32 = 5;
+    const LEVEL: u32 = LEVEL_CORRECTED;
+    type Command = Command;
+    type Answer = ();
+
+    fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Command) -> Result<Answered<()>, DomainError> {
+        let at = command.backup_at.min(cx.now().as_millis());
+        if at > last_backup(cx)?.map_or(0, Timestamp::as_millis) {
+            cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
+        }
+        if !command.gift.is_empty() {
+            gift::mark_restored(cx, &command.gift, command.restored_at)?;
+        }
+        Ok(Answered::now(()))
+    }
+}
+
+/// The time of the newest complete backup, from the rows of partition 0.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn last_backup(rows: &dyn Read) -> Result<Option<Timestamp>, StoreError> {
+    let found: Option<LastBackup> = stored::read(rows, "last backup", &[keys::LAST_BACKUP])?;
+    Ok(found.map(|backup| Timestamp::from_millis(backup.at)))
+}
+
+/// Namespace and id of every gift that is due at `now` and not sent.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, String)>, StoreError> {
+    let mut found = Vec::new();
+    each(rows, keys::GIFT, |namespace, gift: Gift| {
+        if matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending)
+            && gift.send_at <= now.as_millis()
+        {
+            found.push((namespace, gift.id));
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(found)
+}
+
+/// Visits the records of a table in all namespaces, each with its namespace.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn each<M: prost::Message + Default>(
+    rows: &dyn Read,
+    table: u8,
+    mut visit: impl FnMut(String, M) -> ControlFlow<()>,
+) -> Result<(), StoreError> {
+    let mut result = Ok(());
+    rows.scan(&[table], &[table + 1], &mut |key, value| match stored::decode("business", value) {
+        Ok(record) => visit(keys::namespace_of(key), record),
+        Err(error) => {
+            result = Err(error);
+            ControlFlow::Break(())
+        }
+    })?;
+    result
+}
+
+/// The namespaces that have moved money, in order.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn ledgers(rows: &dyn Read) -> Result<Vec<String>, StoreError> {
+    let mut namespaces: Vec<String> =
+        stored::counters(rows, keys::DAY)?.iter().map(|(key, _)| keys::namespace_of(key)).collect();
+    namespaces.dedup();
+    Ok(namespaces)
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn stored_bytes_keep_their_meaning() {
+        assert_eq!(
+            Command { backup_at: 1, gift: "g".into(), restored_at: 2 }.encode_to_vec(),
+            [8, 1, 18, 1, b'g', 24, 2]
+        );
+        assert_eq!(stored::encode(&LastBackup { at: 3 }), [1, 8, 3]);
+        assert_eq!(Gift { restored_at: 4, ..Gift::default() }.encode_to_vec(), [0xc0, 2, 4]);
+    }
+}

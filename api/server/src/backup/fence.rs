@@ -1,0 +1,93 @@
+//! The leaders' part in a backup: they hold the steps that other partitions send them.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use domain::recovery::Command;
+use proto::admin::v1::fence_partition_request::Action;
+use proto::admin::v1::{FencePartitionRequest, FencePartitionResponse};
+use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
+
+use crate::calls::Anywhere;
+use crate::error::Error;
+use crate::services::{Call, Services};
+
+/// A hold ends by itself, in case the node that takes the backup dies.
+const HOLD_MAX: Duration = Duration::from_secs(20);
+
+/// A lock for each partition. Steps share it, and a backup takes it alone.
+#[derive(Default)]
+pub(crate) struct Fences(Mutex<HashMap<u32, Fence>>);
+
+#[derive(Default)]
+struct Fence {
+    lock: Arc<RwLock<()>>,
+    hold: Option<Hold>,
+}
+
+struct Hold {
+    id: u64,
+    term: u64,
+    _guard: OwnedRwLockWriteGuard<()>,
+}
+
+impl Fences {
+    /// Waits until steps may change the partition. No hold begins while the guard lives.
+    pub async fn pass(&self, partition: u32) -> OwnedRwLockReadGuard<()> {
+        self.lock_of(partition).read_owned().await
+    }
+
+    async fn hold(self: Arc<Self>, partition: u32, id: u64, term: u64) {
+        let guard = self.lock_of(partition).write_owned().await;
+        self.all().entry(partition).or_default().hold = Some(Hold { id, term, _guard: guard });
+        tokio::spawn(async move {
+            tokio::time::sleep(HOLD_MAX).await;
+            self.release(partition, id);
+        });
+    }
+
+    /// Returns the term in which the hold began, if it has lasted.
+    fn release(&self, partition: u32, id: u64) -> Option<u64> {
+        self.all().get_mut(&partition)?.hold.take_if(|hold| hold.id == id).map(|hold| hold.term)
+    }
+
+    fn lock_of(&self, partition: u32) -> Arc<RwLock<()>> {
+        self.all().entry(partition).or_default().lock.clone()
+    }
+
+    fn all(&self) -> MutexGuard<'_, HashMap<u32, Fence>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Anywhere<FencePartitionRequest> for Services {
+    async fn anywhere(
+        &self,
+        _: &str,
+        message: FencePartitionRequest,
+        call: Call,
+    ) -> Result<FencePartitionResponse, Error> {
+        let (number, partition) = (message.partition, self.node.partition(message.partition)?);
+        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let term = || partition.group().leadership().borrow().term;
+        if message.action() == Action::Release {
+            let held_in = self.fences.release(number, message.hold);
+            partition.barrier().await?;
+            if held_in != Some(term()) {
+                let reason = "its leader changed during the backup, or the checkpoints took too long".into();
+                return Err(Error::NoQuorum { partition: number, reason });
+            }
+        } else {
+            if message.action() == Action::Hold {
+                self.fences.clone().hold(number, message.hold, term()).await;
+            }
+            // The entry follows every step that is still queued.
+            super::commit(partition, Command::default()).await?;
+        }
+        let index = *partition.group().applied().borrow();
+        Ok(FencePartitionResponse { index })
+    }
+}

@@ -1,0 +1,145 @@
+//! `BACKUP.json`: what a backup contains.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use domain::{ledger, recovery};
+use raft::backup::{Checkpoint, PARTITIONS};
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::hex;
+use crate::machine::Rows;
+use crate::node::Node;
+use crate::vault::Vault;
+
+pub(crate) const NAME: &str = "BACKUP.json";
+
+/// Later builds may add fields. A change that older builds must not ignore needs a higher feature level.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Manifest {
+    /// SHA-256 of the file, with this value left empty.
+    checksum: String,
+    pub cluster: String,
+    pub feature_level: u32,
+    /// Every partition is complete up to this time; in RFC 3339, and in milliseconds.
+    pub time: String,
+    pub time_ms: u64,
+    pub gift_key_fingerprint: Option<String>,
+    pub partitions: Vec<Partition>,
+    /// As of `time`.
+    pub accounts: Accounts,
+    pub files: Vec<File>,
+}
+
+/// The last entry of a partition.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Partition {
+    pub index: u64,
+    pub time_ms: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct File {
+    pub path: String,
+    pub bytes: u64,
+    pub sha256: String,
+}
+
+/// Won by namespace and account.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Accounts(BTreeMap<String, BTreeMap<String, i64>>);
+
+impl Manifest {
+    /// Describes these checkpoints, except for their files. Blocks.
+    pub fn of(node: &Node, checkpoints: &[Checkpoint]) -> anyhow::Result<Manifest> {
+        let mut manifest = Manifest {
+            cluster: node.config().cluster.clone(),
+            gift_key_fingerprint: node.gifts().map(|gifts| fingerprint(&gifts.vault)),
+            ..Manifest::default()
+        };
+        for checkpoint in checkpoints {
+            let meta = scheduler::read::status(&Rows(&checkpoint.open()?))?;
+            manifest.feature_level = manifest.feature_level.max(meta.feature_level);
+            manifest.partitions.push(Partition { index: checkpoint.index(), time_ms: meta.watermark_ms });
+        }
+        // The millisecond of a watermark may not be over.
+        manifest.time_ms =
+            manifest.partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
+        manifest.time = rfc3339(manifest.time_ms);
+        for checkpoint in checkpoints {
+            manifest.accounts.add(&Rows(&checkpoint.open()?), manifest.time_ms)?;
+        }
+        Ok(manifest)
+    }
+
+    /// The content of the file of a new manifest.
+    pub fn text(&self) -> serde_json::Result<String> {
+        let text = serde_json::to_string_pretty(self)? + "\n";
+        // The checksum is the first field.
+        Ok(text.replacen("\"\"", &format!("\"{}\"", hex::encode(&Sha256::digest(&text))), 1))
+    }
+
+    /// Reads the content of the file. The error says how it is damaged.
+    pub fn parse(bytes: &[u8]) -> Result<Manifest, String> {
+        let manifest: Manifest = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+        let text = String::from_utf8_lossy(bytes).replacen(&manifest.checksum, "", 1);
+        match hex::encode(&Sha256::digest(text)) == manifest.checksum {
+            true => Ok(manifest),
+            false => Err("its checksum is wrong".into()),
+        }
+    }
+}
+
+impl Accounts {
+    /// Adds the ledger of a partition as of a time.
+    pub fn add(&mut self, rows: &dyn Read, time_ms: u64) -> Result<(), StoreError> {
+        for namespace in recovery::ledgers(rows)? {
+            let report = ledger::report(rows, &namespace, Timestamp::from_millis(time_ms))?;
+            let totals = self.0.entry(namespace).or_default();
+            for (account, won) in [
+                ("captured_won", report.captured),
+                ("held_won", report.held),
+                ("in_transit_won", report.in_transit),
+                ("delivered_won", report.delivered),
+                ("refunded_won", report.refunded),
+                ("wallet_won", report.wallet),
+            ] {
+                *totals.entry(account.to_owned()).or_default() += won;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Where the rows of a partition are, below the directory of a backup.
+pub(crate) fn folder(partition: u32) -> PathBuf {
+    Path::new(PARTITIONS).join(partition.to_string())
+}
+
+/// Identifies a gift key and reveals nothing of it.
+pub(crate) fn fingerprint(vault: &Vault) -> String {
+    vault.nonce(&["backup"])
+}
+
+pub(crate) fn rfc3339(ms: u64) -> String {
+    jiff::Timestamp::from_millisecond(ms.cast_signed()).map_or_else(|_| format!("{ms} ms"), |time| time.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_kept_manifest_is_read_and_any_flipped_bit_is_found() {
+        let kept = include_bytes!("manifest.1.json");
+        assert_eq!(Manifest::parse(kept).unwrap().partitions[0].index, 7);
+        for bit in 0..kept.len() * 8 {
+            let mut flipped = *kept;
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert!(Manifest::parse(&flipped).is_err(), "bit {bit}");
+        }
+    }
+}

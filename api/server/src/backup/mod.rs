@@ -1,0 +1,67 @@
+//! Backups of a running cluster: a consistent cut of this node's replicas, streamed to the caller.
+
+mod cut;
+mod fence;
+pub(crate) mod manifest;
+mod stream;
+
+use domain::recovery::{self, Command, Recovery};
+use domain::{Business, Own};
+use proto::admin::v1::{RecordBackupRequest, RecordBackupResponse};
+use scheduler::command::Kind;
+use scheduler::time::Timestamp;
+
+pub(crate) use fence::Fences;
+
+use crate::calls::{At, Lead};
+use crate::convert::moment_of;
+use crate::error::Error;
+use crate::node::Node;
+use crate::partition::Partition;
+use crate::scrape::Page;
+use crate::services::Services;
+use crate::validate::{DEFAULT_NAMESPACE, Violations};
+
+const AGE: &str = "bosingak_backup_age_seconds";
+
+impl Lead<RecordBackupRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: RecordBackupRequest) -> Result<RecordBackupResponse, Error> {
+        let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
+        let mut v = Violations::new();
+        let backup_at = moment_of(&mut v, "time", &time).as_millis();
+        v.finish(())?;
+        commit(at.partition, Command { backup_at, ..Command::default() }).await?;
+        Ok(RecordBackupResponse {})
+    }
+}
+
+/// Commits a command, also while the disk is low.
+async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
+    if partition.writes_at() < Recovery::LEVEL {
+        return Err(Error::UpgradeUnfinished { partition: partition.number() });
+    }
+    let awaited = partition.proposer().propose_internal(wrapped::<Recovery>(DEFAULT_NAMESPACE, &command))?;
+    awaited.answer().await?.accepted(partition.number()).map(drop)
+}
+
+/// The command of a business, as an entry carries it.
+pub(crate) fn wrapped<B: Business>(namespace: &str, command: &B::Command) -> Kind {
+    let body = crate::business::encode(domain::Kind::Own(Own::of::<B>(command)));
+    Kind::Business(scheduler::command::Business { namespace: namespace.to_owned(), body })
+}
+
+/// Writes the age of the newest backup.
+pub(crate) fn age(page: &mut Page, node: &Node) {
+    page.gauge(
+        AGE,
+        "Seconds since the newest complete backup; without one, since this node's data directory was created",
+    );
+    let Ok(last) = node.partitions()[0].read_local(recovery::last_backup) else { return };
+    let created = || {
+        let written = node.config().data.join("NODE").metadata().ok()?.modified().ok()?;
+        Some(Timestamp::from_millis(written.duration_since(std::time::UNIX_EPOCH).ok()?.as_millis() as u64))
+    };
+    if let Some(since) = last.or_else(created) {
+        page.value(&[], node.clock().wall().as_millis().saturating_sub(since.as_millis()) as f64 / 1_000.0);
+    }
+}

@@ -1,0 +1,100 @@
+//! What a restore changes so that nothing is sent, sold or refunded twice. All of it is done with ordinary commands.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use domain::recovery::{self, Recovery};
+use domain::sale::{self, Sale, Sales};
+use scheduler::command::{Kind, Pause, SetNamespace, SetTopic};
+use scheduler::read;
+use scheduler::time::Timestamp;
+
+use super::Error;
+use super::replica::Replica;
+use super::report::ClosedSale;
+use crate::backup::manifest::rfc3339;
+use crate::backup::wrapped;
+use crate::convert::share_of;
+use crate::validate::DEFAULT_NAMESPACE;
+
+const EVERYTHING: &str = "*";
+
+/// Pauses everything, and gives every partition the newest settings of each namespace.
+pub(super) fn pause(replicas: &mut [Replica], old_cluster: &str, now: Timestamp) -> Result<(), Error> {
+    let mut stored = Vec::new();
+    for replica in &*replicas {
+        stored.extend(read::namespaces(&replica.rows())?);
+    }
+    stored.sort_by_key(|one| one.version);
+    let mut newest: BTreeMap<_, _> = stored.into_iter().map(|one| (one.namespace, (one.version, one.pause))).collect();
+    let (version, pause) = newest.entry(EVERYTHING.to_owned()).or_default();
+    *version += 1;
+    *pause = Some(Pause {
+        reason: format!("restored from cluster {old_cluster}"),
+        since: now.as_millis(),
+        key: String::new(),
+    });
+    // `*` sorts before every name, so a namespace that is resumed here releases nothing.
+    for (namespace, (version, pause)) in newest {
+        let command = SetNamespace { namespace, version, pause };
+        replicas.iter_mut().try_for_each(|replica| replica.run(Kind::SetNamespace(command.clone())))?;
+    }
+    Ok(())
+}
+
+/// Gives partition 0 the newest settings of each topic. The running cluster brings them to the other partitions.
+pub(super) fn align_topics(replicas: &mut [Replica]) -> Result<(), Error> {
+    let partitions = replicas.len() as u32;
+    let Some((first, others)) = replicas.split_first_mut() else { return Ok(()) };
+    for replica in others {
+        for topic in read::topics(&replica.rows())? {
+            let known = read::find_topic(&first.rows(), &topic.namespace, &topic.name)?;
+            if topic.version > known.map_or(0, |known| known.version) {
+                let settings = Some(share_of(&topic.settings, 0, partitions));
+                first.run(Kind::SetTopic(SetTopic {
+                    namespace: topic.namespace,
+                    topic: topic.name,
+                    version: topic.version,
+                    settings,
+                }))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Closes every sale that is open or scheduled: what was sold after the backup looks free.
+pub(super) fn close_sales(replica: &mut Replica) -> Result<Vec<ClosedSale>, Error> {
+    let mut sales = Vec::new();
+    recovery::each(&replica.rows(), domain::keys::SALE, |namespace, sale: Sale| {
+        if sale.state(replica.watermark()) != sale::State::Closed {
+            sales.push(ClosedSale {
+                namespace,
+                sale: sale.id,
+                opens_at: rfc3339(sale.opens_at),
+                closes_at: rfc3339(sale.closes_at),
+            });
+        }
+        ControlFlow::Continue(())
+    })?;
+    for closed in &sales {
+        let kind = Some(sale::Kind::Close(sale::CloseSale { sale: closed.sale.clone() }));
+        replica.run(wrapped::<Sales>(&closed.namespace, &sale::Command { kind }))?;
+    }
+    Ok(sales)
+}
+
+/// Marks the gifts that the lost cluster may have sent, and returns their number.
+pub(super) fn mark_gifts(replica: &mut Replica, now: Timestamp) -> Result<usize, Error> {
+    let gifts = recovery::unsent_gifts(&replica.rows(), now)?;
+    for (namespace, gift) in &gifts {
+        let command = recovery::Command { gift: gift.clone(), restored_at: now.as_millis(), backup_at: 0 };
+        replica.run(wrapped::<Recovery>(namespace, &command))?;
+    }
+    Ok(gifts.len())
+}
+
+/// A backup does not contain the record of its own completion.
+pub(super) fn record_backup(first: &mut Replica, backup_at: u64) -> Result<(), Error> {
+    first.run(wrapped::<Recovery>(DEFAULT_NAMESPACE, &recovery::Command { backup_at, ..Default::default() }))
+}

@@ -1,0 +1,55 @@
+//! Whether the new node has the gift key of the old cluster.
+
+use std::ops::ControlFlow;
+
+use domain::gift::Gift;
+use domain::sale::Order;
+use domain::{keys, recovery};
+
+use super::Error;
+use super::replica::Replica;
+use crate::backup::manifest::{Manifest, fingerprint};
+use crate::config::Config;
+use crate::vault::Vault;
+
+/// A backup names its key.
+pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<(), Error> {
+    let Some(wanted) = &manifest.gift_key_fingerprint else { return Ok(()) };
+    match fingerprint(&vault(config)?) {
+        found if found == *wanted => Ok(()),
+        found => {
+            Err(Error::GiftKey(format!("the gift key has the fingerprint {found}, and the backup needs {wanted}")))
+        }
+    }
+}
+
+/// A data directory does not name its key. If it has links or voucher codes, the key must open one of them.
+pub(super) fn check_secrets(config: &Config, replicas: &[Replica]) -> Result<(), Error> {
+    let vault = vault(config);
+    let (mut tried, mut fits) = (false, false);
+    let mut open = |names: &[&str], secret: Option<&domain::secret::Secret>| {
+        if let Some(secret) = secret {
+            tried = true;
+            fits |= vault.as_ref().is_ok_and(|vault| vault.open_sealed(names, &secret.sealed).is_ok());
+        }
+        if fits { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    for replica in replicas {
+        recovery::each(&replica.rows(), keys::GIFT, |namespace, gift: Gift| {
+            open(&["link", &namespace, &gift.id], gift.draw.as_ref().and_then(|draw| draw.link.as_ref()))
+        })?;
+        recovery::each(&replica.rows(), keys::ORDER, |namespace, order: Order| {
+            let names = crate::sale::names_of_code(&namespace, &order.sale, &order.id);
+            open(&names, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
+        })?;
+    }
+    if fits || !tried {
+        return Ok(());
+    }
+    vault.and(Err(Error::GiftKey("the gift key opens none of the stored links and codes".into())))
+}
+
+fn vault(config: &Config) -> Result<Vault, Error> {
+    let file = config.gift_key_file.as_ref().ok_or_else(|| Error::GiftKey("no gift key is configured".into()))?;
+    Vault::open(file, false).map_err(|error| Error::GiftKey(error.to_string()))
+}

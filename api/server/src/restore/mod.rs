@@ -1,0 +1,130 @@
+//! `bosingakd restore`: makes the data directory of a new one-node cluster from a backup, or from the nodes that survive a lost majority.
+
+mod changes;
+mod gift_key;
+mod replica;
+mod report;
+mod sources;
+
+use std::path::PathBuf;
+
+use raft::restore::Target;
+use scheduler::time::Timestamp;
+
+pub use report::Report;
+
+use crate::backup::manifest::rfc3339;
+use crate::config::Config;
+use replica::Replica;
+use sources::Sources;
+
+/// No partition commits so many entries in a second, so the new log begins beyond every index of the lost one.
+const ENTRIES_PER_SECOND_MAX: u64 = 100_000;
+
+/// Why nothing was restored.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A source is damaged, or a disk failed.
+    #[error("{0}")]
+    Failed(String),
+    /// The command cannot be carried out as it was given.
+    #[error("{0}")]
+    Refused(String),
+    /// The gift key is missing, or is not the old cluster's.
+    #[error(
+        "{0}; set gift.key_file in --config to the old cluster's key, or give --gift-key-lost to restore without links and codes"
+    )]
+    GiftKey(String),
+}
+
+impl Error {
+    /// The exit code of the process.
+    pub fn exit_code(&self) -> u8 {
+        match self {
+            Error::Failed(_) => 1,
+            Error::Refused(_) => 2,
+            Error::GiftKey(_) => crate::config::Error::EXIT_CODE,
+        }
+    }
+}
+
+impl From<raft::Error> for Error {
+    fn from(error: raft::Error) -> Self {
+        match error {
+            raft::Error::Foreign { .. } | raft::Error::Config { .. } => Error::Refused(error.to_string()),
+            _ => Error::Failed(error.to_string()),
+        }
+    }
+}
+
+impl From<scheduler::store::StoreError> for Error {
+    fn from(error: scheduler::store::StoreError) -> Self {
+        Error::Failed(error.to_string())
+    }
+}
+
+/// Restores one backup, or data directories of stopped nodes. `config` is that of the new node: its data directory, its number and
+/// addresses, the new name of the cluster and the gift key. The sources do not change.
+///
+/// # Errors
+///
+/// See [`Error`]. The target is then as it was.
+pub fn restore(from: &[PathBuf], config: &Config, gift_key_lost: bool, now: Timestamp) -> Result<Report, Error> {
+    Target::check(&config.data)?;
+    let sources = Sources::open(from)?;
+    if sources.cluster == config.cluster {
+        let name = &sources.cluster;
+        return Err(Error::Refused(format!(
+            "--cluster: expected a new name, not {name:?}, so that old nodes cannot join"
+        )));
+    }
+    if let Some(manifest) = sources.manifest.as_ref().filter(|_| !gift_key_lost) {
+        gift_key::check_fingerprint(config, manifest)?;
+    }
+
+    let target = Target::create(raft::Config { partitions: sources.partitions.len() as u32, ..new_node(config) })?;
+    let mut replicas = Vec::new();
+    for (partition, (source, _)) in (0..).zip(&sources.partitions) {
+        replicas.push(Replica::open(partition, target.copy(partition, source)?, source)?);
+    }
+    let newest = replicas.iter().map(Replica::watermark).max().unwrap_or(Timestamp::MIN);
+    if now < newest {
+        let (now, newest) = (rfc3339(now.as_millis()), rfc3339(newest.as_millis()));
+        return Err(Error::Refused(format!(
+            "this machine's clock says {now}, and the data are of {newest}: set the clock"
+        )));
+    }
+    if sources.manifest.is_none() && !gift_key_lost {
+        gift_key::check_secrets(config, &replicas)?;
+    }
+
+    let epoch = replicas.iter().map(|replica| replica.epoch() + 1).fold(now.as_millis() / 1_000, u64::max);
+    let mut report = Report::new(config, &sources, &replicas, epoch);
+    for replica in &mut replicas {
+        replica.begin_epoch(epoch, epoch * ENTRIES_PER_SECOND_MAX)?;
+    }
+    changes::pause(&mut replicas, &sources.cluster, now)?;
+    changes::align_topics(&mut replicas)?;
+    for replica in &mut replicas {
+        report.closed_sales.extend(changes::close_sales(replica)?);
+        report.gifts_in_doubt += changes::mark_gifts(replica, now)?;
+    }
+    if let (Some(manifest), Some(first)) = (&sources.manifest, replicas.first_mut()) {
+        changes::record_backup(first, manifest.time_ms)?;
+    }
+    // Running clients believe the leader with the highest term they have heard of.
+    let term = sources.partitions.iter().map(|(source, _)| source.last().0 + 1).fold(epoch, u64::max);
+    target.finish(term, replicas.into_iter().map(Replica::finish).collect())?;
+    Ok(report)
+}
+
+/// A node that starts at other addresses corrects them itself.
+fn new_node(config: &Config) -> raft::Config {
+    let member = raft::Member {
+        node: config.node,
+        endpoint: config.advertise_client.clone().unwrap_or_else(|| config.listen_client.to_string()),
+        peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| config.listen_peers.to_string()),
+    };
+    let log = raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() };
+    raft::Config { log, ..raft::Config::new(&config.cluster, member, &config.data) }
+}

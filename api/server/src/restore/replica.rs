@@ -1,0 +1,92 @@
+//! The state machine of a partition, run without Raft over the copied rows.
+
+use bytes::Bytes;
+use domain::Domains;
+use prost::Message;
+use raft::restore::Source;
+use raft::{Batch, Store};
+use scheduler::command::{Command, Entry, Kind};
+use scheduler::machine::{FEATURE_LEVEL, Machine};
+use scheduler::overlay::Overlay;
+use scheduler::record::Meta;
+use scheduler::reply::Reply;
+use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use super::Error;
+use crate::machine::{self, Rows};
+
+pub(super) struct Replica {
+    pub partition: u32,
+    store: Store,
+    machine: Machine<Domains>,
+    /// Of the last entry.
+    index: u64,
+}
+
+impl Replica {
+    /// Brings the copy of a source's rows to the end of its log.
+    pub fn open(partition: u32, store: Store, source: &Source) -> Result<Replica, Error> {
+        let machine = Machine::open(Domains, &Rows(&store))?;
+        let mut replica = Replica { partition, store, machine, index: source.last().1 };
+        for entry in source.entries() {
+            let entry = entry?;
+            replica.apply(entry.index, entry.payload)?;
+        }
+        Ok(replica)
+    }
+
+    pub fn rows(&self) -> Rows<'_> {
+        Rows(&self.store)
+    }
+
+    pub fn watermark(&self) -> Timestamp {
+        self.machine.watermark()
+    }
+
+    pub fn epoch(&self) -> u64 {
+        self.machine.epoch()
+    }
+
+    /// Sets the epoch. The next entry follows `index`.
+    pub fn begin_epoch(&mut self, epoch: u64, index: u64) -> Result<(), Error> {
+        let meta = Meta { epoch, ..scheduler::read::status(&self.rows())? };
+        let mut batch = Batch::default();
+        batch.put(&scheduler::keys::meta(), &meta.to_value());
+        self.store.write(batch).map_err(raft::Error::from)?;
+        self.index = self.index.max(index);
+        Ok(self.machine.restored(&Rows(&self.store))?)
+    }
+
+    /// Applies a command in an entry of its own. Time stays at the watermark, so nothing fires.
+    pub fn run(&mut self, kind: Kind) -> Result<(), Error> {
+        let commands = vec![Command { kind: Some(kind) }];
+        let entry = Entry { time: self.watermark().as_millis(), commands, level: LEVEL_CORRECTED };
+        self.index += 1;
+        match self.apply(self.index, entry.encode_to_vec().into())?.pop() {
+            Some(Reply::Refused(refusal)) => Err(Error::Failed(format!("partition {}: {refusal}", self.partition))),
+            _ => Ok(()),
+        }
+    }
+
+    /// The rows, and the index of their last entry.
+    pub fn finish(self) -> (Store, u64) {
+        (self.store, self.index)
+    }
+
+    fn apply(&mut self, index: u64, entry: Bytes) -> Result<Vec<Reply>, Error> {
+        let rows = Rows(&self.store);
+        let mut overlay = Overlay::new(&rows);
+        let applied = self.machine.apply(index, entry.clone(), &mut overlay).map_err(|halt| {
+            let reason = format!("partition {} {halt}", self.partition);
+            match Entry::decode(entry).is_ok_and(|entry| entry.level > FEATURE_LEVEL) {
+                true => Error::Refused(format!("{reason}: use the newer build")),
+                false => Error::Failed(reason),
+            }
+        })?;
+        let mut batch = Batch::default();
+        machine::write(&overlay, &mut batch);
+        self.store.write(batch).map_err(raft::Error::from)?;
+        Ok(applied.replies)
+    }
+}

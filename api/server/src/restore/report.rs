@@ -1,0 +1,82 @@
+//! What a restore tells the operator, as text or JSON.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use super::replica::Replica;
+use super::sources::Sources;
+use crate::backup::manifest::rfc3339;
+use crate::config::Config;
+
+/// What was restored.
+#[derive(Debug, Serialize)]
+pub struct Report {
+    data: String,
+    cluster: String,
+    node: u64,
+    epoch: u64,
+    partitions: Vec<Partition>,
+    pub(super) closed_sales: Vec<ClosedSale>,
+    pub(super) gifts_in_doubt: usize,
+}
+
+#[derive(Debug, Serialize)]
+struct Partition {
+    partition: u32,
+    last_index: u64,
+    time: String,
+    from: String,
+}
+
+/// With the times that it had.
+#[derive(Debug, Serialize)]
+pub(super) struct ClosedSale {
+    pub namespace: String,
+    pub sale: String,
+    pub opens_at: String,
+    pub closes_at: String,
+}
+
+impl Report {
+    pub(super) fn new(config: &Config, sources: &Sources, replicas: &[Replica], epoch: u64) -> Report {
+        let partitions = sources.partitions.iter().zip(replicas).map(|((source, dir), replica)| Partition {
+            partition: replica.partition,
+            last_index: source.last().1,
+            time: rfc3339(replica.watermark().as_millis()),
+            from: dir.display().to_string(),
+        });
+        Report {
+            data: config.data.display().to_string(),
+            cluster: config.cluster.clone(),
+            node: config.node,
+            epoch,
+            partitions: partitions.collect(),
+            closed_sales: Vec::new(),
+            gifts_in_doubt: 0,
+        }
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "restored into {}, epoch {}", self.data, self.epoch)?;
+        for Partition { partition, last_index, time, from } in &self.partitions {
+            writeln!(f, "partition {partition}: up to index {last_index}, {time}, from {from}")?;
+        }
+        writeln!(f, "Writes after these indexes are lost.")?;
+        for ClosedSale { namespace, sale, opens_at, closes_at } in &self.closed_sales {
+            writeln!(f, "closed sale {sale} of namespace {namespace}, which ran from {opens_at} to {closes_at}")?;
+        }
+        if self.gifts_in_doubt > 0 {
+            writeln!(
+                f,
+                "{} due gifts may have been sent already; executors ask the provider first.",
+                self.gifts_in_doubt
+            )?;
+        }
+        writeln!(f, "\nStart the node with:\n  node.id = {}\n  cluster.name = {:?}", self.node, self.cluster)?;
+        writeln!(f, "  cluster.partitions = {}", self.partitions.len())?;
+        write!(f, "Everything is paused. Follow docs/runbooks/Restore.md before: bosingak namespace resume '*'")
+    }
+}

@@ -1,0 +1,33 @@
+//! The stream of a backup.
+
+use std::time::Duration;
+
+use proto::admin::v1::backup_response::Part;
+use proto::admin::v1::recovery_service_client::RecoveryServiceClient;
+use proto::admin::v1::{BackupRequest, BackupResponse};
+
+use crate::call::{Client, How, MESSAGE_BYTES_MAX};
+use crate::error::Error;
+
+/// A backup on its way from one node. It cannot be continued after an error.
+pub struct Backup(tonic::Streaming<BackupResponse>);
+
+impl Client {
+    /// Begins a backup at any node that knows all leaders.
+    pub async fn backup(&self) -> Result<Backup, Error> {
+        let open = |channel, request| async move {
+            RecoveryServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
+        };
+        self.call(How::repeatable(), BackupRequest {}, open).await.map(Backup)
+    }
+}
+
+impl Backup {
+    /// The next part. The backup is complete only if the last one is its manifest.
+    pub async fn next(&mut self) -> Result<Option<Part>, Error> {
+        let message = self.0.message().await;
+        let message =
+            message.map_err(|status| Error::from_status(&status, "the node that sends the backup", Duration::ZERO))?;
+        Ok(message.and_then(|message| message.part))
+    }
+}

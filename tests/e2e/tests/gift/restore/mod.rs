@@ -1,0 +1,86 @@
+//! Clusters are backed up, lost and restored.
+
+mod burst;
+mod majority;
+mod under_load;
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+use std::time::Duration;
+
+use client::Client;
+use harness::cluster::Options;
+use harness::{Cluster, wait};
+use serde_json::Value;
+use tokio::process::Command;
+
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Three nodes, and the directory in which their operator runs commands. It has `gift.key`.
+struct Site {
+    cluster: Cluster,
+    client: Client,
+    dir: tempfile::TempDir,
+}
+
+impl Site {
+    /// `first` are settings of the first start only.
+    async fn start(first: &[(&str, &str)]) -> Site {
+        let dir = tempfile::tempdir().unwrap();
+        let key = format!("{:?}", gifts::write_key(dir.path()).unwrap());
+        let options = Options::default().sharing_cores().with("gift.key_file", &key).with("wallet.enabled", "true");
+        let mut cluster = Cluster::prepare(options.with("storage.log_segment", "\"8MiB\"")).unwrap();
+        for id in cluster.ids() {
+            cluster.spawn_set(id, &[first, &[("cluster.name", "\"old\"")]].concat()).unwrap();
+        }
+        cluster.ready().await.unwrap();
+        let client = Client::builder().endpoints(cluster.endpoints()).timeout(PATIENCE).connect().await.unwrap();
+        Site { cluster, client, dir }
+    }
+
+    fn path(&self, name: impl AsRef<Path>) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut words = line.split_whitespace();
+        let mut command = Command::new(harness::binary::find(words.next().unwrap()).unwrap());
+        command.args(words).current_dir(&self.dir).env("BOSINGAK_ADDRESS", self.cluster.endpoints().join(","));
+        command.stdin(Stdio::null()).kill_on_drop(true);
+        command
+    }
+
+    /// Runs a command that must exit with `code`, and returns all that it printed.
+    async fn exits(&self, code: i32, line: &str) -> String {
+        let output = tokio::time::timeout(PATIENCE, self.command(line).output()).await.expect(line).unwrap();
+        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}: {said}\n{}", self.cluster.logs(10));
+        said
+    }
+
+    async fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.exits(0, line).await).expect(line)
+    }
+
+    /// Kills all nodes and deletes their data, then starts node 1 on a restored directory. Returns the report of the restore.
+    async fn restore(&mut self, from: &str) -> Value {
+        self.cluster.kill_all().unwrap();
+        for node in self.cluster.nodes().iter().filter(|node| node.data().exists()) {
+            std::fs::remove_dir_all(node.data()).unwrap();
+        }
+        let data = self.cluster.node(1).data();
+        let (config, data) = (data.with_file_name("config.toml"), data.display());
+        let report = self
+            .json(&format!("bosingakd restore {from} --data {data} --cluster new --config {} --json", config.display()))
+            .await;
+        self.exits(0, &format!("bosingakd verify --data {data}")).await;
+        self.cluster.spawn_set(1, &[("cluster.name", "\"new\"")]).unwrap();
+        self.cluster.ready().await.unwrap();
+        report
+    }
+
+    async fn until(&self, what: &str, met: impl AsyncFn() -> bool) {
+        let waited = wait::until(what, PATIENCE, || async { met().await.then_some(()).ok_or("not yet") }).await;
+        waited.unwrap_or_else(|error| panic!("{error}\n{}", self.cluster.logs(20)));
+    }
+}
