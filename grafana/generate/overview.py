@@ -3,17 +3,16 @@
 from panels import CLUSTER, NODES, bars, dashboard, graph, number, quantiles, query, row
 
 LATENESS = "bosingak_trigger_lateness_seconds"
-ON_TIME = 'le=~"1|1[.]0"'
 
 PUNCTUALITY = [
     row("Punctuality"),
     number(
-        "Handed out within 1 s",
+        "Handed out on time",
         "percentunit",
-        """Share of triggers handed to an executor within one second of their due time, first attempts, over the time shown. Normal is
+        """Share of triggers handed to an executor within the target of their topic, first attempts, over the time shown. Normal is
         99.9 % or more, which is the objective over 30 days. Below: look at "Late, by cause", then at the runbook of BosingakLatenessBurn.""",
-        f"""sum(rate({LATENESS}_bucket{{{NODES}, stage="dispatched", {ON_TIME}}}[$__range]))
-        / sum(rate({LATENESS}_count{{{NODES}, stage="dispatched"}}[$__range]))""",
+        f"""sum(rate(bosingak_target_triggers_total{{{NODES}, result="met"}}[$__range]))
+        / sum(rate(bosingak_target_triggers_total{{{NODES}}}[$__range]))""",
         width=5,
         green_from=0.999,
         decimals=2,
@@ -72,7 +71,7 @@ PUNCTUALITY = [
     graph(
         "Late, by cause",
         "ops",
-        """Triggers that were more than a second late, by what they waited for. Normal is none. no_leader: an election. consensus: slow disks or
+        """Triggers that were more than a second late, by what they waited for. Normal is none outside a burst. no_leader: an election. consensus: slow disks or
         network. dispatch_queue: the leader is busy. rate_limit: as the topic asks. no_credit: too few executors. executor: its own time.""",
         query(f"sum by (cause) (rate(bosingak_late_triggers_total{{{NODES}}}[$__rate_interval]))", "{{cause}}"),
         stack=True,

@@ -9,6 +9,7 @@ DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
 # Every dashboard, so that each links to the others.
 DASHBOARDS = {
     "bosingak-overview": "Bosingak / Overview",
+    "bosingak-tonight": "Bosingak / Tonight",
     "bosingak-raft-storage": "Bosingak / Raft and storage",
     "bosingak-wheel-executors": "Bosingak / Wheel and executors",
     "bosingak-sales": "Bosingak / Sales",
@@ -198,7 +199,7 @@ def _variables():
     ]
 
 
-def dashboard(uid, about, panels):
+def dashboard(uid, about, panels, span="1h"):
     """A whole dashboard. Its uid is for ever: links and bookmarks hold it."""
     links = [
         {
@@ -224,7 +225,7 @@ def dashboard(uid, about, panels):
         "editable": True,
         "graphTooltip": 1,
         "refresh": "10s",
-        "time": {"from": "now-1h", "to": "now"},
+        "time": {"from": f"now-{span}", "to": "now"},
         "timezone": "browser",
         "annotations": {"list": []},
         "links": links,

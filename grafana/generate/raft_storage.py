@@ -334,8 +334,47 @@ ROCKSDB = [
     ),
 ]
 
+SAFETY = [
+    row("Backups, certificates and keys"),
+    graph(
+        "Age of the last backup",
+        "s",
+        """Time since the last complete backup, or since the founding. Normal is less than a day. Above the line, see BosingakBackupOld.""",
+        query(f"min(bosingak_backup_age_seconds{{{NODES}}})", "age"),
+        width=6,
+        red_from=2 * 86400,
+    ),
+    graph(
+        "Certificates expire in",
+        "s",
+        """Time until each certificate expires; empty without TLS. Normal is more than 60 days. Below that, see RenewCertificates.""",
+        query(f"min by (node, file) (bosingak_certificate_remaining_seconds{{{NODES}}})", "{{file}}, node {{node}}"),
+        width=6,
+    ),
+    graph(
+        "Connections without TLS",
+        "short",
+        """Plain connections that are open, and new ones. Normal is none with TLS. Both must stay at 0 before you set tls.mode to on.""",
+        [
+            query(f"sum by (port) (bosingak_plain_connections_open{{{NODES}}})", "open, {{port}}"),
+            query(f"sum by (port) (increase(bosingak_plain_connections_total{{{NODES}}}[$__rate_interval]))", "new, {{port}}"),
+        ],
+        width=6,
+    ),
+    graph(
+        "Calls without a key, password hashes",
+        "ops",
+        """Normal is no call without an API key: it must stay at 0 before you remove api.anonymous. Each sign-up and login costs one hash.""",
+        [
+            query(f"sum(rate(bosingak_calls_without_key_total{{{NODES}}}[$__rate_interval]))", "calls without a key"),
+            query(f"sum(rate(bosingak_password_hashes_total{{{NODES}}}[$__rate_interval]))", "password hashes"),
+        ],
+        width=6,
+    ),
+]
+
 DASHBOARD = dashboard(
     "bosingak-raft-storage",
     "Leaders, proposals, the log, peers, state and snapshots, RocksDB, the process.",
-    LEADERS + PROPOSALS + LOG + PEERS + STATE + ROCKSDB,
+    LEADERS + PROPOSALS + LOG + PEERS + STATE + ROCKSDB + SAFETY,
 )

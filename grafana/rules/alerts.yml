@@ -45,6 +45,36 @@ groups:
             scheduled. Nothing is lost; they fire when a majority is there.
           runbook_url: docs/runbooks/BosingakMembersDown.md
 
+      - alert: BosingakCertificateEnds
+        expr: min by (cluster, node, file) (bosingak_certificate_remaining_seconds) < 60 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A certificate of node {{ $labels.node }} of cluster {{ $labels.cluster }} has less than 60 days left
+          description: Renew {{ $labels.file }}. No restart is needed.
+          runbook_url: docs/runbooks/BosingakCertificateEnds.md
+
+      - alert: BosingakCertificateEnds
+        expr: min by (cluster, node, file) (bosingak_certificate_remaining_seconds) < 7 * 86400
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A certificate of node {{ $labels.node }} of cluster {{ $labels.cluster }} has less than 7 days left
+          description: Renew {{ $labels.file }}. Once it has expired, new connections fail.
+          runbook_url: docs/runbooks/BosingakCertificateEnds.md
+
+      - alert: BosingakBackupOld
+        expr: min by (cluster) (bosingak_backup_age_seconds) > 2 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Cluster {{ $labels.cluster }} has had no complete backup for two days
+          description: If all nodes were lost now, the writes of the last {{ $value | humanizeDuration }} would be lost too.
+          runbook_url: docs/runbooks/BosingakBackupOld.md
+
   - name: bosingak-raft
     rules:
       - alert: BosingakNoLeader
@@ -161,11 +191,13 @@ groups:
       - alert: BosingakDiskFillsIn4h
         # 512 MiB is the default of storage.free_space_min, below which writes are refused. A pace needs half an hour to be
         # one: a minute's, carried on for four hours, fills every disk.
+        # The last ten minutes must show that it goes on: a midnight takes its room once.
         expr: >-
           predict_linear(bosingak_disk_free_bytes[1h], 4 * 3600) < 512 * 1024 * 1024
+          and predict_linear(bosingak_disk_free_bytes[10m], 8 * 3600) < 512 * 1024 * 1024
           and bosingak_disk_free_bytes offset 30m
           or bosingak_disk_free_bytes < 512 * 1024 * 1024
-        for: 10m
+        for: 15m
         labels:
           severity: critical
         annotations:
@@ -185,15 +217,14 @@ groups:
             or
             (cluster:bosingak_late:ratio_rate6h > 6 * 0.001 and cluster:bosingak_late:ratio_rate30m > 6 * 0.001)
           )
-          and on (cluster) cluster:bosingak_late:ratio_rate1h
-          * on (cluster) sum by (cluster) (increase(bosingak_trigger_lateness_seconds_count{stage="dispatched"}[1h])) > 10
+          and on (cluster) sum by (cluster) (increase(bosingak_target_triggers_total{result="missed"}[1h])) > 10
         for: 2m
         labels:
           severity: critical
         annotations:
           summary: Many triggers of cluster {{ $labels.cluster }} are late
           description: >-
-            {{ $value | humanizePercentage }} of triggers were handed out more than a second after they were due. At this pace a
+            {{ $value | humanizePercentage }} of triggers were handed out later than the target of their topic. At this pace a
             month's allowance of 0.1 % is gone in five days or sooner.
           runbook_url: docs/runbooks/BosingakLatenessBurn.md
 
@@ -208,19 +239,19 @@ groups:
         annotations:
           summary: More triggers of cluster {{ $labels.cluster }} are late than allowed
           description: >-
-            {{ $value | humanizePercentage }} of triggers were handed out more than a second after they were due. At this pace a
+            {{ $value | humanizePercentage }} of triggers were handed out later than the target of their topic. At this pace a
             month's allowance of 0.1 % does not last the month.
           runbook_url: docs/runbooks/BosingakLatenessBurn.md
 
       - alert: BosingakOldestOverdue
         # What an executor works on, and what its topic holds back on purpose, does not wait.
-        expr: max by (cluster, partition) (bosingak_oldest_waiting_seconds) > 60
+        expr: max by (cluster, partition) (bosingak_past_target_seconds) > 60
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: Triggers wait in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
-          description: The oldest trigger that waits to be handed out is {{ $value | humanizeDuration }} late.
+          description: The oldest trigger that waits to be handed out is {{ $value | humanizeDuration }} past its target.
           runbook_url: docs/runbooks/BosingakOldestOverdue.md
 
       - alert: BosingakCanaryStale
@@ -312,6 +343,37 @@ groups:
           summary: Triggers of cluster {{ $labels.cluster }} are given up
           description: "{{ $value }} more dead letters than half an hour ago. Nobody works on them until they are requeued."
           runbook_url: docs/runbooks/BosingakDeadLettersGrowing.md
+
+      - alert: BosingakWorkFails
+        # A new topic starts from 0, unless the whole cluster is new to Prometheus. `bulk skip` makes dead letters on purpose, and
+        # a paused topic completes nothing, so a recent pause excuses the topic.
+        expr: >-
+          cluster_topic:bosingak_failed_triggers:sum - (
+            cluster_topic:bosingak_failed_triggers:sum offset 5m
+            or 0 * cluster_topic:bosingak_failed_triggers:sum and on (cluster) bosingak_target_triggers_total offset 5m
+          ) >= 20
+          unless cluster_topic:bosingak_completed_triggers:sum > (
+            cluster_topic:bosingak_completed_triggers:sum offset 5m or 0 * cluster_topic:bosingak_completed_triggers:sum
+          )
+          unless on (cluster, namespace, topic) last_over_time(bosingak_paused_seconds[5m])
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: All work of {{ $labels.namespace }}/{{ $labels.topic }} fails in cluster {{ $labels.cluster }}
+          description: "{{ $value }} more triggers are retried or given up than five minutes ago, and none was completed."
+          runbook_url: docs/runbooks/BosingakWorkFails.md
+
+      - alert: BosingakPauseForgotten
+        expr: >-
+          max by (cluster, namespace, topic) (bosingak_paused_seconds) > 3600
+          and on (cluster, namespace, topic) (bosingak_topic_due_triggers > 0 or bosingak_topic_triggers{state=~"fired|retrying"} > 0)
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.topic }} is still paused in cluster {{ $labels.cluster }}"
+          description: It has been paused for {{ $value | humanizeDuration }}, and work waits or is due within 12 hours.
+          runbook_url: docs/runbooks/BosingakPauseForgotten.md
 
       - alert: BosingakOverloaded
         expr: sum by (cluster, node) (rate(bosingak_overloaded_total[5m])) > 0

@@ -1,39 +1,39 @@
 # What alerts and dashboards share. Windows that burn-rate alerts need are here, so that each is computed once.
 #
-# The objective: 99.9 % of triggers are handed out within one second of their due time (first attempts, 30 days).
-# "Late" is the share that was not. A service that hands nothing out has no share: nothing due is nothing late, and what
-# is due and not handed out shows as BosingakOldestOverdue and BosingakNoExecutor.
+# The objective: 99.9 % of triggers are handed out within their topic's target (first attempts, 30 days). "Late" is the
+# share that was not. Waiting for a pause, a rate or a concurrency limit is not late. A cluster that hands nothing out has
+# no share; work that is due and not handed out shows as BosingakOldestOverdue and BosingakNoExecutor.
 groups:
   - name: bosingak-recorded-punctuality
     rules:
       - record: cluster:bosingak_late:ratio_rate5m
         expr: >-
-          1 - sum by (cluster) (rate(bosingak_trigger_lateness_seconds_bucket{stage="dispatched", le=~"1|1[.]0"}[5m]))
-          / sum by (cluster) (rate(bosingak_trigger_lateness_seconds_count{stage="dispatched"}[5m]))
+          sum by (cluster) (rate(bosingak_target_triggers_total{result="missed"}[5m]))
+          / sum by (cluster) (rate(bosingak_target_triggers_total[5m]))
       - record: cluster:bosingak_late:ratio_rate30m
         expr: >-
-          1 - sum by (cluster) (rate(bosingak_trigger_lateness_seconds_bucket{stage="dispatched", le=~"1|1[.]0"}[30m]))
-          / sum by (cluster) (rate(bosingak_trigger_lateness_seconds_count{stage="dispatched"}[30m]))
+          sum by (cluster) (rate(bosingak_target_triggers_total{result="missed"}[30m]))
+          / sum by (cluster) (rate(bosingak_target_triggers_total[30m]))
       - record: cluster:bosingak_late:ratio_rate1h
         expr: >-
-          1 - sum by (cluster) (rate(bosingak_trigger_lateness_seconds_bucket{stage="dispatched", le=~"1|1[.]0"}[1h]))
-          / sum by (cluster) (rate(bosingak_trigger_lateness_seconds_count{stage="dispatched"}[1h]))
+          sum by (cluster) (rate(bosingak_target_triggers_total{result="missed"}[1h]))
+          / sum by (cluster) (rate(bosingak_target_triggers_total[1h]))
       - record: cluster:bosingak_late:ratio_rate2h
         expr: >-
-          1 - sum by (cluster) (rate(bosingak_trigger_lateness_seconds_bucket{stage="dispatched", le=~"1|1[.]0"}[2h]))
-          / sum by (cluster) (rate(bosingak_trigger_lateness_seconds_count{stage="dispatched"}[2h]))
+          sum by (cluster) (rate(bosingak_target_triggers_total{result="missed"}[2h]))
+          / sum by (cluster) (rate(bosingak_target_triggers_total[2h]))
       - record: cluster:bosingak_late:ratio_rate6h
         expr: >-
-          1 - sum by (cluster) (rate(bosingak_trigger_lateness_seconds_bucket{stage="dispatched", le=~"1|1[.]0"}[6h]))
-          / sum by (cluster) (rate(bosingak_trigger_lateness_seconds_count{stage="dispatched"}[6h]))
+          sum by (cluster) (rate(bosingak_target_triggers_total{result="missed"}[6h]))
+          / sum by (cluster) (rate(bosingak_target_triggers_total[6h]))
       - record: cluster:bosingak_late:ratio_rate1d
         expr: >-
-          1 - sum by (cluster) (rate(bosingak_trigger_lateness_seconds_bucket{stage="dispatched", le=~"1|1[.]0"}[1d]))
-          / sum by (cluster) (rate(bosingak_trigger_lateness_seconds_count{stage="dispatched"}[1d]))
+          sum by (cluster) (rate(bosingak_target_triggers_total{result="missed"}[1d]))
+          / sum by (cluster) (rate(bosingak_target_triggers_total[1d]))
       - record: cluster:bosingak_late:ratio_rate3d
         expr: >-
-          1 - sum by (cluster) (rate(bosingak_trigger_lateness_seconds_bucket{stage="dispatched", le=~"1|1[.]0"}[3d]))
-          / sum by (cluster) (rate(bosingak_trigger_lateness_seconds_count{stage="dispatched"}[3d]))
+          sum by (cluster) (rate(bosingak_target_triggers_total{result="missed"}[3d]))
+          / sum by (cluster) (rate(bosingak_target_triggers_total[3d]))
 
   - name: bosingak-recorded-cluster
     rules:
@@ -43,3 +43,11 @@ groups:
       # Every node tells of the partitions it leads.
       - record: cluster:bosingak_dead_letters:sum
         expr: sum by (cluster) (bosingak_dead_letters)
+      # Every replica reports its topics, so the maximum of each partition is taken before the sum.
+      - record: cluster_topic:bosingak_failed_triggers:sum
+        expr: >-
+          sum by (cluster, namespace, topic) (max by (cluster, namespace, topic, partition) (
+            sum without (state) (bosingak_topic_triggers{state=~"retrying|dead_lettered"})
+          ))
+      - record: cluster_topic:bosingak_completed_triggers:sum
+        expr: sum by (cluster, namespace, topic) (max by (cluster, namespace, topic, partition) (bosingak_topic_completed_total))

@@ -9,9 +9,8 @@ tests:
   - name: 'two in a hundred triggers are late: 20 times the allowance'
     interval: 1m
     input_series:
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="1"}', values: '0+980x100'}
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="+Inf"}', values: '0+1000x100'}
-      - {series: 'bosingak_trigger_lateness_seconds_count{cluster="c", node="1", stage="dispatched"}', values: '0+1000x100'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+980x100'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0+20x100'}
     alert_rule_test:
       - eval_time: 90m
         alertname: BosingakLatenessBurn
@@ -19,19 +18,18 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
               summary: 'Many triggers of cluster c are late'
-              description: '2% of triggers were handed out more than a second after they were due. At this pace a month''s allowance of 0.1 % is gone in five days or sooner.'
+              description: '2% of triggers were handed out later than the target of their topic. At this pace a month''s allowance of 0.1 % is gone in five days or sooner.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
               summary: 'More triggers of cluster c are late than allowed'
-              description: '2% of triggers were handed out more than a second after they were due. At this pace a month''s allowance of 0.1 % does not last the month.'
+              description: '2% of triggers were handed out later than the target of their topic. At this pace a month''s allowance of 0.1 % does not last the month.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
   - name: 'four in a thousand: slow burn, nobody is woken'
     interval: 1m
     input_series:
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="1"}', values: '0+3984x100'}
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="+Inf"}', values: '0+4000x100'}
-      - {series: 'bosingak_trigger_lateness_seconds_count{cluster="c", node="1", stage="dispatched"}', values: '0+4000x100'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+3984x100'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0+16x100'}
     alert_rule_test:
       - eval_time: 90m
         alertname: BosingakLatenessBurn
@@ -39,14 +37,13 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
               summary: 'More triggers of cluster c are late than allowed'
-              description: '0.4% of triggers were handed out more than a second after they were due. At this pace a month''s allowance of 0.1 % does not last the month.'
+              description: '0.4% of triggers were handed out later than the target of their topic. At this pace a month''s allowance of 0.1 % does not last the month.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
   - name: 'one late trigger in ten thousand is within the allowance'
     interval: 1m
     input_series:
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="1"}', values: '0+9999x100'}
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="+Inf"}', values: '0+10000x100'}
-      - {series: 'bosingak_trigger_lateness_seconds_count{cluster="c", node="1", stage="dispatched"}', values: '0+10000x100'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+9999x100'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0+1x100'}
     alert_rule_test:
       - eval_time: 90m
         alertname: BosingakLatenessBurn
@@ -54,9 +51,8 @@ tests:
   - name: 'two bad minutes after a day of much work: critical while they last, and over soon after'
     interval: 1m
     input_series:
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="1"}', values: '0+200000x60 12001000+1000x268 12269000x1 12270000+1000x68'}
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="+Inf"}', values: '0+200000x60 12001000+1000x339'}
-      - {series: 'bosingak_trigger_lateness_seconds_count{cluster="c", node="1", stage="dispatched"}', values: '0+200000x60 12001000+1000x339'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+200000x60 12001000+1000x268 12269000x1 12270000+1000x68'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x329 1000 2000x69'}
     alert_rule_test:
       - eval_time: 329m
         alertname: BosingakLatenessBurn
@@ -67,7 +63,7 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
               summary: 'Many triggers of cluster c are late'
-              description: '3.333% of triggers were handed out more than a second after they were due. At this pace a month''s allowance of 0.1 % is gone in five days or sooner.'
+              description: '3.333% of triggers were handed out later than the target of their topic. At this pace a month''s allowance of 0.1 % is gone in five days or sooner.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
       - eval_time: 350m
         alertname: BosingakLatenessBurn
@@ -78,9 +74,8 @@ tests:
   - name: 'one of two triggers an hour is late, which is a moment of a cluster with little to do: nobody is woken'
     interval: 1m
     input_series:
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="1"}', values: '5x60 6x60'}
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="+Inf"}', values: '5x60 7x60'}
-      - {series: 'bosingak_trigger_lateness_seconds_count{cluster="c", node="1", stage="dispatched"}', values: '5x60 7x60'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '5x60 6x60'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x60 1x60'}
     alert_rule_test:
       - eval_time: 64m
         alertname: BosingakLatenessBurn
@@ -88,9 +83,8 @@ tests:
   - name: 'an idle cluster has no share of late triggers'
     interval: 1m
     input_series:
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="1"}', values: '5x120'}
-      - {series: 'bosingak_trigger_lateness_seconds_bucket{cluster="c", node="1", stage="dispatched", le="+Inf"}', values: '5x120'}
-      - {series: 'bosingak_trigger_lateness_seconds_count{cluster="c", node="1", stage="dispatched"}', values: '5x120'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '5x120'}
+      - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="missed"}', values: '0x120'}
     alert_rule_test:
       - eval_time: 100m
         alertname: BosingakLatenessBurn
@@ -98,12 +92,12 @@ tests:
   - name: 'partition 0 has a backlog; partition 1 works on something long; partition 2 is held back by its rate'
     interval: 1m
     input_series:
-      - {series: 'bosingak_oldest_waiting_seconds{cluster="c", node="1", partition="0"}', values: '0 60+60x60'}
-      - {series: 'bosingak_oldest_waiting_seconds{cluster="c", node="2", partition="0"}', values: '0x60'}
+      - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="0"}', values: '0 60+60x60'}
+      - {series: 'bosingak_past_target_seconds{cluster="c", node="2", partition="0"}', values: '0x60'}
       - {series: 'bosingak_oldest_overdue_seconds{cluster="c", node="1", partition="1"}', values: '0+60x60'}
-      - {series: 'bosingak_oldest_waiting_seconds{cluster="c", node="1", partition="1"}', values: '0x60'}
+      - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="1"}', values: '0x60'}
       - {series: 'bosingak_oldest_overdue_seconds{cluster="c", node="1", partition="2"}', values: '0+60x60'}
-      - {series: 'bosingak_oldest_waiting_seconds{cluster="c", node="1", partition="2"}', values: '0x60'}
+      - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="2"}', values: '0x60'}
     alert_rule_test:
       - eval_time: 1m
         alertname: BosingakOldestOverdue
@@ -114,7 +108,7 @@ tests:
           - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
             exp_annotations:
               summary: 'Triggers wait in partition 0 of cluster c'
-              description: 'The oldest trigger that waits to be handed out is 10m 0s late.'
+              description: 'The oldest trigger that waits to be handed out is 10m 0s past its target.'
               runbook_url: 'docs/runbooks/BosingakOldestOverdue.md'
   - name: 'canaries of partition 0 stop; partition 1 moved to node 2, and the last figure of node 1 does not count'
     interval: 1m

@@ -10,6 +10,7 @@ use client::Client;
 use fakes::Fakes;
 use harness::process::{Process, Program};
 use harness::{Cluster, binary, wait};
+use proto::admin::v1::{AdvanceClockRequest, advance_clock_request::Target};
 
 use crate::clock::ClusterClock;
 use crate::nodes::Nodes;
@@ -46,11 +47,21 @@ pub struct Options {
     pub time: Time,
     /// Further options of every node: `("section.key", value)`, on real time with the value as TOML writes it.
     pub settings: Vec<(String, String)>,
+    /// The access file of a cluster with TLS and keys, for [`World::around`].
+    pub access: Option<PathBuf>,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Options { nodes: 3, partitions: None, executors: 2, concurrency: 16, time: Time::Virtual, settings: Vec::new() }
+        Options {
+            nodes: 3,
+            partitions: None,
+            executors: 2,
+            concurrency: 16,
+            time: Time::Virtual,
+            settings: Vec::new(),
+            access: None,
+        }
     }
 }
 
@@ -69,6 +80,7 @@ pub struct World {
     fakes: Fakes,
     concurrency: usize,
     gift_file: PathBuf,
+    access: Option<PathBuf>,
     directory: tempfile::TempDir,
 }
 
@@ -103,10 +115,12 @@ impl World {
             done.map_err(anyhow::Error::msg)?;
         }
         let gift_file = Providers::of(&fakes).write(directory.path())?;
-        let client = Client::builder().endpoints(endpoints(&nodes)).connect().await?;
+        let access = options.access.clone();
+        let client = connect(endpoints(&nodes, &access), &access).await?;
         let clock = ClusterClock::new(&client, fakes.clock().clone(), options.time == Time::Virtual);
         let concurrency = options.concurrency;
-        let mut world = World { executors: Vec::new(), nodes, client, clock, fakes, concurrency, gift_file, directory };
+        let mut world =
+            World { executors: Vec::new(), nodes, client, clock, fakes, concurrency, gift_file, access, directory };
         for number in 1..=options.executors {
             world.start_executor(&format!("executor-{number}"))?;
         }
@@ -127,6 +141,19 @@ impl World {
     /// The time of the cluster.
     pub fn clock(&self) -> &ClusterClock {
         &self.clock
+    }
+
+    /// Moves on the clock of each node. The nodes must have started with `clock.behind`.
+    ///
+    /// # Errors
+    ///
+    /// When a node does not answer, or its clock would pass the machine's.
+    pub async fn move_clocks(&self, by: Duration) -> Result<()> {
+        let moved = endpoints(&self.nodes, &self.access).into_iter().map(async |endpoint| {
+            let request = AdvanceClockRequest { target: Some(Target::By(harness::clock::duration(by))) };
+            connect(vec![endpoint], &self.access).await?.advance_clock(request).await.context("move a node's clock")
+        });
+        futures::future::try_join_all(moved).await.map(drop)
     }
 
     /// Whether time stands still until it is moved.
@@ -155,7 +182,7 @@ impl World {
     ///
     /// When it cannot be started.
     pub fn start_executor(&mut self, name: &str) -> Result<()> {
-        let addresses = endpoints(&self.nodes).join(",");
+        let addresses = endpoints(&self.nodes, &self.access).join(",");
         let concurrency = self.concurrency.to_string();
         let arguments =
             ["--address", addresses.as_str(), "--name", name, "--concurrency", concurrency.as_str(), "--gift"];
@@ -163,7 +190,11 @@ impl World {
             name: name.to_owned(),
             binary: binary::find("bosingak-executor")?,
             arguments: arguments.map(Into::into).into_iter().chain([self.gift_file.clone().into()]).collect(),
-            environment: Vec::new(),
+            environment: self
+                .access
+                .iter()
+                .map(|file| ("BOSINGAK_ACCESS".into(), file.display().to_string()))
+                .collect(),
             log: self.directory.path().join(format!("{name}.log")),
             piped: false,
         })?;
@@ -197,7 +228,7 @@ impl World {
     async fn absent(&self) -> Result<(), String> {
         let mut there: BTreeSet<(String, u32)> = BTreeSet::new();
         let mut partitions = 0;
-        for endpoint in endpoints(&self.nodes) {
+        for endpoint in endpoints(&self.nodes, &self.access) {
             // Each knows of the partitions that it leads.
             let status = self.client.cluster_status_of(&endpoint).await;
             // One that was killed on purpose leads none.
@@ -275,6 +306,15 @@ impl World {
     }
 }
 
-fn endpoints(nodes: &Nodes) -> Vec<String> {
-    nodes.addresses().iter().map(|address| format!("http://{address}")).collect()
+fn endpoints(nodes: &Nodes, access: &Option<PathBuf>) -> Vec<String> {
+    let scheme = if access.is_some() { "https" } else { "http" };
+    nodes.addresses().iter().map(|address| format!("{scheme}://{address}")).collect()
+}
+
+async fn connect(endpoints: Vec<String>, access: &Option<PathBuf>) -> Result<Client> {
+    let builder = match access {
+        Some(file) => Client::builder().access(client::Access::read(file)?),
+        None => Client::builder(),
+    };
+    Ok(builder.endpoints(endpoints).connect().await?)
 }

@@ -17,7 +17,7 @@ pub struct Dashboard {
 /// All of them.
 pub fn all() -> Vec<Dashboard> {
     let names = tools::names("grafana/dashboards", ".json");
-    assert_eq!(names.len(), 4, "{names:?}");
+    assert_eq!(names.len(), 5, "{names:?}");
     let read = |name: String| {
         let text = tools::text(&format!("grafana/dashboards/{name}.json"));
         let json = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));

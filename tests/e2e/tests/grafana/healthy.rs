@@ -22,6 +22,8 @@ const EMPTY: &[(&str, &str)] = &[
     ("bosingak_wheel_recount_seconds", "a coarse slot is counted when its time comes near, hours ahead"),
     ("bosingak_raft_checkpoint_seconds", "a checkpoint is made after five minutes or many bytes"),
     ("bosingak_orders_attention", "no order waits for a human"),
+    ("bosingak_gifts_total", "there are no gifts; tonight.rs has some"),
+    ("bosingak_certificate_remaining_seconds", "this cluster has no TLS"),
     ("bosingak_gift_sends_total", "executors of gifts tell it, and there is none"),
     ("bosingak_payment_confirms_total", "the same"),
 ];
@@ -56,6 +58,10 @@ async fn every_expression_returns_a_series_and_no_alert_is_raised() {
     };
     let _worker = scene.worker("e1", "panels", act).await.unwrap();
     let _payments = scene.worker("e2", "payment.confirm", act).await.unwrap();
+
+    let client = client::Client::connect(scene.cluster.endpoints().join(",")).await.unwrap();
+    scene.session(1).schedule(record::request("held", "paused", in_ms(7_200_000))).await.unwrap();
+    client.pause_topic(v1::PauseTopicRequest { name: "paused".into(), ..Default::default() }).await.unwrap();
 
     let wanted = wanted(&prometheus).await;
     let deadline = Instant::now() + PATIENCE;

@@ -8,7 +8,7 @@ use crate::dashboards::{self, Dashboard, string};
 use crate::selectors;
 
 /// Those of Grafana's units that we use, by its ids; a wrong one is shown as a suffix of the number.
-const UNITS: &[&str] = &["s", "short", "percentunit", "bytes", "Bps", "ops", "reqps"];
+const UNITS: &[&str] = &["s", "short", "locale", "percentunit", "bytes", "Bps", "ops", "reqps"];
 
 /// Every panel has a number of its own, a place of its own in 24 columns, a unit, and says what is normal.
 ///
@@ -99,7 +99,13 @@ fn dashboards_link_to_each_other() {
     let dashboards = dashboards::all();
     let uid = |dashboard: &Dashboard| string(&dashboard.json["uid"]).to_owned();
     let uids: BTreeSet<String> = dashboards.iter().map(uid).collect();
-    let expected = ["bosingak-overview", "bosingak-raft-storage", "bosingak-sales", "bosingak-wheel-executors"];
+    let expected = [
+        "bosingak-overview",
+        "bosingak-raft-storage",
+        "bosingak-sales",
+        "bosingak-tonight",
+        "bosingak-wheel-executors",
+    ];
     assert!(uids.iter().map(String::as_str).eq(expected), "bookmarks hold uids: {uids:?}");
     for dashboard in &dashboards {
         let mut reached = BTreeSet::from([uid(dashboard)]);

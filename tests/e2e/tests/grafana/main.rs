@@ -9,4 +9,5 @@ mod prometheus;
 mod rules;
 mod runbooks;
 mod selectors;
+mod tonight;
 mod tools;

@@ -9,6 +9,11 @@ use crate::{rules, tools};
 const SECTIONS: &[&str] =
     &["## What it means", "## What users see", "## How to look", "## What to do", "## When it is safe to ignore"];
 
+/// The pages of alerts. The others describe tasks, and the drills of tests/chaos run them.
+fn alert_pages() -> impl Iterator<Item = (String, String)> {
+    pages().into_iter().filter(|(name, _)| name.starts_with("Bosingak"))
+}
+
 fn pages() -> Vec<(String, String)> {
     let names = tools::names("docs/runbooks", ".md").into_iter().filter(|name| name != "README");
     names
@@ -23,20 +28,19 @@ fn pages() -> Vec<(String, String)> {
 #[test]
 fn every_alert_has_a_page_and_every_page_an_alert() {
     let alerts: BTreeSet<String> = rules::alerts().into_iter().map(|alert| alert.name).collect();
-    let pages: BTreeSet<String> = pages().into_iter().map(|(name, _)| name).collect();
-    assert_eq!(alerts, pages);
+    assert_eq!(alerts, alert_pages().map(|(name, _)| name).collect());
     let index = tools::text("docs/runbooks/README.md");
-    for page in pages {
+    for (page, _) in pages() {
         assert!(index.contains(&format!("({page}.md)")), "docs/runbooks/README.md does not list {page}");
     }
 }
 
-/// Every page answers the same five questions.
+/// Every page of an alert answers the same five questions.
 ///
 /// Turns red when a section is left out.
 #[test]
 fn every_page_answers_every_question() {
-    for (name, text) in pages() {
+    for (name, text) in alert_pages() {
         assert!(text.starts_with(&format!("# {name}\n")), "{name}: its title is another");
         let sections: Vec<&str> = text.lines().filter(|line| line.starts_with("## ")).collect();
         assert_eq!(sections, SECTIONS, "{name}");

@@ -1,0 +1,138 @@
+"""Tonight: the work of each topic, and what became of the gifts. It always shows the whole cluster."""
+
+from panels import CLUSTER, bars, dashboard, graph, number, query, row
+
+GIFT_SEND = f'{CLUSTER}, topic="gift.send"'
+
+
+def of_partitions(expr):
+    """Every replica reports the same figures, so each partition counts once."""
+    return f"max by (namespace, topic, partition) ({expr})"
+
+
+def due(labels):
+    return of_partitions(f"bosingak_topic_due_triggers{{{labels}}}")
+
+
+def waiting(labels):
+    return of_partitions(f'sum without (state) (bosingak_topic_triggers{{{labels}, state=~"fired|retrying"}})')
+
+
+def growth(selector):
+    """How much a replicated figure grew in the time shown. `increase` would extrapolate, and take a restart for a reset."""
+    # A series that began later starts from 0, unless Prometheus did not know the cluster then.
+    known = f"bosingak_target_triggers_total{{{CLUSTER}}} offset $__range"
+    before = f"""{of_partitions(f"{selector} offset $__range")}
+        or 0 * {of_partitions(selector)} and on () {known}
+        or {of_partitions(f"min_over_time({selector}[$__range])")}"""
+    return f"clamp_min({of_partitions(selector)} - ({before}), 0)"
+
+
+def gifts(state):
+    """Gifts that reached a state in the time shown."""
+    total = f'bosingak_gifts_total{{{CLUSTER}, state="{state}"}}'
+    return f"sum({growth(total)})"
+
+
+def by_topic(expr):
+    return f'sum by (name) (label_join({expr}, "name", "/", "namespace", "topic"))'
+
+
+def count(title, about, expr, **named):
+    """A number with all its digits."""
+    return number(title, "locale", about, expr, decimals=0, **named)
+
+
+COMPLETED = f"bosingak_topic_completed_total{{{CLUSTER}}}"
+
+PANELS = [
+    row("Gifts"),
+    count(
+        "Gifts due",
+        """Gifts that are due within 12 hours, or held back by a pause. Normal is a number that grows until midnight and then drops.""",
+        f"sum({due(GIFT_SEND)}) or 0 * sum({due(CLUSTER)})",
+    ),
+    count(
+        "Gifts waiting",
+        """Gifts whose time has come and that are being sent. Normal is 0 a minute after midnight. Otherwise `bosingak cluster status` says why.""",
+        f"sum({waiting(GIFT_SEND)}) or 0 * sum({waiting(CLUSTER)})",
+    ),
+    count(
+        "Gifts sent",
+        """Gifts that became SENT in the time shown. Normal is nearly all that were due. `bosingak gift summary --due DATE` counts one day.""",
+        gifts("SENT"),
+    ),
+    count(
+        "Gifts failed",
+        """Gifts that became FAILED in the time shown. Their money goes back. Normal is a few, for wrong numbers and addresses.""",
+        gifts("FAILED"),
+    ),
+    count(
+        "Gifts unknown",
+        """Gifts that became SEND_UNKNOWN in the time shown. Normal is 0. An operator must find out whether each one arrived.""",
+        gifts("SEND_UNKNOWN"),
+        red_from=1,
+    ),
+    count(
+        "Paused topics",
+        """Topics held by their own pause, or by one of their namespace or of everything. Normal is 0. A pause never ends by itself.""",
+        f"count(max by (namespace, topic) (bosingak_paused_seconds{{{CLUSTER}}})) or 0 * sum({due(CLUSTER)})",
+        red_from=1,
+    ),
+    row("Topics"),
+    bars(
+        "Due",
+        "locale",
+        """Triggers that are due within 12 hours, or held back by a pause. Normal is about the same as yesterday at this hour.""",
+        by_topic(due(CLUSTER)),
+        "name",
+        width=12,
+    ),
+    bars(
+        "Done",
+        "locale",
+        """Triggers that were completed in the time shown. Normal is as many as were due in that time.""",
+        by_topic(growth(COMPLETED)),
+        "name",
+        width=12,
+    ),
+    bars(
+        "Waiting",
+        "locale",
+        """Triggers that fired and have not ended, retries included. Normal is 0 outside a burst. `bosingak trigger explain ID` says why one waits.""",
+        by_topic(waiting(CLUSTER)),
+        "name",
+        width=12,
+    ),
+    bars(
+        "Failed",
+        "locale",
+        """How many more dead letters there are than at the start of the time shown. Normal is 0. `bosingak dead-letter list` shows their errors.""",
+        by_topic(growth(f'bosingak_topic_triggers{{{CLUSTER}, state="dead_lettered"}}')),
+        "name",
+        width=12,
+    ),
+    row("Over time"),
+    graph(
+        "Backlog",
+        "short",
+        """Triggers that fired and have not ended. Normal is a spike at midnight that is gone within a minute or two.""",
+        query(by_topic(waiting(CLUSTER)), "{{name}}"),
+    ),
+    graph(
+        "Past the target",
+        "s",
+        """By how much the oldest waiting trigger has missed its topic's target. Normal is 0. Above the line, see BosingakOldestOverdue.""",
+        query(f"max by (partition) (bosingak_past_target_seconds{{{CLUSTER}}})", "partition {{partition}}"),
+        red_from=60,
+    ),
+    graph(
+        "Pauses",
+        "s",
+        """How long each topic has been paused. Normal is no line. Above the dashed line, BosingakPauseForgotten fires if work is due.""",
+        query(f"max by (namespace, topic) (bosingak_paused_seconds{{{CLUSTER}}})", "{{namespace}}/{{topic}}"),
+        red_from=3600,
+    ),
+]
+
+DASHBOARD = dashboard("bosingak-tonight", "What is due, done, waiting and failed, for each topic and for gifts.", PANELS, span="12h")

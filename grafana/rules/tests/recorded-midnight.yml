@@ -1,0 +1,727 @@
+# Written by grafana/record-midnight on 2026-12-25: 5,000 gifts; unoptimized build, all processes on two shared cores.
+# Recorded: 5 scrapes of three nodes and three executors, 5 s apart. Nothing is scaled.
+# Filled in: the quiet time before and after. Values stand still there, and heartbeats go on at their recorded pace.
+rule_files: [../recording.yml, ../alerts.yml]
+group_eval_order: [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
+evaluation_interval: 30s
+tests:
+  - name: 'all gifts are sent, many of them more than a second after midnight, and no alert fires'
+    interval: 5s
+    promql_expr_test:
+      - expr: last_over_time(ALERTS{alertstate="firing"}[1d])
+        eval_time: 5785s
+        exp_samples: []
+      - expr: sum(max by (partition) (bosingak_gifts_total{state="SENT"}))
+        eval_time: 5785s
+        exp_samples: [{value: 5000}]
+      - expr: sum(increase(bosingak_late_triggers_total[1d])) > bool 500
+        eval_time: 5785s
+        exp_samples: [{value: 1}]
+    input_series:
+      - {series: 'bosingak_canary_age_max_seconds{cluster="bosingak",node="1",partition="0"}', values: '35x1156'}
+      - {series: 'bosingak_canary_age_max_seconds{cluster="bosingak",node="1",partition="3"}', values: '35x1156'}
+      - {series: 'bosingak_canary_age_max_seconds{cluster="bosingak",node="2",partition="1"}', values: '35x1156'}
+      - {series: 'bosingak_canary_age_max_seconds{cluster="bosingak",node="3",partition="2"}', values: '35x1156'}
+      - {series: 'bosingak_canary_age_seconds{cluster="bosingak",node="1",partition="0"}', values: '9.422x372 4.335 1.156 7.749 0.742x780'}
+      - {series: 'bosingak_canary_age_seconds{cluster="bosingak",node="1",partition="3"}', values: '9.404x372 4.335 1.182 7.775 0.765x780'}
+      - {series: 'bosingak_canary_age_seconds{cluster="bosingak",node="2",partition="1"}', values: '9.427x372 4.355 0.273 5.53 9.964x780'}
+      - {series: 'bosingak_canary_age_seconds{cluster="bosingak",node="3",partition="2"}', values: '9.387x372 4.308 0.157 5.644 9.852x780'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="1",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="1",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="1",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="1",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="2",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="2",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="2",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="2",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="3",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="3",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="3",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_clock_held{cluster="bosingak",node="3",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_clock_offset_seconds{cluster="bosingak",node="1",peer="2"}', values: '-0.005x372 -0.002 -0.001 -0.035 0.008x780'}
+      - {series: 'bosingak_clock_offset_seconds{cluster="bosingak",node="1",peer="3"}', values: '-0.004x372 0 -0.001 -0.042 -0.007x780'}
+      - {series: 'bosingak_clock_offset_seconds{cluster="bosingak",node="2",peer="1"}', values: '-0.003x373 0x1 0.001x780'}
+      - {series: 'bosingak_clock_offset_seconds{cluster="bosingak",node="2",peer="3"}', values: '-0.004x372 0.002 0x1 0.001x780'}
+      - {series: 'bosingak_clock_offset_seconds{cluster="bosingak",node="3",peer="1"}', values: '0.001x372 0x1 -0.013 0.001x780'}
+      - {series: 'bosingak_clock_offset_seconds{cluster="bosingak",node="3",peer="2"}', values: '0.001x372 -0.004 0 -0.025 -0.002x780'}
+      - {series: 'bosingak_dead_letters{cluster="bosingak",node="1",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_dead_letters{cluster="bosingak",node="1",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_dead_letters{cluster="bosingak",node="2",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_dead_letters{cluster="bosingak",node="3",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_deliveries_total{cluster="bosingak",node="1"}', values: '2006x372 4139 5038 8652 10076x780'}
+      - {series: 'bosingak_deliveries_total{cluster="bosingak",node="2"}', values: '937x372 2067 2536 4250 5072x780'}
+      - {series: 'bosingak_deliveries_total{cluster="bosingak",node="3"}', values: '933x372 1961 2426 3457 4852x780'}
+      - {series: 'bosingak_disk_free_bytes{cluster="bosingak",node="1"}', values: '29438947328x1156'}
+      - {series: 'bosingak_disk_free_bytes{cluster="bosingak",node="2"}', values: '29438947328x1156'}
+      - {series: 'bosingak_disk_free_bytes{cluster="bosingak",node="3"}', values: '29438947328x1156'}
+      - {series: 'bosingak_gift_sends_total{cluster="bosingak",job="bosingak-executors",instance="messages-1",channel="kakao",result="accepted"}', values: '961x372 2069 2547 3272 7251x780'}
+      - {series: 'bosingak_gift_sends_total{cluster="bosingak",job="bosingak-executors",instance="messages-1",channel="kakao",result="begun"}', values: '966x372 2069 2547 3272 7251x780'}
+      - {series: 'bosingak_gift_sends_total{cluster="bosingak",job="bosingak-executors",instance="messages-1",channel="sms",result="accepted"}', values: '0x1156'}
+      - {series: 'bosingak_gift_sends_total{cluster="bosingak",job="bosingak-executors",instance="messages-1",channel="sms",result="begun"}', values: '0x1156'}
+      - {series: 'bosingak_gift_sends_total{cluster="bosingak",job="bosingak-executors",instance="messages-2",channel="kakao",result="accepted"}', values: '918x372 1957 2453 3484 7749x780'}
+      - {series: 'bosingak_gift_sends_total{cluster="bosingak",job="bosingak-executors",instance="messages-2",channel="kakao",result="begun"}', values: '924x372 1957 2453 3702 7749x780'}
+      - {series: 'bosingak_gift_sends_total{cluster="bosingak",job="bosingak-executors",instance="messages-2",channel="sms",result="accepted"}', values: '0x1156'}
+      - {series: 'bosingak_gift_sends_total{cluster="bosingak",job="bosingak-executors",instance="messages-2",channel="sms",result="begun"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="0",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="0",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="0",state="SENT"}', values: '0x374 1024 1223x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="1",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="1",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="1",state="SENT"}', values: '0x374 1115 1268x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="2",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="2",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="2",state="SENT"}', values: '0x374 297 1213x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="3",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="3",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="1",namespace="default",partition="3",state="SENT"}', values: '0x374 648 1296x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="0",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="0",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="0",state="SENT"}', values: '0x374 789 1223x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="1",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="1",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="1",state="SENT"}', values: '0x374 625 1268x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="2",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="2",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="2",state="SENT"}', values: '0x374 7 1213x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="3",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="3",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="2",namespace="default",partition="3",state="SENT"}', values: '0x375 1296x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="0",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="0",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="0",state="SENT"}', values: '0x374 1024 1223x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="1",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="1",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="1",state="SENT"}', values: '0x374 1024 1268x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="2",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="2",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="2",state="SENT"}', values: '0x374 7 1213x780'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="3",state="FAILED"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="3",state="SEND_UNKNOWN"}', values: '0x1156'}
+      - {series: 'bosingak_gifts_total{cluster="bosingak",node="3",namespace="default",partition="3",state="SENT"}', values: '0x374 241 1296x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="1",cause="consensus"}', values: '0x1156'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="1",cause="dispatch_queue"}', values: '0x374 221 501x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="1",cause="executor"}', values: '0x374 1101 3604x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="1",cause="no_credit"}', values: '0x374 58 168x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="1",cause="no_leader"}', values: '0x1156'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="1",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="2",cause="consensus"}', values: '0x1156'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="2",cause="dispatch_queue"}', values: '0x374 42 186x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="2",cause="executor"}', values: '0x374 211 1705x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="2",cause="no_credit"}', values: '0x374 54 164x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="2",cause="no_leader"}', values: '0x1156'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="2",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="3",cause="consensus"}', values: '0x375 49x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="3",cause="dispatch_queue"}', values: '0x375 191x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="3",cause="executor"}', values: '0x374 7 1537x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="3",cause="no_credit"}', values: '0x374 7 70x780'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="3",cause="no_leader"}', values: '0x1156'}
+      - {series: 'bosingak_late_triggers_total{cluster="bosingak",node="3",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_lease_expired_total{cluster="bosingak",node="1"}', values: '0x1156'}
+      - {series: 'bosingak_lease_expired_total{cluster="bosingak",node="2"}', values: '0x1156'}
+      - {series: 'bosingak_lease_expired_total{cluster="bosingak",node="3"}', values: '0x1156'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="1",le="+Inf"}', values: '577x372 1208 1493 1585 1694x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="1",le="0.1"}', values: '577x372 1208 1493 1585 1694x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="1",le="0.25"}', values: '577x372 1208 1493 1585 1694x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="1",le="0.5"}', values: '577x372 1208 1493 1585 1694x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="1",le="1"}', values: '577x372 1208 1493 1585 1694x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="1",le="2.5"}', values: '577x372 1208 1493 1585 1694x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="2",le="+Inf"}', values: '582x372 1189 1489 1554 1686x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="2",le="0.1"}', values: '582x372 1189 1489 1554 1686x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="2",le="0.25"}', values: '582x372 1189 1489 1554 1686x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="2",le="0.5"}', values: '582x372 1189 1489 1554 1686x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="2",le="1"}', values: '582x372 1189 1489 1554 1686x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="2",le="2.5"}', values: '582x372 1189 1489 1554 1686x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="3",le="+Inf"}', values: '593x372 1210 1506 1578 1704x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="3",le="0.1"}', values: '593x372 1210 1506 1578 1704x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="3",le="0.25"}', values: '593x372 1210 1506 1578 1704x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="3",le="0.5"}', values: '593x372 1210 1506 1578 1704x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="3",le="1"}', values: '593x372 1210 1506 1578 1704x780'}
+      - {series: 'bosingak_log_sync_seconds_bucket{cluster="bosingak",node="3",le="2.5"}', values: '593x372 1210 1506 1578 1704x780'}
+      - {series: 'bosingak_overloaded_total{cluster="bosingak",node="1"}', values: '0x1156'}
+      - {series: 'bosingak_overloaded_total{cluster="bosingak",node="2"}', values: '0x1156'}
+      - {series: 'bosingak_overloaded_total{cluster="bosingak",node="3"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="1",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="1",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="1",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="1",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="2",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="2",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="2",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="2",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="3",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="3",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="3",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_past_target_seconds{cluster="bosingak",node="3",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_payment_confirms_total{cluster="bosingak",job="bosingak-executors",instance="payments",provider="toss",result="begun"}', values: '1919x372 4058 5000x782'}
+      - {series: 'bosingak_payment_confirms_total{cluster="bosingak",job="bosingak-executors",instance="payments",provider="toss",result="decided"}', values: '1909x372 4057 5000x782'}
+      - {series: 'bosingak_payment_unknown_age_seconds{cluster="bosingak",node="1",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_payment_unknown_age_seconds{cluster="bosingak",node="1",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_payment_unknown_age_seconds{cluster="bosingak",node="2",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_payment_unknown_age_seconds{cluster="bosingak",node="3",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="1",partition="0"}', values: '134x372 300 367 382 411x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="1",partition="1"}', values: '185x372 364 463 504 550x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="1",partition="2"}', values: '197x372 398 488 509 528x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="1",partition="3"}', values: '157x372 300 374 386 410x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="2",partition="0"}', values: '132x372 296 367 379 411x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="2",partition="1"}', values: '182x372 362 463 494 550x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="2",partition="2"}', values: '194x372 392 488 504 528x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="2",partition="3"}', values: '154x372 297 374 381 410x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="3",partition="0"}', values: '133x372 296 367 379 411x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="3",partition="1"}', values: '183x372 363 463 495 550x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="3",partition="2"}', values: '195x372 396 488 505 528x780'}
+      - {series: 'bosingak_raft_applied_entries_total{cluster="bosingak",node="3",partition="3"}', values: '155x372 298 374 382 410x780'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="1",partition="0",peer="1"}', values: '0x1156'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="1",partition="0",peer="2"}', values: '0x375 1x780'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="1",partition="0",peer="3"}', values: '0x375 1x780'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="1",partition="3",peer="1"}', values: '0x1156'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="1",partition="3",peer="2"}', values: '1x373 0x782'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="1",partition="3",peer="3"}', values: '0x372 1 0x782'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="2",partition="1",peer="1"}', values: '1x372 0x2 1x780'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="2",partition="1",peer="2"}', values: '0x1156'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="2",partition="1",peer="3"}', values: '1x372 0x783'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="3",partition="2",peer="1"}', values: '1x372 0x1 1 0x780'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="3",partition="2",peer="2"}', values: '1x373 0 1 0x780'}
+      - {series: 'bosingak_raft_follower_lag_entries{cluster="bosingak",node="3",partition="2",peer="3"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="1",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="1",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="1",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="1",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="2",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="2",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="2",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="2",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="3",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="3",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="3",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_raft_halted{cluster="bosingak",node="3",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="1",partition="0"}', values: '1x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="1",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="1",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="1",partition="3"}', values: '1x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="2",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="2",partition="1"}', values: '1x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="2",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="2",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="3",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="3",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="3",partition="2"}', values: '1x1156'}
+      - {series: 'bosingak_raft_is_leader{cluster="bosingak",node="3",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="2",le="+Inf"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="2",le="0.1"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="2",le="0.25"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="2",le="0.5"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="2",le="1"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="2",le="2.5"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="3",le="+Inf"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="3",le="0.1"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="3",le="0.25"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="3",le="0.5"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="3",le="1"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="1",peer="3",le="2.5"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="1",le="+Inf"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="1",le="0.1"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="1",le="0.25"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="1",le="0.5"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="1",le="1"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="1",le="2.5"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="3",le="+Inf"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="3",le="0.1"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="3",le="0.25"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="3",le="0.5"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="3",le="1"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="2",peer="3",le="2.5"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="1",le="+Inf"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="1",le="0.1"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="1",le="0.25"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="1",le="0.5"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="1",le="1"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="1",le="2.5"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="2",le="+Inf"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="2",le="0.1"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="2",le="0.25"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="2",le="0.5"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="2",le="1"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="bosingak",node="3",peer="2",le="2.5"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_count{cluster="bosingak",node="1",peer="2"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_count{cluster="bosingak",node="1",peer="3"}', values: '0+5.5000x371 2046.00 2052.00 2058.00 2065.00 2068.00+5.5000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_count{cluster="bosingak",node="2",peer="1"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_count{cluster="bosingak",node="2",peer="3"}', values: '0+6.0000x371 2232.00 2238.00 2244.00 2250.00 2256.00+6.0000x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_count{cluster="bosingak",node="3",peer="1"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_peer_rtt_seconds_count{cluster="bosingak",node="3",peer="2"}', values: '0+5.7500x371 2139.00 2145.00 2151.00 2158.00 2162.00+5.7500x780'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="0",outcome="applied"}', values: '132x372 298 365 380 409x780'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="0",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="0",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="1",outcome="applied"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="1",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="1",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="2",outcome="applied"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="2",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="2",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="3",outcome="applied"}', values: '154x372 298 372 384 408x780'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="3",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="1",partition="3",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="0",outcome="applied"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="0",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="0",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="1",outcome="applied"}', values: '180x372 360 461 492 548x780'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="1",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="1",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="2",outcome="applied"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="2",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="2",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="3",outcome="applied"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="3",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="2",partition="3",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="0",outcome="applied"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="0",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="0",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="1",outcome="applied"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="1",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="1",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="2",outcome="applied"}', values: '193x372 394 486 503 526x780'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="2",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="2",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="3",outcome="applied"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="3",outcome="refused"}', values: '0x1156'}
+      - {series: 'bosingak_raft_proposals_total{cluster="bosingak",node="3",partition="3",outcome="unknown"}', values: '0x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="1",partition="0"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="1",partition="1"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="1",partition="2"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="1",partition="3"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="2",partition="0"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="2",partition="1"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="2",partition="2"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="2",partition="3"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="3",partition="0"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="3",partition="1"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="3",partition="2"}', values: '1x1156'}
+      - {series: 'bosingak_raft_term{cluster="bosingak",node="3",partition="3"}', values: '1x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="1",partition="0",result="met"}', values: '1021x372 2016 2446 4501 4892x780'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="1",partition="0",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="1",partition="1",result="met"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="1",partition="1",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="1",partition="2",result="met"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="1",partition="2",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="1",partition="3",result="met"}', values: '983x372 2123 2592 4151 5184x780'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="1",partition="3",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="2",partition="0",result="met"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="2",partition="0",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="2",partition="1",result="met"}', values: '937x372 2067 2536 4250 5072x780'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="2",partition="1",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="2",partition="2",result="met"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="2",partition="2",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="2",partition="3",result="met"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="2",partition="3",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="3",partition="0",result="met"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="3",partition="0",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="3",partition="1",result="met"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="3",partition="1",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="3",partition="2",result="met"}', values: '933x372 1961 2426 3457 4852x780'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="3",partition="2",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="3",partition="3",result="met"}', values: '0x1156'}
+      - {series: 'bosingak_target_triggers_total{cluster="bosingak",node="3",partition="3",result="missed"}', values: '0x1156'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="3"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="3"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="0"}', values: '0x374 1024 1223x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="1"}', values: '0x374 1115 1268x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="2"}', values: '0x374 297 1213x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="3"}', values: '0x374 648 1296x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="0"}', values: '498x372 1001 1223 1230 2446x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="1"}', values: '462x372 1031 1268 1420 2536x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="2"}', values: '457x372 970 1213x1 2426x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="3"}', values: '480x372 1048 1296x1 2592x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="0"}', values: '510x372 1004 1223x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="1"}', values: '477x372 1041 1268x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="2"}', values: '469x372 982 1213x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="3"}', values: '493x372 1059 1296x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="3"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="3"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="0"}', values: '0x374 789 1223x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="1"}', values: '0x374 625 1268x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="2"}', values: '0x374 7 1213x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="3"}', values: '0x375 1296x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="0"}', values: '486x372 992 1223x1 2446x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="1"}', values: '455x372 1026 1268x1 2536x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="2"}', values: '454x372 962 1213x1 2426x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="3"}', values: '472x372 1027 1296x1 2592x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="0"}', values: '498x372 997 1223x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="1"}', values: '461x372 1031 1268x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="2"}', values: '460x372 976 1213x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="3"}', values: '480x372 1041 1296x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="3"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="3"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="0"}', values: '0x374 1024 1223x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="1"}', values: '0x374 1024 1268x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="2"}', values: '0x374 7 1213x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="3"}', values: '0x375 1296x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="0"}', values: '497x372 992 1223x1 2446x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="1"}', values: '460x372 1028 1268x1 2536x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="2"}', values: '456x372 966 1213x1 2426x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="3"}', values: '478x372 1041 1296x1 2592x780'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="0"}', values: '507x372 1003 1223x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="1"}', values: '477x372 1039 1268x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="2"}', values: '464x372 981 1213x782'}
+      - {series: 'bosingak_topic_completed_total{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="3"}', values: '490x372 1052 1296x782'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="3"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="0"}', values: 'stale _x374 1024 1223x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="1"}', values: 'stale _x374 1115 1268x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="2"}', values: 'stale _x374 297 1213x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="3"}', values: 'stale _x374 648 1296x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="0"}', values: '510x372 1004 1223 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="1"}', values: '477x372 1041 1268 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="2"}', values: '469x372 982 1213 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="3"}', values: '493x372 1059 1296 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="3"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="0"}', values: 'stale _x374 789 1223x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="1"}', values: 'stale _x374 625 1268x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="2"}', values: 'stale _x374 7 1213x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="3"}', values: 'stale _x375 1296x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="0"}', values: '498x372 997 1223 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="1"}', values: '461x372 1031 1268 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="2"}', values: '460x372 976 1213 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="3"}', values: '480x372 1041 1296 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="0"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="1"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="2"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="3"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="0"}', values: 'stale _x374 1024 1223x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="1"}', values: 'stale _x374 1024 1268x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="2"}', values: 'stale _x374 7 1213x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="3"}', values: 'stale _x375 1296x780'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="0"}', values: '507x372 1003 1223 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="1"}', values: '477x372 1039 1268 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="2"}', values: '464x372 981 1213 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="3"}', values: '490x372 1052 1296 0x781'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="0"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="1"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="2"}', values: '0x1156'}
+      - {series: 'bosingak_topic_due_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="3"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="0",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="0",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="0",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="1",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="1",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="1",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="2",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="2",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="2",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="3",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="3",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="bosingak.internal",partition="3",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="0",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="0",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="0",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="1",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="1",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="1",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="2",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="2",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="2",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="3",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="3",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.find",partition="3",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="0",state="fired"}', values: '0x374 199 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="1",state="fired"}', values: '0x374 153 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="2",state="fired"}', values: '0x374 916 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="3",state="fired"}', values: '0x374 648 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="gift.send",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="0",state="fired"}', values: '12x372 3 0 1017 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="1",state="fired"}', values: '15x372 10 0 963 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="2",state="fired"}', values: '12x373 0 297 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="3",state="fired"}', values: '13x372 11 0 648 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="notify.kakao",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="0",state="fired"}', values: '4x372 8 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="1",state="fired"}', values: '2x372 14 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="2",state="fired"}', values: '8x372 6 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="3",state="fired"}', values: '8x372 17 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="1",namespace="default",topic="payment.confirm",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="0",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="0",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="0",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="1",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="1",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="1",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="2",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="2",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="2",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="3",state="dead_lettered"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="3",state="fired"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="bosingak.internal",partition="3",state="retrying"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="0",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="0",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="0",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="1",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="1",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="1",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="2",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="2",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="2",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="3",state="dead_lettered"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="3",state="fired"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.find",partition="3",state="retrying"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="0",state="fired"}', values: '0x374 434 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="1",state="fired"}', values: '0x374 643 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="2",state="fired"}', values: '0x374 1206 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="3",state="fired"}', values: '0x374 1296 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="gift.send",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="0",state="fired"}', values: '12x372 5 0 789 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="1",state="fired"}', values: '6x372 5 0 625 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="2",state="fired"}', values: '6x372 14 0 7 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="3",state="fired"}', values: '8x372 14 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="notify.kakao",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="0",state="fired"}', values: '12x372 6 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="1",state="fired"}', values: '16x372 10 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="2",state="fired"}', values: '9x372 6 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="3",state="fired"}', values: '11x373 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="2",namespace="default",topic="payment.confirm",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="0",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="0",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="0",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="1",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="1",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="1",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="2",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="2",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="2",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="3",state="dead_lettered"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="3",state="fired"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="bosingak.internal",partition="3",state="retrying"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="0",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="0",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="0",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="1",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="1",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="1",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="2",state="dead_lettered"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="2",state="fired"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="2",state="retrying"}', values: 'stale _x374 0x781'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="3",state="dead_lettered"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="3",state="fired"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.find",partition="3",state="retrying"}', values: 'stale _x375 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="0",state="fired"}', values: '0x374 199 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="1",state="fired"}', values: '0x374 244 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="2",state="fired"}', values: '0x374 1206 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="3",state="fired"}', values: '0x374 1296 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="gift.send",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="0",state="fired"}', values: '10x372 11 0 1024 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="1",state="fired"}', values: '17x372 11 0 1024 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="2",state="fired"}', values: '8x372 15 0 7 0x780'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="3",state="fired"}', values: '12x372 11 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="notify.kakao",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="0",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="0",state="fired"}', values: '7x372 4 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="0",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="1",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="1",state="fired"}', values: '1x372 4 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="1",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="2",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="2",state="fired"}', values: '13x372 6 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="2",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="3",state="dead_lettered"}', values: '0x1156'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="3",state="fired"}', values: '3x372 16 0x782'}
+      - {series: 'bosingak_topic_triggers{cluster="bosingak",node="3",namespace="default",topic="payment.confirm",partition="3",state="retrying"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="0",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="0",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="0",cause="no_credit"}', values: '0x374 199 0x780'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="0",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="0",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="0",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="0",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="0",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="1",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="1",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="1",cause="no_credit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="1",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="1",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="1",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="1",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="1",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="2",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="2",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="2",cause="no_credit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="2",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="2",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="2",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="2",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="2",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="3",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="3",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="3",cause="no_credit"}', values: '0x374 96x781'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="3",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="3",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="3",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="3",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="1",partition="3",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="0",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="0",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="0",cause="no_credit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="0",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="0",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="0",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="0",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="0",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="1",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="1",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="1",cause="no_credit"}', values: '0x374 234 60x780'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="1",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="1",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="1",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="1",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="1",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="2",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="2",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="2",cause="no_credit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="2",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="2",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="2",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="2",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="2",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="3",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="3",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="3",cause="no_credit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="3",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="3",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="3",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="3",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="2",partition="3",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="0",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="0",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="0",cause="no_credit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="0",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="0",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="0",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="0",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="0",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="1",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="1",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="1",cause="no_credit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="1",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="1",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="1",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="1",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="1",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="2",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="2",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="2",cause="no_credit"}', values: '0x374 189 0x780'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="2",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="2",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="2",cause="queued"}', values: '1x372 0x783'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="2",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="2",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="3",cause="concurrency"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="3",cause="grace"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="3",cause="no_credit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="3",cause="no_executor"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="3",cause="paused"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="3",cause="queued"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="3",cause="rate_limit"}', values: '0x1156'}
+      - {series: 'bosingak_waiting_triggers{cluster="bosingak",node="3",partition="3",cause="undecided"}', values: '0x1156'}
+      - {series: 'bosingak_wheel_drift_total{cluster="bosingak",node="1"}', values: '0x1156'}
+      - {series: 'bosingak_wheel_drift_total{cluster="bosingak",node="2"}', values: '0x1156'}
+      - {series: 'bosingak_wheel_drift_total{cluster="bosingak",node="3"}', values: '0x1156'}
+      - {series: 'up{cluster="bosingak",job="bosingak",node="1"}', values: '1x1156'}
+      - {series: 'up{cluster="bosingak",job="bosingak",node="2"}', values: '1x1156'}
+      - {series: 'up{cluster="bosingak",job="bosingak",node="3"}', values: '1x1156'}
+      - {series: 'up{cluster="bosingak",job="bosingak-executors",instance="messages-1"}', values: '1x1156'}
+      - {series: 'up{cluster="bosingak",job="bosingak-executors",instance="messages-2"}', values: '1x1156'}
+      - {series: 'up{cluster="bosingak",job="bosingak-executors",instance="payments"}', values: '1x1156'}

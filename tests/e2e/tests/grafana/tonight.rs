@@ -1,0 +1,65 @@
+//! The numbers of the dashboard Tonight, before and after a real midnight.
+
+use std::time::Duration;
+
+use e2e::Scene;
+use gifts::{Midnight, World};
+use harness::wait;
+use jiff::Timestamp;
+
+use crate::dashboards::{self, substitute};
+use crate::prometheus::Prometheus;
+
+/// The nodes' clocks start a day behind, so that they can be moved on.
+const BEHIND: Duration = Duration::from_secs(86_400);
+const UNTIL_MIDNIGHT: Duration = Duration::from_secs(3_600);
+/// The longest wait between two tries to send a gift.
+const RETRY: Duration = Duration::from_secs(80);
+
+/// An expression that returns a series when the panel shows the number.
+fn shows(panel: &str, number: usize) -> String {
+    let mut expressions = dashboards::all().into_iter().flat_map(|dashboard| dashboard.expressions());
+    let (_, expression) = expressions.find(|(title, _)| *title == format!("tonight: {panel}")).expect(panel);
+    format!("({}) == {number}", substitute(&expression))
+}
+
+/// Ten of the gifts have no working channel. `TONIGHT_GIFTS=1000` runs it with more gifts.
+///
+/// Turns red when a panel sums over replicas, or misses what happened before a series appeared.
+#[tokio::test]
+async fn gifts_are_due_and_then_sent_or_failed() {
+    let count = std::env::var("TONIGHT_GIFTS").map_or(100, |text| text.parse().unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let settings = vec![
+        ("gift.key_file".to_owned(), format!("{:?}", gifts::write_key(directory.path()).unwrap())),
+        ("clock.behind".to_owned(), format!("\"{}s\"", BEHIND.as_secs())),
+    ];
+    let scene = Scene::with(harness::cluster::Options { settings, ..Default::default() }).await.unwrap();
+    let addresses = scene.cluster.nodes().iter().map(|node| node.client).collect();
+    let world = World::around(addresses, &gifts::Options::default()).await.unwrap();
+    let due = Timestamp::from_second(Timestamp::now().as_second()).unwrap() - BEHIND + UNTIL_MIDNIGHT;
+    let (prometheus, midnight) =
+        tokio::join!(Prometheus::watch(&scene.cluster), Midnight::reserve(&world, count, |_| due));
+    let (Some(mut prometheus), midnight) = (prometheus, midnight.unwrap()) else { return };
+    for number in 0..10 {
+        world.fakes().solapi().end_with(&format!("010-7000-{number:04}"), "", "1010", true).unwrap();
+    }
+    for (panel, number) in [("Gifts due", count), ("Due", count), ("Gifts sent", 0), ("Gifts waiting", 0)] {
+        prometheus.until(panel, &shows(panel, number)).await;
+    }
+
+    world.move_clocks(UNTIL_MIDNIGHT).await.unwrap();
+    prometheus.until("gifts that are sent", &shows("Gifts sent", count - 10)).await;
+    let ended = async || {
+        let left = midnight.on_their_way(&world).await?;
+        if left > 0 {
+            world.move_clocks(RETRY).await?;
+            anyhow::bail!("{left} are left");
+        }
+        Ok(())
+    };
+    wait::until("end of the last try", e2e::PATIENCE, ended).await.unwrap();
+    for (panel, number) in [("Gifts failed", 10), ("Gifts sent", count - 10), ("Gifts due", 0), ("Gifts waiting", 0)] {
+        prometheus.until(panel, &shows(panel, number)).await;
+    }
+}
