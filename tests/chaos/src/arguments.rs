@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 
+use crate::drill::Runbook;
 use crate::faults::Fault;
 
 /// How long a fault lasts on average, from before it until after it is healed.
@@ -36,6 +37,10 @@ pub struct Arguments {
     /// --minutes is, then again the other way. Needs the binary bosingakd-next, which `./dev chaos` builds.
     #[arg(long, conflicts_with_all = ["only", "allow_skip", "lie_about_syncs"])]
     pub crash_points: bool,
+    /// Instead of faults: runs the commands of these runbooks, or of all, against a cluster on loopback. Needs no root.
+    #[arg(long, value_name = "NAME", num_args = 0.., value_delimiter = ',', ignore_case = true)]
+    #[arg(conflicts_with_all = ["minutes", "seed", "only", "allow_skip", "crash_points", "lie_about_syncs", "report", "is_permitted"])]
+    pub drill: Option<Vec<Runbook>>,
     /// Syncs of the nodes do nothing: a power cut must then break a promise. Shows that a run can fail. No gifts are sent then.
     #[arg(long)]
     pub lie_about_syncs: bool,

@@ -8,6 +8,7 @@ pub mod arguments;
 pub mod clocks;
 pub mod crashes;
 pub mod disks;
+pub mod drill;
 pub mod faults;
 pub mod gifts;
 pub mod leftovers;

@@ -18,6 +18,15 @@ fn main() -> ExitCode {
         eprintln!("error: --dir {}: expected a directory that is there", arguments.dir.display());
         return EXIT_USAGE.into();
     }
+    if let Some(runbooks) = &arguments.drill {
+        return match until_signal(chaos::drill::run(runbooks, &arguments.dir)) {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(error) => {
+                eprintln!("error: {error}");
+                ExitCode::FAILURE
+            }
+        };
+    }
     // Before there are threads: they stay in the namespace they are started in.
     let ground = match Ground::prepare(&arguments) {
         Ok(ground) => ground,
@@ -42,20 +51,24 @@ fn main() -> ExitCode {
 }
 
 fn on_runtime(arguments: &Arguments, ground: Ground) -> Result<Outcome, harness::Error> {
+    let outcome = until_signal(run::run(arguments, ground))?;
+    if let Some(file) = &arguments.report {
+        std::fs::write(file, format!("{:#}\n", outcome.json()))?;
+    }
+    Ok(outcome)
+}
+
+fn until_signal<T>(work: impl Future<Output = harness::Result<T>>) -> harness::Result<T> {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
-    let outcome = runtime.block_on(async {
+    runtime.block_on(async {
         let mut interrupted = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::interrupt())?;
         let mut terminated = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())?;
         // Dropped on a signal, and with it processes, mounts and namespaces.
-        let ran = std::pin::pin!(run::run(arguments, ground));
+        let ran = std::pin::pin!(work);
         tokio::select! {
             outcome = ran => outcome,
             _ = interrupted.recv() => Err(harness::Error::new("interrupted; nothing is left running")),
             _ = terminated.recv() => Err(harness::Error::new("terminated; nothing is left running")),
         }
-    })?;
-    if let Some(file) = &arguments.report {
-        std::fs::write(file, format!("{:#}\n", outcome.json()))?;
-    }
-    Ok(outcome)
+    })
 }

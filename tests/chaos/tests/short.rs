@@ -102,3 +102,12 @@ fn a_death_at_every_place() {
     let Some(report) = proven(&["--crash-points", "--minutes", "0", "--seed", "5"]) else { return };
     assert!(report["crashes"].as_object().unwrap().len() > 20, "{report:#}");
 }
+
+/// The commands of one runbook stop a midnight. `./dev chaos --drill` runs all runbooks.
+#[test]
+fn the_drill_of_a_pause_passes() {
+    let directory = tempfile::tempdir().unwrap();
+    let output = chaos(&["--drill", "PauseDelivery"], directory.path());
+    let said = format!("{}{}", String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
+    assert!(output.status.success() && said.contains("PauseDelivery: passed"), "{said}");
+}

@@ -1,0 +1,72 @@
+//! Drills of the runbooks. Each one causes the trouble on real processes, runs the commands of its page, and checks the outcome.
+//!
+//! docs/runbooks/README.md says how such a page is written.
+
+mod machines;
+mod page;
+mod scene;
+mod shell;
+mod stories;
+
+use std::path::Path;
+use std::time::Instant;
+
+use clap::ValueEnum;
+
+use self::scene::Scene;
+
+/// A page of docs/runbooks that describes a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "verbatim")]
+pub enum Runbook {
+    /// A wrong midnight is stopped.
+    PauseDelivery,
+    /// The provider of messages is down at midnight.
+    ProviderDown,
+    /// All nodes refuse writes with DISK_LOW.
+    DiskFull,
+    /// All nodes get new certificates.
+    RenewCertificates,
+    /// All nodes lose their data after a midnight.
+    Restore,
+    /// Two of three nodes lose their data.
+    QuorumLost,
+    /// A partition halts at a log entry.
+    PoisonEntry,
+}
+
+/// Runs these drills, or all if none is named. The files of one that fails stay in `directory`.
+///
+/// # Errors
+///
+/// Names the drills that failed.
+pub async fn run(runbooks: &[Runbook], directory: &Path) -> harness::Result<()> {
+    let mut failed = Vec::new();
+    for &runbook in if runbooks.is_empty() { Runbook::value_variants() } else { runbooks } {
+        eprintln!("==> {runbook:?}");
+        let place = tempfile::Builder::new().prefix("bosingak-drill-").tempdir_in(directory.canonicalize()?)?;
+        let began = Instant::now();
+        match drill(runbook, place.path()).await {
+            Ok(()) => println!("{runbook:?}: passed in {} s", began.elapsed().as_secs()),
+            Err(error) => {
+                println!("{runbook:?}: FAILED: {error:#}\nthe logs are in {}", place.keep().display());
+                failed.push(runbook);
+            }
+        }
+    }
+    if failed.is_empty() { Ok(()) } else { Err(harness::Error(format!("these drills failed: {failed:?}"))) }
+}
+
+async fn drill(runbook: Runbook, place: &Path) -> anyhow::Result<()> {
+    let scene = &mut Scene::start(runbook, place).await?;
+    match runbook {
+        Runbook::PauseDelivery => stories::pause_delivery(scene).await,
+        Runbook::ProviderDown => stories::provider_down(scene).await,
+        Runbook::DiskFull => stories::disk_full(scene).await,
+        Runbook::RenewCertificates => stories::renew_certificates(scene).await,
+        Runbook::Restore => stories::restore(scene).await,
+        Runbook::QuorumLost => stories::quorum_lost(scene).await,
+        Runbook::PoisonEntry => stories::poison_entry(scene).await,
+    }?;
+    scene.judge().await
+}

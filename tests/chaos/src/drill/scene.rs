@@ -1,0 +1,119 @@
+//! What every drill starts from: three nodes with TLS and keys, an executor, the fake providers, and paid gifts.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use gifts::{Midnight, Options, World};
+use harness::wait;
+use jiff::Timestamp;
+
+use super::machines::{Machines, NODES};
+use super::page::Page;
+use super::{Runbook, shell};
+
+pub const GIFTS: usize = 24;
+/// The gifts are due when the drill starts, but the nodes' clocks are this far behind.
+const BEHIND: Duration = Duration::from_secs(15 * 60);
+const PATIENCE: Duration = Duration::from_secs(120);
+
+pub struct Scene {
+    pub world: World,
+    pub machines: Machines,
+    pub gifts: Midnight,
+    /// When the gifts are due.
+    pub due: Timestamp,
+    page: Page,
+    variables: Vec<(String, String)>,
+}
+
+impl Scene {
+    pub async fn start(runbook: Runbook, place: &Path) -> Result<Scene> {
+        let page = Page::read(&format!("{runbook:?}"))?;
+        let server = if runbook == Runbook::PoisonEntry { "bosingakd-next" } else { "bosingakd" };
+        let machines = Machines::found(place, server, BEHIND).await?;
+        let options = Options { executors: 1, concurrency: 4, access: Some(machines.access()), ..Options::default() };
+        let world = World::around(machines.addresses.iter().map(|[client, ..]| *client).collect(), &options).await?;
+        let due = Timestamp::from_second(Timestamp::now().as_second())?;
+        let gifts = Midnight::reserve(&world, GIFTS, |_| due).await?;
+        let mut scene = Scene { world, machines, gifts, due, page, variables: Vec::new() };
+        scene.set("DAY", due.in_tz("Asia/Seoul")?.date());
+        Ok(scene)
+    }
+
+    /// Gives a variable of the page its value.
+    pub fn set(&mut self, name: &str, value: impl ToString) {
+        self.variables.push((name.into(), value.to_string()));
+    }
+
+    /// Lets the gifts fall due.
+    pub async fn midnight(&mut self) -> Result<()> {
+        self.world.move_clocks(std::mem::take(&mut self.machines.behind)).await
+    }
+
+    /// Runs commands that are not on the page, and returns what they printed.
+    pub async fn run(&mut self, node: Option<usize>, script: &str) -> Result<String> {
+        let variables = self.variables_on(node);
+        shell::run(&mut self.machines, node, variables, script).await
+    }
+
+    /// Follows the page, and stops before this heading.
+    pub async fn follow_to(&mut self, heading: &str) -> Result<String> {
+        let count = self.page.steps.iter().position(|step| step.heading == heading);
+        self.follow(count.with_context(|| format!("expected commands under the heading {heading:?}"))?).await
+    }
+
+    /// Follows the rest of the page.
+    pub async fn follow_to_end(&mut self) -> Result<String> {
+        self.follow(self.page.steps.len()).await
+    }
+
+    /// How many gifts have reached their recipients.
+    pub fn arrived(&self) -> usize {
+        self.gifts.all_arrived(&self.world)
+    }
+
+    /// Waits for a condition.
+    pub async fn until(&self, what: &str, holds: impl Fn() -> bool) -> Result<()> {
+        Ok(wait::until(what, PATIENCE, || async { holds().then_some(()).ok_or("none") }).await?)
+    }
+
+    /// Waits until every gift is sent or refunded, and checks how many arrived.
+    pub async fn ends_with(&self, arrived: usize) -> Result<()> {
+        let ended = async || match self.gifts.on_their_way(&self.world).await {
+            Ok(0) => Ok(()),
+            left => Err(left),
+        };
+        wait::until("end of all gifts", PATIENCE, ended).await.with_context(|| self.world.logs(10))?;
+        ensure!(self.arrived() == arrived, "expected {arrived} gifts to arrive, got {}", self.arrived());
+        Ok(())
+    }
+
+    /// After every drill, three healthy nodes take writes, no gift is lost or doubled, and the books agree with the provider's.
+    pub async fn judge(&mut self) -> Result<()> {
+        ensure!(self.page.steps.is_empty(), "a part of the page was not run");
+        let status = self.run(None, "until bosingak cluster status >status; do sleep 1; done; cat status").await?;
+        ensure!(status.matches(" UP ").count() == NODES.len(), "expected three nodes that are up");
+        self.run(None, "bosingak trigger schedule --topic afterwards --in 1h").await?;
+        let violations = self.gifts.judge(&self.world, 0).await?;
+        ensure!(violations.is_empty(), "{violations:?}");
+        Ok(())
+    }
+
+    async fn follow(&mut self, count: usize) -> Result<String> {
+        let mut printed = String::new();
+        for step in self.page.steps.drain(..count).collect::<Vec<_>>() {
+            eprintln!("## {}", step.heading);
+            // A reader has only the variables that the page names.
+            let mut variables = self.variables_on(step.node);
+            variables.retain(|(name, _)| self.page.variables.contains(name));
+            printed +=
+                &shell::run(&mut self.machines, step.node, variables, &step.script).await.context(step.heading)?;
+        }
+        Ok(printed)
+    }
+
+    fn variables_on(&self, node: Option<usize>) -> Vec<(String, String)> {
+        node.into_iter().flat_map(|node| self.machines.variables(node)).chain(self.variables.clone()).collect()
+    }
+}
