@@ -45,7 +45,10 @@ async fn main() -> anyhow::Result<ExitCode> {
     }
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
-        .with_env_filter(tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG").unwrap_or_else(|_| "info,rustls_platform_verifier=off".into()))
+        .with_env_filter(
+            tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG")
+                .unwrap_or_else(|_| "info,rustls_platform_verifier=off".into()),
+        )
         .init();
     let mut builder = match &args.access {
         Some(path) => {
