@@ -83,7 +83,7 @@ async fn the_manual_works_as_written() {
 
 /// The live view wants a terminal, and has tests of its own.
 async fn first_trigger(terminal: &Terminal) {
-    let lines = block("README.md", "bosingak trigger schedule");
+    let lines = block("README.md", "--id hello-1");
     let lines: Vec<&String> =
         lines.iter().filter(|line| line.starts_with("bosingak ") && !line.contains(" top ")).collect();
     assert!(lines.len() >= 6, "{lines:?}");
