@@ -171,7 +171,7 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     let well = if work.iter().all(|one| one.command.is_empty()) {
         "all is well"
     } else {
-        "the nodes are well, but work needs attention"
+        "all is well with the nodes, but work needs attention"
     };
     let health = if troubles.is_empty() { well.to_owned() } else { out.alarming(&troubles) };
     let (cluster, node, version) = (clean(&status.cluster), status.node, clean(&status.version));
