@@ -373,7 +373,7 @@ fn exit_codes_tell_what_kind_of_failure_it_was() {
         ),
         (&["executor", "run", "--topic", "t", "--print", "--header", "X-Key: hush"], 2, "cannot be used with"),
         (
-            &["cluster", "add-node", "4", "--endpoint", "n:7300", "--peer-endpoint", "https://n:7301"],
+            &["cluster", "add-node", "4", "--endpoint", "n:7300", "--peer-endpoint", "ftp://n:7301"],
             2,
             "expected HOST:PORT",
         ),

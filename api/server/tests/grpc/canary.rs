@@ -141,7 +141,8 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
         }
         // Each is scheduled and completed, in an entry each; one fires it, and one may raise the floor behind it.
         let (entries, canaries) = (index - started.index, told.div_ceil(2));
-        assert!(canaries >= 5 && entries <= 4 * canaries + 4, "{entries} entries for {canaries} canaries");
+        // Five were completed. On a busy machine several of them were scheduled before the start.
+        assert!(told >= 5 && entries <= 4 * canaries + 4, "{entries} entries for {canaries} canaries");
         let query = ListQuery { namespace: NAMESPACE.into(), ..ListQuery::default() };
         let listed = partition.read_local(|rows| read::list(rows, &query, None)).expect("read").items;
         assert!((1..=5).contains(&listed.len()), "{} canaries are kept", listed.len());

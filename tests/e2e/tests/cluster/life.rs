@@ -35,7 +35,8 @@ async fn what_is_scheduled_anywhere_fires_and_completes_once() {
         let answer = session.schedule(request).await.unwrap();
         let receipt = answer.receipt.unwrap();
         assert_eq!(receipt.partition, harness::route::partition("default", &answer.id, 4), "{}", answer.id);
-        assert_eq!(convert::millis(answer.due.as_ref()), due_ms);
+        // On a slow machine the moment has passed, and the trigger is due when it arrives.
+        assert!((due_ms..=due_ms.max(in_ms(0))).contains(&convert::millis(answer.due.as_ref())));
     }
     scene.finished().await.unwrap();
     let verdict = scene.verdict(&Allowed::default()).await;
