@@ -25,7 +25,7 @@ async fn a_payment_goes_all_the_way() {
     let topics = [&PAYMENT_TOPICS[..], &MESSAGE_TOPICS[..]].concat();
     let builder = world.services.register(Executor::builder(net.client(&["a:1"])), &topics);
     let executor = builder.drain_timeout(Duration::from_secs(5)).build().expect("settings");
-    let mut sorted = [&topics[..], &["payment.refund-part"]].concat();
+    let mut sorted = [&topics[..], &["payment.refund-part", "operator.alert"]].concat();
     sorted.sort_unstable();
     assert_eq!(executor.topics(), sorted);
     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();

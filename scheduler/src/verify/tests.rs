@@ -238,7 +238,7 @@ fn what_disagrees_is_told_of() {
         (put(&[keys::META, 7], ""), "longer than one byte"),
         (put(&[0x07, 1], ""), "unknown tag 0x07"),
         (put(&[0x1b, 1], ""), "unknown tag 0x1b"),
-        (put(&keys::namespace("shop"), ""), "settings of namespace"),
+        (put(&keys::namespace("shop"), ""), "namespace row cannot be read"),
         (put(&keys::topic_name("shop", "other"), crate::record::encode_topic_number(TopicId(0))), "has another name"),
         (
             put(&keys::topic(TopicId(7)), whole.rows()[&keys::topic(TopicId(1))[..]].to_vec()),

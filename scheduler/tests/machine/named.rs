@@ -276,9 +276,9 @@ fn delay_based_schedule_retried_with_the_same_request() {
 fn unknown_command_kind_halts_does_not_skip() {
     let mut replica = Replica::default();
     replica.one(1_000, Kind::Schedule(schedule("a", 5_000)));
-    // Field 17 of a command, which no kind has yet, behind a command that is known.
+    // Field 1,000 of a command, which no kind has, behind a command that is known.
     let mut bytes = entry(2_000, vec![cancel("a")]).to_vec();
-    bytes.extend_from_slice(&[0x12, 0x03, 0x8a, 0x01, 0x00]);
+    bytes.extend_from_slice(&[0x12, 0x03, 0xc2, 0x3e, 0x00]);
     assert_eq!(Entry::decode(&bytes[..]).unwrap().commands.len(), 2);
     let before = replica.store.clone();
     let halt = replica.apply_bytes(2, bytes.into()).unwrap_err();
