@@ -106,6 +106,17 @@ pub enum Event {
     Close(SessionId),
     /// It needs longer.
     Extend(SessionId, Vec<HeldLease>),
+    /// Somebody needs longer, and has no stream.
+    ExtendByCall {
+        /// Who.
+        executor: Arc<str>,
+        /// Of all the leases.
+        namespace: Arc<str>,
+        /// Of this term or an earlier one.
+        leases: Vec<HeldLease>,
+        /// The answer.
+        reply: oneshot::Sender<Extended>,
+    },
     /// It reports outcomes on its stream.
     Report(SessionId, Arc<str>, Vec<Outcome>),
     /// Somebody reports outcomes without a stream.
@@ -470,6 +481,20 @@ impl Runner {
             Event::Extend(session, leases) => {
                 let extended = self.dispatcher.extend(now, leases);
                 self.send(session, Outbound::Extended(extended));
+            }
+            Event::ExtendByCall { executor, namespace, leases, reply } => {
+                let mut answer = self.dispatcher.extend(now, leases);
+                if !answer.lost.is_empty() {
+                    // They may be of an earlier term. A session without topics adopts those, and is handed nothing.
+                    let (held, topics) = (answer.lost.clone(), Vec::new());
+                    let hello = Hello { executor, namespace, topics, in_flight_max: 1, bytes_max: 0, held, poll: true };
+                    let rows = self.store()?.snapshot();
+                    let welcome = self.dispatcher.open(now, hello, &Source(&Rows(&rows)))?;
+                    self.dispatcher.close(welcome.session);
+                    answer.lost.retain(|lease| !welcome.adopted.contains(lease));
+                    answer.extended.extend(welcome.adopted);
+                }
+                let _ = reply.send(answer);
             }
             Event::Report(session, executor, outcomes) => {
                 self.dispatcher.report(now, Origin::Session(session), &executor, outcomes);

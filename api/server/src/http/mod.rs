@@ -21,6 +21,7 @@ mod sale_watch;
 mod trial;
 mod triggers;
 mod watch;
+mod work;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -103,6 +104,7 @@ impl Api {
                        OUTCOME_UNKNOWN, may have had its effect: repeat it with the same id or Idempotency-Key."
     ),
     tags(
+        (name = "work", description = "For executors: take work, keep it, and report what became of it."),
         (name = "problems", description = "What can go wrong."),
     )
 )]
@@ -113,6 +115,7 @@ fn calls() -> OpenApiRouter<Api> {
     OpenApiRouter::with_openapi(Document::openapi().merge_from(declared::document()))
         .merge(triggers::routes())
         .merge(watch::routes())
+        .merge(work::routes())
         .merge(gift_watch::routes())
         .merge(sale_watch::routes())
         .merge(declared::routes())

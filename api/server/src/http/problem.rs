@@ -171,6 +171,14 @@ impl From<Error> for Problem {
     }
 }
 
+/// Of one item of a request.
+impl From<pb::Status> for Problem {
+    fn from(status: pb::Status) -> Problem {
+        let details = status.encode_to_vec().into();
+        Problem::from(Status::with_details(status.code.into(), status.message, details))
+    }
+}
+
 impl From<Status> for Problem {
     fn from(status: Status) -> Problem {
         let details = pb::Status::decode(status.details()).unwrap_or_default().details;

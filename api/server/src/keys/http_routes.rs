@@ -22,6 +22,9 @@ const WATCH_PLACE: &str = "/bosingak.sale.v1.SaleService/WatchPlace";
 const ROUTES: &[(&str, &str, &str)] = &[
     ("GET", "/v1/namespaces/{namespace}/triggers", "/bosingak.v1.SchedulerService/List"),
     ("GET", "/v1/namespaces/{namespace}/watch", "/bosingak.v1.SchedulerService/Watch"),
+    ("POST", "/v1/namespaces/{namespace}/work/poll", "/bosingak.v1.ExecutorService/Poll"),
+    ("POST", "/v1/namespaces/{namespace}/work/complete", "/bosingak.v1.ExecutorService/Complete"),
+    ("POST", "/v1/namespaces/{namespace}/work/extend", "/bosingak.v1.ExecutorService/ExtendLeases"),
     ("GET", "/v1/namespaces/{namespace}/gifts/{id}/watch", "/bosingak.gift.v1.GiftService/WatchGift"),
     ("GET", "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch", "/bosingak.sale.v1.SaleService/WatchOrder"),
     ("GET", "/v1/namespaces/{namespace}/sales/{id}/line/watch", WATCH_PLACE),

@@ -74,7 +74,9 @@ const METHODS: &[Rows] = &[
     ("bosingak.v1.SchedulerService", &[
         ("BatchSchedule", SERVICE), ("ScheduleStream", SERVICE), ("BatchCancel", SERVICE), ("Watch", SERVICE),
     ]),
-    ("bosingak.v1.ExecutorService", &[("Work", EXECUTOR), ("Poll", EXECUTOR), ("Complete", EXECUTOR), ("Leaders", ALL)]),
+    ("bosingak.v1.ExecutorService", &[
+        ("Work", EXECUTOR), ("Poll", EXECUTOR), ("Complete", EXECUTOR), ("ExtendLeases", EXECUTOR), ("Leaders", ALL),
+    ]),
     ("bosingak.admin.v1.ClusterService", &[
         ("AddNode", OPERATORS_ONLY), ("RemoveNode", OPERATORS_ONLY), ("DrainNode", OPERATORS_ONLY),
         ("AdvanceClock", OPERATORS_ONLY),
@@ -104,6 +106,7 @@ pub(super) fn checks_namespace(path: &str) -> bool {
         "Work",
         "Poll",
         "Complete",
+        "ExtendLeases",
         "WatchGift",
         "WatchOrder",
         "WatchPlace",

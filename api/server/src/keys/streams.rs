@@ -45,6 +45,10 @@ pub(super) async fn serve(services: &Services, request: Request, mut route: Rout
     let Some(revoked) = services.revocation(&caller) else { return route.call(request).await };
     let (revoked, path) = (revoked.shared(), request.uri().path().to_owned());
     if path.starts_with("/v1/") {
+        // A poll has no stream in its answer, and its handler sees to this.
+        if request.method() == http::Method::POST {
+            return route.call(request).await;
+        }
         return Ok(ended_by(route.call(request).await?, revoked.map(move |error| last_event(error, &path))));
     }
     // A caller that reads no answers never gets to the last one, and could go on sending.

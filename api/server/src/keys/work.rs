@@ -90,7 +90,14 @@ impl Services {
         refused
     }
 
-    async fn may_work_on(&self, caller: &Caller, namespace: &str, id: &str, generation: u64) -> Result<bool, Error> {
+    /// Whether the key allows the namespace and the topic of this trigger.
+    pub(crate) async fn may_work_on(
+        &self,
+        caller: &Caller,
+        namespace: &str,
+        id: &str,
+        generation: u64,
+    ) -> Result<bool, Error> {
         let Some(scope) = caller.scope() else { return Ok(true) };
         let namespace = or_default(namespace);
         if scope.topics.is_empty() || !scope.has_namespace(namespace) {

@@ -65,6 +65,14 @@ impl ExecutorService for Services {
         self.answer("Complete", request, async |message, call| self.complete_all(message, &caller, call).await).await
     }
 
+    async fn extend_leases(
+        &self,
+        request: Request<v1::ExtendLeasesRequest>,
+    ) -> Result<Response<v1::ExtendLeasesResponse>, Status> {
+        let caller = Caller::of(request.extensions());
+        self.answer("ExtendLeases", request, async |message, call| self.extend_all(message, &caller, call).await).await
+    }
+
     async fn leaders(&self, request: Request<v1::LeadersRequest>) -> Result<Response<v1::LeadersResponse>, Status> {
         self.answer("Leaders", request, async |_, _| {
             let leaders = self.node.partitions().iter().map(|partition| {

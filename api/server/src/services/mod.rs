@@ -6,6 +6,7 @@ pub mod cluster;
 mod complete;
 pub mod dead_letters;
 pub mod executor;
+mod extend;
 pub mod forecast;
 mod health;
 pub mod list;

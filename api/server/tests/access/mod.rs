@@ -3,6 +3,7 @@
 mod audit;
 mod scopes;
 mod users;
+mod work;
 
 use std::path::PathBuf;
 

@@ -19,7 +19,11 @@ async fn keys_keep_to_their_namespaces_and_topics() {
     other_namespaces_look_alike(&nodes).await;
     every_method_checks_the_namespace(&nodes).await;
     a_payer_cannot_send(&nodes).await;
-    streams_end_with_their_key(&nodes).await;
+    let http = crate::http::support::Http::at(&nodes.address(0)).await;
+    super::work::any_node_serves_all_partitions(&nodes, &http).await;
+    super::work::mistakes_are_named(&nodes, &http).await;
+    super::work::keys_are_kept_to_their_work(&nodes, &http).await;
+    tokio::join!(super::work::a_poll_ends_with_its_key(&nodes), streams_end_with_their_key(&nodes));
     nodes.cluster.shutdown().await;
 }
 

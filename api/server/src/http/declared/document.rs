@@ -13,7 +13,17 @@ use super::{fields_in_path, name_in_path, route, served};
 use crate::calls::Served;
 
 /// What calls that are written by hand answer and refer to.
-const BY_HAND: &[&str] = &["bosingak.v1.Receipt", "bosingak.v1.ListResponse", "bosingak.v1.WatchResponse"];
+const BY_HAND: &[&str] = &[
+    "bosingak.v1.Receipt",
+    "bosingak.v1.ListResponse",
+    "bosingak.v1.WatchResponse",
+    "bosingak.v1.PollRequest",
+    "bosingak.v1.PollResponse",
+    "bosingak.v1.CompleteRequest",
+    "bosingak.v1.CompleteResponse",
+    "bosingak.v1.ExtendLeasesRequest",
+    "bosingak.v1.ExtendLeasesResponse",
+];
 
 /// Describes all of them.
 pub(in crate::http) fn document() -> OpenApi {
@@ -187,6 +197,7 @@ impl Schemas {
             Kind::Enum(names) => self.names(&names),
             Kind::Message(message) => match message.full_name() {
                 "google.protobuf.Timestamp" => json!({ "type": "string", "format": "date-time" }),
+                "google.rpc.Status" => json!({ "$ref": "#/components/schemas/Problem" }),
                 "google.protobuf.Duration" => json!({ "type": "string" }),
                 _ if form(field).day => json!({ "allOf": [self.refer(&message), { "type": "object", "properties": {
                     "date": { "type": "string", "format": "date", "description": "A day, in place of a local time." },
