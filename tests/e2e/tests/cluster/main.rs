@@ -16,6 +16,7 @@ mod membership;
 mod migrate;
 mod output;
 mod pause;
+mod python;
 mod races;
 mod restart;
 mod setup;

@@ -42,7 +42,7 @@ impl Shell<'_> {
     }
 
     /// Starts a node, and waits as systemd does.
-    async fn serve(&self, line: &str) -> Child {
+    pub async fn serve(&self, line: &str) -> Child {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("notify");
         let (socket, mut message) = (UnixDatagram::bind(&path).unwrap(), Vec::with_capacity(64));
@@ -67,7 +67,7 @@ impl Shell<'_> {
 }
 
 /// The first of three ports in a row.
-fn three(ports: &mut Ports) -> u16 {
+pub fn three(ports: &mut Ports) -> u16 {
     [(); 3].map(|()| ports.take().unwrap().port())[0]
 }
 

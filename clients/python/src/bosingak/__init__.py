@@ -1,0 +1,52 @@
+"""Client and worker for Bosingak, a replicated scheduler."""
+
+from ._client import Client
+from ._errors import (
+    AlreadyEndedError,
+    AlreadyExistsError,
+    AlreadyFiredError,
+    BosingakError,
+    ConfigurationError,
+    ConflictError,
+    InvalidError,
+    NotFoundError,
+    PermissionDeniedError,
+    UnauthenticatedError,
+    UnavailableError,
+    VersionMismatchError,
+)
+from ._models import Event, FencingToken, Receipt, Scheduled, State, Trigger
+from ._requests import Content, Filter, LocalTime, RetryPolicy
+from ._work import Delivery, GiveUp, LeaseLost, Retry
+from ._worker import Worker
+
+__all__ = [
+    "AlreadyEndedError",
+    "AlreadyExistsError",
+    "AlreadyFiredError",
+    "BosingakError",
+    "Client",
+    "ConfigurationError",
+    "ConflictError",
+    "Content",
+    "Delivery",
+    "Event",
+    "FencingToken",
+    "Filter",
+    "GiveUp",
+    "InvalidError",
+    "LeaseLost",
+    "LocalTime",
+    "NotFoundError",
+    "PermissionDeniedError",
+    "Receipt",
+    "Retry",
+    "RetryPolicy",
+    "Scheduled",
+    "State",
+    "Trigger",
+    "UnauthenticatedError",
+    "UnavailableError",
+    "VersionMismatchError",
+    "Worker",
+]

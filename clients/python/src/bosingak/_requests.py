@@ -1,0 +1,163 @@
+"""Arguments, and their form in requests."""
+
+import base64
+import json
+import math
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Any, Literal, TypedDict
+from urllib.parse import quote
+
+from ._errors import invalid
+from ._models import Json, Priority, State
+
+Duration = timedelta | float | str
+"""A timedelta, seconds, or text such as `250ms` or `1h30m`."""
+
+ClockChange = Literal["compatible", "earlier", "later", "reject"]
+
+_UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
+_PART = r"([0-9]+(?:\.[0-9]+)?)(ms|[smhdw])"
+
+
+@dataclass(frozen=True)
+class LocalTime:
+    """A wall-clock time that the server resolves: `LocalTime("2030-02-14T09:00", "Asia/Seoul")`.
+
+    `clock_change` decides about a time that the clock skips or repeats.
+    """
+
+    date_time: str
+    time_zone: str
+    clock_change: ClockChange = "compatible"
+
+
+@dataclass(frozen=True, kw_only=True)
+class RetryPolicy:
+    """How failed work is tried again. What is left out comes from the topic."""
+
+    max_attempts: int | None = None
+    initial_backoff: Duration | None = None
+    max_backoff: Duration | None = None
+    multiplier_percent: int | None = None
+    jitter_percent: int | None = None
+
+
+class Content(TypedDict, total=False):
+    """Keyword arguments that say what a trigger holds. Its payload is `payload` or `json`, at most 64 KiB."""
+
+    payload: bytes | str
+    json: Any
+    labels: Mapping[str, str]
+    shard_key: str
+    priority: Priority
+    retry: RetryPolicy
+    skip_when_later_than: Duration
+
+
+class Filter(TypedDict, total=False):
+    """Keyword arguments that choose triggers. All must hold. `due_to` is exclusive."""
+
+    topic: str
+    state: State | Collection[State]
+    labels: Mapping[str, str]
+    due_from: datetime
+    due_to: datetime
+
+
+def segment(field: str, name: str) -> str:
+    """A name as one segment of a path."""
+    if not isinstance(name, str) or not name:
+        raise invalid(field, f"expected text that is not empty, got {name!r}")
+    return quote(name, safe="")
+
+
+def in_seconds(field: str, length: Duration) -> float:
+    if isinstance(length, timedelta):
+        total: object = length.total_seconds()
+    elif isinstance(length, str) and re.fullmatch(f"(?:{_PART})+", length):
+        total = sum(float(number) * _UNITS[unit] for number, unit in re.findall(_PART, length))
+    else:
+        total = length
+    if not isinstance(total, int | float) or not 0 <= total < math.inf:
+        raise invalid(field, f'expected a timedelta or seconds from 0 up, or text such as "5m", got {length!r}')
+    return total
+
+
+def duration(field: str, length: Duration | None) -> str | None:
+    return None if length is None else f"{in_seconds(field, length):.6f}s"
+
+
+def moment(field: str, at: datetime | str) -> str:
+    if isinstance(at, str):
+        return at
+    if not isinstance(at, datetime) or at.utcoffset() is None:
+        raise invalid(field, f"expected a datetime with a time zone, such as datetime.now(UTC), got {at!r}")
+    return at.isoformat()
+
+
+def when(at: datetime | LocalTime | None, after: Duration | None) -> Json:
+    if (at is None) == (after is None):
+        raise invalid("when", "expected one of at and after; after=0 means now")
+    if at is None:
+        return {"after": duration("after", after)}
+    if isinstance(at, LocalTime):
+        return {"local": {"dateTime": at.date_time, "timeZone": at.time_zone, "policy": at.clock_change}}
+    return {"at": moment("at", at)}
+
+
+def content(given: Content) -> Json:
+    _refuse_unknown(given, Content.__annotations__)
+    body: Json = {
+        "payload": base64.b64encode(_payload(given)).decode(),
+        "labels": dict(given.get("labels") or {}),
+        "shardKey": given.get("shard_key"),
+        "priority": given.get("priority"),
+    }
+    if retry := given.get("retry"):
+        body["retry"] = {
+            "maxAttempts": retry.max_attempts,
+            "initialBackoff": duration("retry.initial_backoff", retry.initial_backoff),
+            "maxBackoff": duration("retry.max_backoff", retry.max_backoff),
+            "multiplierPercent": retry.multiplier_percent,
+            "jitterPercent": retry.jitter_percent,
+        }
+    if late := duration("skip_when_later_than", given.get("skip_when_later_than")):
+        body["late"] = {"skipWhenLaterThan": late}
+    return body
+
+
+def query(given: Filter) -> Json:
+    _refuse_unknown(given, Filter.__annotations__)
+    state, start, end = given.get("state") or [], given.get("due_from"), given.get("due_to")
+    return {
+        "topic": given.get("topic"),
+        "state": [state] if isinstance(state, str) else list(state),
+        "label": [f"{key}={value}" for key, value in (given.get("labels") or {}).items()],
+        "dueFrom": start and moment("due_from", start),
+        "dueTo": end and moment("due_to", end),
+    }
+
+
+def _payload(given: Content) -> bytes:
+    if "json" in given:
+        if "payload" in given:
+            raise invalid("payload", "expected one of payload and json, got both")
+        try:
+            # Sorted keys make equal values equal bytes, by which the server knows a repeat.
+            text = json.dumps(given["json"], ensure_ascii=False, allow_nan=False, separators=(",", ":"), sort_keys=True)
+            return text.encode()
+        except (TypeError, ValueError) as error:
+            raise invalid("json", f"expected a value that JSON can hold: {error}") from None
+    payload = given.get("payload", b"")
+    if not isinstance(payload, str | bytes | bytearray | memoryview):
+        raise invalid("payload", f"expected bytes or text, got {type(payload).__name__}; json= takes other values")
+    return payload.encode() if isinstance(payload, str) else payload
+
+
+def _refuse_unknown(given: Mapping[str, object], known: Collection[str]) -> None:
+    for name in given:
+        if name not in known:
+            raise TypeError(f"unexpected keyword argument {name!r}")

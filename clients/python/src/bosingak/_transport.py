@@ -1,0 +1,208 @@
+"""Requests to any node, repeated at the next one when they fail."""
+
+import json
+import logging
+import os
+import random
+import ssl
+import time
+from collections.abc import Generator, Iterator
+from typing import Any
+from urllib.parse import urlencode
+
+import urllib3
+from urllib3.exceptions import ConnectTimeoutError, HTTPError, SSLError
+
+from ._access import Access
+from ._errors import BosingakError, ConfigurationError, UnavailableError, invalid, of_problem
+from ._models import Json
+from ._requests import segment
+
+log = logging.getLogger("bosingak")
+
+# An election takes less than a second, and should be found over soon after it is.
+_BACKOFF_FIRST_S, _BACKOFF_MAX_S = 0.05, 0.5
+_CONNECT_S = 2.0
+# Three heartbeats of a stream.
+_SILENCE_S = 45.0
+_IDLE_CONNECTIONS_MAX = 64
+_BODY_BYTES_MAX = 1 << 20
+
+
+class Transport:
+    """Connections to the nodes, for one namespace. It stays with a node until that fails.
+
+    Every request is repeated as it is, so callers send only what counts once however often it arrives.
+    """
+
+    def __init__(self, access: Access, namespace: str, timeout: float) -> None:
+        self.timeout = timeout
+        self._access = access
+        self._prefix = f"/v1/namespaces/{segment('namespace', namespace)}/"
+        self._headers = {"Content-Type": "application/json", "User-Agent": "bosingak-python"}
+        if access.api_key:
+            self._headers["Authorization"] = f"Bearer {access.api_key}"
+        self._node = random.randrange(len(access.addresses))
+        self._pools: dict[tuple[int, int], urllib3.HTTPConnectionPool] = {}
+
+    def close(self) -> None:
+        pools, self._pools = self._pools, {}
+        for pool in list(pools.values()):
+            pool.close()
+
+    def call(
+        self,
+        method: str,
+        path: str,
+        body: Json | None = None,
+        *,
+        query: Json | None = None,
+        request_id: str | None = None,
+        timeout: float | None = None,
+        wait: float = 0,
+    ) -> Json:
+        """The answer to a request below the namespace. The node may hold it for `wait` seconds beyond the timeout."""
+        headers = {}
+        if request_id is not None:
+            if not isinstance(request_id, str) or not (request_id.isascii() and request_id.isprintable()):
+                raise invalid("request_id", f"expected 1 to 128 printable ASCII characters, got {request_id!r}")
+            headers["Idempotency-Key"] = request_id
+        data = None if body is None else json.dumps(body).encode()
+        if data and len(data) > _BODY_BYTES_MAX:
+            # The node would hang up while we send, which looks like its death.
+            raise invalid("body", f"expected at most {_BODY_BYTES_MAX} bytes and a payload of 64 KiB, got {len(data)}")
+        try:
+            _, response = self._send(method, self._url(path, query), data, headers, timeout or self.timeout, wait)
+        except UnavailableError as error:
+            error.request_id = request_id
+            raise
+        answer: Json = json.loads(response.data)
+        return answer
+
+    def pages(self, path: str, query: Json, items: str) -> Iterator[Json]:
+        """The field `items` of all pages of a list. A page may be empty and still have a next one."""
+        while True:
+            page = self.call("GET", path, query=query)
+            yield from page[items]
+            if not page["nextPageToken"]:
+                return
+            query = {**query, "pageToken": page["nextPageToken"]}
+
+    def events(self, path: str, query: Json) -> Generator[tuple[str, Json], None, None]:
+        """Names and data of server-sent events, until the connection ends. The next request then goes elsewhere."""
+        node, response = self._send("GET", self._url(path, query), None, {}, self.timeout, _SILENCE_S, stream=True)
+        name, rest = "", b""
+        try:
+            for chunk in response.stream():
+                *lines, rest = (rest + chunk).split(b"\n")
+                for line in lines:
+                    field, _, value = line.decode().partition(":")
+                    if field == "event":
+                        name = value.strip()
+                    elif field == "data":
+                        yield name, json.loads(value)
+        except HTTPError as error:
+            log.debug("a stream from %s broke: %s", self._access.addresses[node], error)
+        finally:
+            response.close()
+            response.release_conn()
+        self._leave(node)
+
+    def _url(self, path: str, query: Json | None) -> str:
+        given = urlencode({name: value for name, value in (query or {}).items() if value is not None}, doseq=True)
+        return self._prefix + path + (f"?{given}" if given else "")
+
+    def _send(
+        self,
+        method: str,
+        url: str,
+        body: bytes | None,
+        headers: dict[str, str],
+        timeout: float,
+        wait: float,
+        stream: bool = False,
+    ) -> tuple[int, urllib3.BaseHTTPResponse]:
+        nodes = len(self._access.addresses)
+        deadline, backoff = time.monotonic() + timeout, _BACKOFF_FIRST_S
+        tries, is_unknown = 0, False
+        while True:
+            node, tries = self._node, tries + 1
+            # A node that stands still must leave time for others.
+            patience = max(min(timeout / min(nodes + 1, 3), deadline - time.monotonic()), 0.05)
+            try:
+                return node, self._try(node, method, url, body, headers, patience, wait, stream)
+            except UnavailableError as error:
+                is_unknown |= error.outcome_unknown
+                self._leave(node)
+                pause = max(error.retry_after or 0, backoff * random.uniform(0.5, 1))
+                if not error.reason and tries < nodes:
+                    pause = 0
+                else:
+                    backoff = min(backoff * 2, _BACKOFF_MAX_S)
+                if time.monotonic() + pause >= deadline:
+                    error.outcome_unknown = is_unknown
+                    raise
+                log.debug("%s %s is tried again: %s", method, url, error)
+                time.sleep(pause)
+            except BosingakError as error:
+                # These two may be so for one node only: a wrong certificate, or an older release.
+                if not (isinstance(error, ConfigurationError) or error.reason == "NO_SUCH_CALL") or tries >= nodes:
+                    raise
+                self._leave(node)
+
+    def _try(
+        self,
+        node: int,
+        method: str,
+        url: str,
+        body: bytes | None,
+        headers: dict[str, str],
+        patience: float,
+        wait: float,
+        stream: bool,
+    ) -> urllib3.BaseHTTPResponse:
+        address = self._access.addresses[node]
+        try:
+            response = self._pool(node).urlopen(
+                method,
+                url,
+                body,
+                {**self._headers, **headers, "Request-Timeout": f"{patience * 0.9:.3f}s"},
+                retries=False,
+                redirect=False,
+                timeout=urllib3.Timeout(connect=min(patience, _CONNECT_S), read=patience + wait),
+                preload_content=not stream,
+            )
+            kind = response.headers.get("Content-Type", "")
+            if response.status < 300 and kind.startswith("text/event-stream" if stream else "application/json"):
+                return response
+            data = response.data
+        except HTTPError as cause:
+            raise _not_answered(address, cause) from cause
+        if kind.startswith("application/problem+json"):
+            raise of_problem(json.loads(data))
+        detail = f"{address} answered HTTP {response.status} and not as a node does; is that its client port?"
+        raise of_problem({"status": response.status, "detail": detail})
+
+    def _leave(self, node: int) -> None:
+        # Threads that fail at one node together move on by one.
+        if self._node == node:
+            self._node = (node + 1) % len(self._access.addresses)
+
+    def _pool(self, node: int) -> urllib3.HTTPConnectionPool:
+        # After a fork the child must not read from the connections of its parent.
+        key = (os.getpid(), node)
+        if (pool := self._pools.get(key)) is None:
+            options: dict[str, Any] = {"ssl_context": self._access.tls} if self._access.tls else {}
+            made = urllib3.connection_from_url(self._access.addresses[node], maxsize=_IDLE_CONNECTIONS_MAX, **options)
+            pool = self._pools.setdefault(key, made)
+        return pool
+
+
+def _not_answered(address: str, cause: HTTPError) -> BosingakError:
+    if isinstance(cause, SSLError) and isinstance(cause.args[0], ssl.SSLCertVerificationError):
+        return ConfigurationError(f"the certificate of {address} is not trusted; use an access file: {cause}")
+    error = UnavailableError(f"{address} did not answer: {cause}")
+    # A refused connection counts as a ConnectTimeoutError too.
+    error.outcome_unknown = not isinstance(cause, ConnectTimeoutError)
+    return error

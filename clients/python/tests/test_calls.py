@@ -1,0 +1,103 @@
+"""Calls about triggers, and their errors."""
+
+import unittest
+from datetime import UTC, datetime, timedelta, timezone
+
+import bosingak
+from bosingak import Client, RetryPolicy
+from support import ask, in_state
+
+client = Client()
+
+
+class Calls(unittest.TestCase):
+    def test_a_trigger_comes_back_as_it_was_scheduled(self):
+        due = datetime(2030, 2, 14, 0, 0, 0, 7000, timezone(timedelta(hours=9)))
+        for id in ["seat-{concert-7}/A12?x=%41#", ".."]:
+            made = client.schedule(
+                "whole",
+                id=id,
+                at=due,
+                payload=b"\xff\x00",
+                labels={"이름": "a=b&c"},
+                shard_key="k",
+                priority="high",
+                retry=RetryPolicy(max_attempts=2, initial_backoff=0.25, max_backoff="1h30m"),
+                skip_when_later_than=timedelta(minutes=1),
+            )
+            found = client.get(id)
+            self.assertEqual((made.due, found.due, found.generation), (due, due, made.generation))
+            self.assertEqual((found.id, found.payload, found.shard_key, found.priority), (id, b"\xff\x00", "k", "high"))
+        self.assertEqual(len(list(client.list(labels={"이름": "a=b&c"}))), 2)
+        stored = ask("GET", "triggers?topic=whole")["triggers"][0]
+        retry = [stored["retry"][name] for name in ("maxAttempts", "initialBackoff", "maxBackoff")]
+        self.assertEqual((retry, stored["late"]), ([2, "0.250s", "5400s"], {"skipWhenLaterThan": "60s"}))
+
+    def test_equal_json_is_a_repeat(self):
+        answers = [
+            client.schedule("t", id="same", after="1h", json=one) for one in ({"a": 1, "b": 2}, {"b": 2, "a": 1})
+        ]
+        self.assertEqual([one.replayed for one in answers], [False, True])
+
+    def test_lists_are_filtered_and_read_page_by_page(self):
+        hours = [datetime(2030, 1, 1, hour, tzinfo=UTC) for hour in range(7)]
+        for at in hours:
+            client.schedule("paged", id=f"paged-{at.hour}", at=at)
+        client.cancel("paged-3")
+        for conditions, expected in [
+            ({}, "0123456"),
+            ({"state": "cancelled"}, "3"),
+            ({"state": ["scheduled", "fired"], "due_from": hours[2], "due_to": hours[5]}, "24"),
+        ]:
+            found = client.list(topic="paged", page_size=2, **conditions)
+            self.assertEqual("".join(sorted(one.id[-1] for one in found)), expected)
+
+    def test_a_watch_continues_after_its_cursor(self):
+        client.schedule("watched", id="watched", after="1h")
+        # The node's own replica answers, and may be a moment behind.
+        next(event for event in client.watch("watched") if event.trigger)
+        events = client.watch(topic="watched")
+        listed, synced = next(events), next(events)
+        events.close()
+        self.assertEqual([listed.kind, listed.trigger.id, synced.kind], ["listed", "watched", "synced"])
+        client.cancel("watched")
+        event = next(one for one in client.watch(topic="watched", cursor=synced.cursor) if one.trigger)
+        self.assertEqual((event.kind, event.trigger.state), ("changed", "cancelled"))
+
+    def test_refusals_have_types(self):
+        client.schedule("t", id="taken", after="1h")
+        client.schedule("nobody", id="fired", after=0)
+        in_state(client, "fired", "fired")
+        for kind, call in [
+            (bosingak.NotFoundError, lambda: client.get("none")),
+            (bosingak.AlreadyExistsError, lambda: client.schedule("t", id="taken", after="2h")),
+            (bosingak.AlreadyFiredError, lambda: client.reschedule("fired", after="1h")),
+            (bosingak.VersionMismatchError, lambda: client.cancel("taken", expected_generation=1)),
+            (bosingak.InvalidError, lambda: next(client.watch(cursor="none"))),
+            (bosingak.UnauthenticatedError, lambda: Client(api_key="orders.wrong").get("taken")),
+            (bosingak.PermissionDeniedError, lambda: Client(access="shop/orders.access").get("taken")),
+            (TypeError, lambda: client.schedule("t", after=0, lables={})),
+            (TypeError, lambda: client.list(topik="t")),
+        ]:
+            with self.subTest(kind):
+                self.assertRaises(kind, call)
+
+    def test_mistakes_name_their_field(self):
+        for field, arguments in [
+            ("when", {}),
+            ("when", {"after": 1, "at": datetime.now(UTC)}),
+            ("at", {"at": datetime.now()}),
+            ("after", {"after": -1}),
+            ("after", {"after": "soon"}),
+            ("id", {"after": 1, "id": ""}),
+            ("id", {"after": 1, "id": "two words"}),
+            ("payload", {"after": 1, "payload": {"a": 1}}),
+            ("payload", {"after": 1, "payload": "a", "json": 1}),
+            ("payload", {"after": 1, "payload": bytes(65_537)}),
+            ("body", {"after": 1, "payload": bytes(1 << 20)}),
+            ("json", {"after": 1, "json": {1, 2}}),
+            ("priority", {"after": 1, "priority": "urgent"}),
+        ]:
+            with self.subTest(field), self.assertRaises(bosingak.InvalidError) as raised:
+                client.schedule("t", **arguments)
+            self.assertEqual(list(raised.exception.fields), [field])

@@ -1,0 +1,106 @@
+"""Access files and TLS, and nodes that refuse, stay silent or lose their answers."""
+
+import contextlib
+import http.server
+import socket
+import threading
+import unittest
+from pathlib import Path
+
+from bosingak import Client, ConfigurationError, NotFoundError, UnavailableError
+from support import ACCESS, HEADERS, NODES, OPERATOR, tls
+
+
+class Forgetful(http.server.BaseHTTPRequestHandler):
+    """Passes requests on to a node, and hangs up instead of giving the first `server.losses` successful answers."""
+
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        key = {name: value for name, value in self.headers.items() if name == "Idempotency-Key"}
+        answer = NODES.request("POST", ACCESS["addresses"][0] + self.path, body=body, headers=HEADERS | key)
+        if answer.status < 300 and self.server.losses:
+            self.server.losses -= 1
+            return
+        self.send_response_only(answer.status)
+        self.send_header("Content-Type", answer.headers["Content-Type"])
+        self.end_headers()
+        self.wfile.write(answer.data)
+
+
+@contextlib.contextmanager
+def losing(count, **options):
+    """A client whose first answers are lost."""
+    with http.server.HTTPServer(("127.0.0.1", 0), Forgetful) as server:
+        server.losses = count
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        try:
+            yield Client(f"127.0.0.1:{server.server_port}", **options)
+        finally:
+            server.shutdown()
+
+
+class Retries(unittest.TestCase):
+    def test_a_call_whose_answer_is_lost_counts_once(self):
+        with losing(2) as client:
+            made = client.schedule("lost", after="1h")
+        self.assertTrue(made.replayed)
+        self.assertEqual([one.id for one in Client().list(topic="lost")], [made.id])
+        with losing(2) as client:
+            moved = client.reschedule(made.id, after="2h", expected_generation=made.generation)
+        with losing(2) as client:
+            self.assertEqual(client.cancel(made.id, expected_generation=moved.generation).outcome, "cancelled")
+
+    def test_an_unknown_outcome_can_be_repeated_later(self):
+        with losing(1000, timeout=0.5) as client, self.assertRaises(UnavailableError) as raised:
+            client.schedule("unknown", after="1h")
+        self.assertTrue(raised.exception.outcome_unknown)
+        Client().schedule("unknown", id=raised.exception.request_id, after="1h")
+        self.assertEqual(len(list(Client().list(topic="unknown"))), 1)
+
+    def test_nodes_that_refuse_or_stay_silent_are_passed_over(self):
+        with socket.socket() as refusing, socket.create_server(("127.0.0.1", 0)) as silent:
+            refusing.bind(("127.0.0.1", 0))
+            broken = [f"127.0.0.1:{one.getsockname()[1]}" for one in (refusing, silent)]
+            client = Client([*broken, *ACCESS["addresses"]], access=OPERATOR)
+            client._transport._node = 0
+            self.assertRaises(NotFoundError, client.get, "none")
+            with self.assertRaises(UnavailableError) as raised:
+                Client(broken[0], timeout=0.2).cancel("none")
+            self.assertFalse(raised.exception.outcome_unknown)
+
+
+class Access(unittest.TestCase):
+    def test_ways_to_connect(self):
+        Path("windows.access").write_text(Path(OPERATOR).read_text(), encoding="utf-16", newline="\r\n")
+        for client in [
+            Client(access=Path("windows.access")),
+            Client(ACCESS["addresses"][1].removeprefix("https://"), access=OPERATOR),
+            Client(" , ".join(ACCESS["addresses"]), tls=tls(), api_key=ACCESS["api_key"] + "\n"),
+        ]:
+            with client:
+                self.assertRaises(NotFoundError, client.get, "none")
+
+    def test_certificates_are_verified(self):
+        unknown_ca = Client(ACCESS["addresses"])
+        self.assertRaisesRegex(ConfigurationError, "not trusted", unknown_ca.get, "none")
+
+    def test_wrong_settings_are_named(self):
+        for said, arguments in [
+            ("HOST:PORT", {"addresses": "localhost"}),
+            ("HOST:PORT", {"addresses": "localhost:port"}),
+            ("at least one", {"addresses": []}),
+            ("expected https://", {"addresses": "http://127.0.0.1:7300", "access": OPERATOR}),
+            ("No such file", {"access": "none.access"}),
+            ("expected an access file", {"access": "shop/ca.pem"}),
+            ("api_key", {"api_key": "two words"}),
+            ("timeout", {"timeout": 0}),
+        ]:
+            self.assertRaisesRegex(ConfigurationError, said, Client, **arguments)
+        for said, line in [
+            ("apikey", "apikey = 'a.b'"),
+            ("ca: ", "ca = 'ca.pem'"),
+            ("both or neither", "certificate = 'x'"),
+            ("a pair in PEM", "certificate = 'x'\nprivate_key = 'y'"),
+        ]:
+            Path("wrong.access").write_text(f"addresses = ['https://127.0.0.1:7300']\n{line}")
+            self.assertRaisesRegex(ConfigurationError, said, Client, access="wrong.access")

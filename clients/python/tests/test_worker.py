@@ -1,0 +1,84 @@
+"""What handlers do, and what becomes of their triggers."""
+
+import sys
+import threading
+import unittest
+
+from bosingak import Client, GiveUp, LeaseLost, PermissionDeniedError, Retry, RetryPolicy, Worker
+from support import PATIENCE, ask, in_state, until
+
+client = Client()
+
+
+def raising(error):
+    def handler(_):
+        raise error
+
+    return handler
+
+
+async def gives_up_later(_):
+    raise GiveUp("awaited")
+
+
+class Workers(unittest.TestCase):
+    def test_outcomes(self):
+        # The handler; the state, the attempt that decided, and the last error.
+        cases = {
+            "returns": (lambda _: None, ("completed", 1, "")),
+            "gives-up": (raising(GiveUp("no")), ("dead_lettered", 1, "no")),
+            "is-async": (gives_up_later, ("dead_lettered", 1, "awaited")),
+            "fails": (raising(OSError("\udcff" + "x" * 2000)), ("dead_lettered", 2, "OSError: ?" + "x" * 1014)),
+            "exits": (lambda _: sys.exit(3), ("dead_lettered", 2, "SystemExit: 3")),
+        }
+        worker = Worker(client, name="cases", concurrency=2)
+        for topic, (handler, _) in cases.items():
+            worker.handler(topic)(handler)
+            client.schedule(topic, id=topic, after=0, retry=RetryPolicy(max_attempts=2, initial_backoff="1ms"))
+        worker.handler("waits")(raising(Retry("busy", after="20h")))
+        client.schedule("waits", id="waits", after=0)
+        with self.assertLogs("bosingak"), worker:
+            for topic, (_, (state, attempt, error)) in cases.items():
+                found = in_state(client, topic, state)
+                self.assertEqual((found.receipt.executor, found.receipt.attempt), ("cases", attempt), topic)
+                self.assertEqual(found.last_error, error)
+            waits = until(lambda: (found := client.get("waits")).failures and found)
+        self.assertGreaterEqual((waits.retry_at - waits.due).total_seconds(), 20 * 3600)
+
+    def test_a_lease_is_kept_while_the_handler_runs_also_after_stop(self):
+        ask("PATCH", "topics/slow", {"lease": "3s"})
+        worker, began, finish = Worker(client, concurrency=1), threading.Event(), threading.Event()
+        worker.handler("slow")(lambda delivery: (began.set(), finish.wait(PATIENCE), delivery.check_lease()))
+        with worker:
+            client.schedule("slow", id="kept", after=0)
+            until(began.is_set)
+            worker.stop()
+            # When this later lease has run out, the first would have too.
+            client.schedule("slow", id="dropped", after=0)
+            ask("POST", "work/poll", {"executor": "gone", "topics": ["slow"], "max": 10, "wait": "20s"})
+            until(lambda: client.get("dropped").failures)
+            finish.set()
+        kept = client.get("kept")
+        self.assertEqual((kept.state, kept.failures), ("completed", 0))
+
+    def test_a_handler_learns_that_its_lease_is_lost(self):
+        ask("PATCH", "topics/robbed", {"lease": "1h"})
+        worker, lost = Worker(client), threading.Event()
+
+        @worker.handler("robbed")
+        def handle(delivery):
+            outcome = {**delivery._lease.name, "partition": delivery._lease.partition, "success": {}}
+            ask("POST", "work/complete", {"executor": "other", "outcomes": [outcome]})
+            with self.assertRaises(LeaseLost):
+                until(delivery.check_lease)
+            lost.set()
+
+        with worker:
+            client.schedule("robbed", after=0)
+            until(lost.is_set)
+
+    def test_a_topic_beyond_the_key_ends_the_worker(self):
+        worker = Worker(Client(access="shop/mailer.access"))
+        worker.handler("payments")(print)
+        with self.assertLogs("bosingak"):
+            self.assertRaisesRegex(PermissionDeniedError, "mail", worker.run)
