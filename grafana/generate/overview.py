@@ -240,7 +240,10 @@ PROBLEMS = [
         """Commands refused because a queue was full, and proposals refused or of unknown outcome. Normal is none; a few when a leader moves. See
         BosingakOverloaded and BosingakProposalsFailing.""",
         [
-            query(f"sum by (node) (rate(bosingak_overloaded_total{{{NODES}}}[$__rate_interval]))", "overloaded, node {{node}}"),
+            query(
+                f"sum by (node) (rate(bosingak_overloaded_total{{{NODES}}}[$__rate_interval]))",
+                "overloaded, node {{node}}",
+            ),
             query(
                 f"""sum by (node) (rate(bosingak_raft_proposals_total{{{NODES}, outcome=~"refused|unknown"}}[$__rate_interval]))""",
                 "proposals, node {{node}}",

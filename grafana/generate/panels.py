@@ -4,6 +4,11 @@ A panel cannot be made without a unit and a description that says what is normal
 right in a grid of 24 columns, a row of the dashboard at a time.
 """
 
+from collections.abc import Sequence
+from typing import Any
+
+Json = dict[str, Any]
+
 DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
 
 # Every dashboard, so that each links to the others.
@@ -22,29 +27,42 @@ CLUSTER = 'cluster="$cluster"'
 COLUMNS = 24
 
 
-def query(expr, legend="", instant=False):
+def query(expr: str, legend: str = "", instant: bool = False) -> Json:
     """One expression; `legend` in Grafana's form, as in `{{node}}`."""
     return {"expr": " ".join(expr.split()), "legend": legend, "instant": instant}
 
 
-def quantiles(metric, labels, by, legend, of=(0.5, 0.99)):
+def quantiles(
+    metric: str, labels: str, by: Sequence[str], legend: str, of: Sequence[float] = (0.5, 0.99)
+) -> list[Json]:
     """Quantiles of a histogram over all series with the same labels `by`.
 
     Buckets are summed before the quantile is taken: a mean or maximum of quantiles says nothing.
     """
-    by = ", ".join([*by, "le"])
+    kept = ", ".join([*by, "le"])
     labels = f"{NODES}, {labels}" if labels else NODES
     names = {0.5: "p50", 0.99: "p99", 0.999: "p99.9"}
     return [
         query(
-            f"histogram_quantile({q}, sum by ({by}) (rate({metric}_bucket{{{labels}}}[$__rate_interval])))",
+            f"histogram_quantile({q}, sum by ({kept}) (rate({metric}_bucket{{{labels}}}[$__rate_interval])))",
             f"{names[q]} {legend}".strip(),
         )
         for q in of
     ]
 
 
-def _panel(kind, title, unit, about, queries, width, height, defaults, options, transformations=()):
+def _panel(
+    kind: str,
+    title: str,
+    unit: str,
+    about: str,
+    queries: Json | list[Json],
+    width: int,
+    height: int,
+    defaults: Json,
+    options: Json,
+    transformations: Sequence[Json] = (),
+) -> Json:
     queries = [queries] if isinstance(queries, dict) else queries
     targets = [
         {
@@ -74,14 +92,23 @@ def _panel(kind, title, unit, about, queries, width, height, defaults, options, 
     return panel
 
 
-def _steps(good, bad, bad_is_low=False):
+def _steps(good: float | None, bad: float | None, bad_is_low: bool = False) -> list[Json]:
     """Green, and red from `bad` on (or below `good`)."""
     if bad_is_low:
         return [{"color": "red", "value": None}, {"color": "green", "value": good}]
     return [{"color": "green", "value": None}, {"color": "red", "value": bad}]
 
 
-def graph(title, unit, about, queries, width=8, height=8, stack=False, red_from=None):
+def graph(
+    title: str,
+    unit: str,
+    about: str,
+    queries: Json | list[Json],
+    width: int = 8,
+    height: int = 8,
+    stack: bool = False,
+    red_from: float | None = None,
+) -> Json:
     """Values over time. `red_from` draws the line at which an alert fires."""
     custom = {
         "drawStyle": "line",
@@ -92,7 +119,7 @@ def graph(title, unit, about, queries, width=8, height=8, stack=False, red_from=
         "stacking": {"mode": "normal" if stack else "none", "group": "A"},
         "thresholdsStyle": {"mode": "off" if red_from is None else "dashed"},
     }
-    defaults = {"min": 0, "custom": custom, "thresholds": {"mode": "absolute", "steps": _steps(None, red_from)}}
+    defaults: Json = {"min": 0, "custom": custom, "thresholds": {"mode": "absolute", "steps": _steps(None, red_from)}}
     if red_from is None:
         defaults["thresholds"]["steps"] = [{"color": "green", "value": None}]
     options = {
@@ -102,21 +129,31 @@ def graph(title, unit, about, queries, width=8, height=8, stack=False, red_from=
     return _panel("timeseries", title, unit, about, queries, width, height, defaults, options)
 
 
-def signed_graph(*arguments, **named):
+def signed_graph(*arguments: Any, **named: Any) -> Json:
     """A graph whose values may be below zero."""
     panel = graph(*arguments, **named)
     del panel["fieldConfig"]["defaults"]["min"]
     return panel
 
 
-def number(title, unit, about, expr, width=4, height=4, red_from=None, green_from=None, decimals=None):
+def number(
+    title: str,
+    unit: str,
+    about: str,
+    expr: str,
+    width: int = 4,
+    height: int = 4,
+    red_from: float | None = None,
+    green_from: float | None = None,
+    decimals: int | None = None,
+) -> Json:
     """One number of now, green or red."""
     steps = [{"color": "blue", "value": None}]
     if red_from is not None:
         steps = _steps(None, red_from)
     if green_from is not None:
         steps = _steps(green_from, None, bad_is_low=True)
-    defaults = {"thresholds": {"mode": "absolute", "steps": steps}}
+    defaults: Json = {"thresholds": {"mode": "absolute", "steps": steps}}
     if decimals is not None:
         defaults["decimals"] = decimals
     options = {
@@ -129,7 +166,7 @@ def number(title, unit, about, expr, width=4, height=4, red_from=None, green_fro
     return _panel("stat", title, unit, about, [query(expr)], width, height, defaults, options)
 
 
-def bars(title, unit, about, expr, by, width=8, height=8):
+def bars(title: str, unit: str, about: str, expr: str, by: str, width: int = 8, height: int = 8) -> Json:
     """A bar for each value of the label `by`, in its order, of now."""
     defaults = {
         "min": 0,
@@ -153,12 +190,12 @@ def bars(title, unit, about, expr, by, width=8, height=8):
     )
 
 
-def row(title):
+def row(title: str) -> Json:
     """A heading; what follows stands below it."""
     return {"type": "row", "title": title, "collapsed": False, "panels": [], "gridPos": {"w": COLUMNS, "h": 1}}
 
 
-def _place(panels):
+def _place(panels: list[Json]) -> list[Json]:
     """Gives every panel its number and its place."""
     x = y = tallest = 0
     for number_, panel in enumerate(panels, start=1):
@@ -171,8 +208,8 @@ def _place(panels):
     return panels
 
 
-def _variables():
-    def of_label(name, label, selector, multi):
+def _variables() -> list[Json]:
+    def of_label(name: str, label: str, selector: str, multi: bool) -> Json:
         text = f"label_values({selector}, {name})"
         variable = {
             "type": "query",
@@ -199,7 +236,7 @@ def _variables():
     ]
 
 
-def dashboard(uid, about, panels, span="1h"):
+def dashboard(uid: str, about: str, panels: list[Json], span: str = "1h") -> Json:
     """A whole dashboard. Its uid is for ever: links and bookmarks hold it."""
     links = [
         {

@@ -28,7 +28,10 @@ LEADERS = [
         "short",
         """How often a node saw the leader of some partition change or go. Normal is none. More on one node than on others: its network or
         processor.""",
-        query(f"sum by (node) (increase(bosingak_raft_leader_changes_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
+        query(
+            f"sum by (node) (increase(bosingak_raft_leader_changes_total{{{NODES}}}[$__rate_interval]))",
+            "node {{node}}",
+        ),
         width=6,
     ),
     graph(
@@ -102,7 +105,9 @@ PROPOSALS = [
         "ops",
         """Rounds to a majority before linearizable reads; many readers share one. Failed: the node could not reach a majority. Normal is none
         failed.""",
-        query(f"sum by (outcome) (rate(bosingak_raft_read_barriers_total{{{NODES}}}[$__rate_interval]))", "{{outcome}}"),
+        query(
+            f"sum by (outcome) (rate(bosingak_raft_read_barriers_total{{{NODES}}}[$__rate_interval]))", "{{outcome}}"
+        ),
         width=8,
         stack=True,
     ),
@@ -110,7 +115,9 @@ PROPOSALS = [
         "Entries applied",
         "ops",
         """By every replica, so each entry counts once per node. Normally all nodes are equal; one that is lower is catching up.""",
-        query(f"sum by (node) (rate(bosingak_raft_applied_entries_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
+        query(
+            f"sum by (node) (rate(bosingak_raft_applied_entries_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"
+        ),
         width=8,
     ),
 ]
@@ -131,8 +138,13 @@ LOG = [
         """Bytes written, and of these bytes copied out of old segments to free them. Normally copied is a small part of the whole. Mostly copied:
         a partition that is seldom written holds segments back.""",
         [
-            query(f"sum by (node) (rate(bosingak_log_bytes_total{{{NODES}}}[$__rate_interval]))", "written, node {{node}}"),
-            query(f"sum by (node) (rate(bosingak_log_rewritten_bytes_total{{{NODES}}}[$__rate_interval]))", "copied, node {{node}}"),
+            query(
+                f"sum by (node) (rate(bosingak_log_bytes_total{{{NODES}}}[$__rate_interval]))", "written, node {{node}}"
+            ),
+            query(
+                f"sum by (node) (rate(bosingak_log_rewritten_bytes_total{{{NODES}}}[$__rate_interval]))",
+                "copied, node {{node}}",
+            ),
         ],
     ),
     graph(
@@ -262,7 +274,9 @@ STATE = [
         "Bytes of snapshots sent",
         "Bps",
         """Normal is none, or the speed of the network while a node catches up.""",
-        query(f"sum by (node) (rate(bosingak_raft_snapshot_bytes_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
+        query(
+            f"sum by (node) (rate(bosingak_raft_snapshot_bytes_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"
+        ),
     ),
 ]
 
@@ -357,7 +371,10 @@ SAFETY = [
         """Plain connections that are open, and new ones. Normal is none with TLS. Both must stay at 0 before you set tls.mode to on.""",
         [
             query(f"sum by (port) (bosingak_plain_connections_open{{{NODES}}})", "open, {{port}}"),
-            query(f"sum by (port) (increase(bosingak_plain_connections_total{{{NODES}}}[$__rate_interval]))", "new, {{port}}"),
+            query(
+                f"sum by (port) (increase(bosingak_plain_connections_total{{{NODES}}}[$__rate_interval]))",
+                "new, {{port}}",
+            ),
         ],
         width=6,
     ),

@@ -1,24 +1,26 @@
 """Tonight: the work of each topic, and what became of the gifts. It always shows the whole cluster."""
 
-from panels import CLUSTER, bars, dashboard, graph, number, query, row
+from typing import Any
+
+from panels import CLUSTER, Json, bars, dashboard, graph, number, query, row
 
 GIFT_SEND = f'{CLUSTER}, topic="gift.send"'
 
 
-def of_partitions(expr):
+def of_partitions(expr: str) -> str:
     """Every replica reports the same figures, so each partition counts once."""
     return f"max by (namespace, topic, partition) ({expr})"
 
 
-def due(labels):
+def due(labels: str) -> str:
     return of_partitions(f"bosingak_topic_due_triggers{{{labels}}}")
 
 
-def waiting(labels):
+def waiting(labels: str) -> str:
     return of_partitions(f'sum without (state) (bosingak_topic_triggers{{{labels}, state=~"fired|retrying"}})')
 
 
-def growth(selector):
+def growth(selector: str) -> str:
     """How much a replicated figure grew in the time shown. `increase` would extrapolate, and take a restart for a reset."""
     # A series that began later starts from 0, unless Prometheus did not know the cluster then.
     known = f"bosingak_target_triggers_total{{{CLUSTER}}} offset $__range"
@@ -28,17 +30,17 @@ def growth(selector):
     return f"clamp_min({of_partitions(selector)} - ({before}), 0)"
 
 
-def gifts(state):
+def gifts(state: str) -> str:
     """Gifts that reached a state in the time shown."""
     total = f'bosingak_gifts_total{{{CLUSTER}, state="{state}"}}'
     return f"sum({growth(total)})"
 
 
-def by_topic(expr):
+def by_topic(expr: str) -> str:
     return f'sum by (name) (label_join({expr}, "name", "/", "namespace", "topic"))'
 
 
-def count(title, about, expr, **named):
+def count(title: str, about: str, expr: str, **named: Any) -> Json:
     """A number with all its digits."""
     return number(title, "locale", about, expr, decimals=0, **named)
 
@@ -135,4 +137,6 @@ PANELS = [
     ),
 ]
 
-DASHBOARD = dashboard("bosingak-tonight", "What is due, done, waiting and failed, for each topic and for gifts.", PANELS, span="12h")
+DASHBOARD = dashboard(
+    "bosingak-tonight", "What is due, done, waiting and failed, for each topic and for gifts.", PANELS, span="12h"
+)

@@ -92,8 +92,16 @@ DELIVERY = [
         """99th percentile after the due time, until handed out and until the completion was durable, by the node that led. Normal is below 20 ms when
         idle, without the executors' own time. One node apart from the others: its disk or processor.""",
         [
-            *quantiles("bosingak_trigger_lateness_seconds", 'stage="dispatched"', ["node"], "handed out, node {{node}}", of=(0.99,)),
-            *quantiles("bosingak_trigger_lateness_seconds", 'stage="acked"', ["node"], "completed, node {{node}}", of=(0.99,)),
+            *quantiles(
+                "bosingak_trigger_lateness_seconds",
+                'stage="dispatched"',
+                ["node"],
+                "handed out, node {{node}}",
+                of=(0.99,),
+            ),
+            *quantiles(
+                "bosingak_trigger_lateness_seconds", 'stage="acked"', ["node"], "completed, node {{node}}", of=(0.99,)
+            ),
         ],
     ),
     graph(
