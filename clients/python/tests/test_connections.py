@@ -83,6 +83,8 @@ class Access(unittest.TestCase):
     def test_certificates_are_verified(self):
         unknown_ca = Client(ACCESS["addresses"])
         self.assertRaisesRegex(ConfigurationError, "not trusted", unknown_ca.get, "none")
+        plain = Client(ACCESS["addresses"][0].removeprefix("https://"))
+        self.assertRaisesRegex(ConfigurationError, "https://", plain.get, "none")
 
     def test_wrong_settings_are_named(self):
         for said, arguments in [

@@ -46,7 +46,7 @@ class Workers(unittest.TestCase):
         self.assertGreaterEqual((waits.retry_at - waits.due).total_seconds(), 20 * 3600)
 
     def test_a_lease_is_kept_while_the_handler_runs_also_after_stop(self):
-        ask("PATCH", "topics/slow", {"lease": "3s"})
+        ask("PATCH", "topics/slow", {"limits": {"lease": "3s"}})
         worker, began, finish = Worker(client, concurrency=1), threading.Event(), threading.Event()
         worker.handler("slow")(lambda delivery: (began.set(), finish.wait(PATIENCE), delivery.check_lease()))
         with worker:
@@ -62,7 +62,7 @@ class Workers(unittest.TestCase):
         self.assertEqual((kept.state, kept.failures), ("completed", 0))
 
     def test_a_handler_learns_that_its_lease_is_lost(self):
-        ask("PATCH", "topics/robbed", {"lease": "1h"})
+        ask("PATCH", "topics/robbed", {"limits": {"lease": "1h"}})
         worker, lost = Worker(client), threading.Event()
 
         @worker.handler("robbed")

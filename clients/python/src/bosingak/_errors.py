@@ -90,7 +90,7 @@ _BY_STATUS: dict[int, type[BosingakError]] = {
     401: UnauthenticatedError,
     403: PermissionDeniedError,
     409: ConflictError,
-    **dict.fromkeys((429, 502, 503, 504), UnavailableError),
+    **dict.fromkeys((408, 429, 502, 503, 504), UnavailableError),
 }
 
 

@@ -125,30 +125,34 @@ class Transport:
         nodes = len(self._access.addresses)
         deadline, backoff = time.monotonic() + timeout, _BACKOFF_FIRST_S
         tries, is_unknown = 0, False
+        unfit: set[int] = set()
         while True:
             node, tries = self._node, tries + 1
             # A node that stands still must leave time for others.
             patience = max(min(timeout / min(nodes + 1, 3), deadline - time.monotonic()), 0.05)
             try:
                 return node, self._try(node, method, url, body, headers, patience, wait, stream)
-            except UnavailableError as error:
-                is_unknown |= error.outcome_unknown
-                self._leave(node)
-                pause = max(error.retry_after or 0, backoff * random.uniform(0.5, 1))
-                if not error.reason and tries < nodes:
-                    pause = 0
-                else:
-                    backoff = min(backoff * 2, _BACKOFF_MAX_S)
-                if time.monotonic() + pause >= deadline:
-                    error.outcome_unknown = is_unknown
-                    raise
-                log.debug("%s %s is tried again: %s", method, url, error)
-                time.sleep(pause)
             except BosingakError as error:
-                # These two may be so for one node only: a wrong certificate, or an older release.
-                if not (isinstance(error, ConfigurationError) or error.reason == "NO_SUCH_CALL") or tries >= nodes:
-                    raise
-                self._leave(node)
+                failure = error
+            # These two may be so for one node only: a wrong certificate or address, and an older release.
+            if isinstance(failure, ConfigurationError) or failure.reason == "NO_SUCH_CALL":
+                unfit.add(node)
+                if len(unfit) == nodes:
+                    raise failure
+                failure = UnavailableError(str(failure))
+            if not isinstance(failure, UnavailableError):
+                raise failure
+            is_unknown |= failure.outcome_unknown
+            self._leave(node)
+            pause = 0.0
+            if failure.reason or tries >= nodes:
+                pause = max(failure.retry_after or 0, backoff * random.uniform(0.5, 1))
+                backoff = min(backoff * 2, _BACKOFF_MAX_S)
+            if time.monotonic() + pause >= deadline:
+                failure.outcome_unknown = is_unknown
+                raise failure
+            log.debug("%s %s is tried again: %s", method, url, failure)
+            time.sleep(pause)
 
     def _try(
         self,
@@ -181,8 +185,13 @@ class Transport:
             raise _not_answered(address, cause) from cause
         if kind.startswith("application/problem+json"):
             raise of_problem(json.loads(data))
-        detail = f"{address} answered HTTP {response.status} and not as a node does; is that its client port?"
-        raise of_problem({"status": response.status, "detail": detail})
+        detail = f"{address} answered HTTP {response.status} and not as a node does; check its port, and https://"
+        problem = {"status": response.status, "detail": detail}
+        raise (
+            of_problem(problem)
+            if response.status in (408, 429) or response.status >= 500
+            else ConfigurationError(detail, problem)
+        )
 
     def _leave(self, node: int) -> None:
         # Threads that fail at one node together move on by one.

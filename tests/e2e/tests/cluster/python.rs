@@ -60,7 +60,8 @@ async fn the_python_client_passes_its_tests_from_a_wheel() {
     ] {
         shell.run(&format!("bosingak {line}"), 0, &[]).await;
     }
-    let settings = "--set tls.client_certificates=required --set cluster.partitions=3 --set storage.free_space_min=0B";
+    let settings = "--set tls.client_certificates=required --set cluster.partitions=3 --set storage.free_space_min=0B \
+                    --set log.filter=warn,openraft=error";
     let serve =
         async |node| shell.serve(&format!("bosingakd serve --config shop/node-{node}/bosingakd.toml {settings}")).await;
     let (a, b, c, python) = tokio::join!(serve(1), serve(2), serve(3), install(&tools, &project, dir.path()));
