@@ -73,6 +73,9 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
             None if !text(&call, "payment").is_empty() => {
                 format!("Place::Record(paid_for({}))", field(&text(&call, "payment")))
             }
+            None if is(&call, "first_operation") => {
+                "Place::Record(self.operations.first().map_or(\"\", |first| first.id()))".to_owned()
+            }
             None if is(&call, "settings") => "Place::Settings".to_owned(),
             None => "Place::Anywhere".to_owned(),
         };
@@ -80,7 +83,11 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
         write!(list, "$crate::{message}, ")?;
         let has = |name: &str| request.get_field_by_name(name).is_some();
         let namespace = if has("namespace") { "Some(&mut self.namespace)" } else { "None" };
-        let request_id = if has("request_id") { "Some(&mut self.request_id)" } else { "None" };
+        let request_id = match (has("request_id"), has("if_exists")) {
+            (true, true) => "self.replaces().then_some(&mut self.request_id)",
+            (true, false) => "Some(&mut self.request_id)",
+            (false, _) => "None",
+        };
         let drawn = if is(&call, "draws_id") {
             format!("Some(&mut self.{})", text(&call, "creates"))
         } else {

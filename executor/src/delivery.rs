@@ -84,6 +84,11 @@ impl Delivery {
         self.facts.first
     }
 
+    /// W3C trace context of the call that scheduled it. Start a new trace that links to it: the call may be months old.
+    pub fn traceparent(&self) -> Option<&str> {
+        Some(self.facts.traceparent.as_str()).filter(|text| !text.is_empty())
+    }
+
     /// Partition it lives in.
     pub fn partition(&self) -> u32 {
         self.facts.partition

@@ -24,7 +24,7 @@ pub struct Entry {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
     pub kind: Option<Kind>,
 }
 
@@ -85,6 +85,9 @@ pub enum Kind {
     /// An operator makes a dead letter of what waits in a paused topic. Since feature level 2.
     #[prost(message, tag = "18")]
     Skip(Skip),
+    /// Changes several triggers, all or none. Since feature level 2.
+    #[prost(message, tag = "19")]
+    Transact(Transact),
 }
 
 /// When, before apply has resolved it.
@@ -185,6 +188,67 @@ pub struct Schedule {
     /// Where the moment came from.
     #[prost(message, optional, tag = "11")]
     pub local: Option<LocalTime>,
+    /// What happens when the id is taken. Ignored below feature level 2, as are the next two fields.
+    #[prost(enumeration = "IfExists", tag = "12")]
+    pub if_exists: i32,
+    /// Of a replacement: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub request: Bytes,
+    /// W3C trace context, or empty.
+    #[prost(string, tag = "14")]
+    pub traceparent: String,
+}
+
+/// What [`Schedule`] does when a trigger has the id already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub enum IfExists {
+    /// Answers a repeated request like the first, and refuses other content.
+    Same = 0,
+    /// Answers with the trigger as it stands.
+    Keep = 1,
+    /// Writes a new version, unless it has fired or ended.
+    Replace = 2,
+}
+
+/// Changes several triggers of a partition, all or none.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Transact {
+    /// Without request ids of their own. No trigger occurs twice. Each takes one place of the entry.
+    #[prost(message, repeated, tag = "1")]
+    pub operations: Vec<Operation>,
+    /// Covers all operations: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub request: Bytes,
+}
+
+impl Transact {
+    /// Most operations in one.
+    pub const OPERATIONS_MAX: usize = 32;
+}
+
+/// One step of a [`Transact`]. `None` after decoding means a kind this build does not know.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Operation {
+    /// Which.
+    #[prost(oneof = "Change", tags = "1, 2, 3, 4")]
+    pub change: Option<Change>,
+}
+
+/// The commands that can be part of a [`Transact`], with the numbers they have in [`Kind`].
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub enum Change {
+    /// Creates, keeps or replaces a trigger.
+    #[prost(message, tag = "1")]
+    Schedule(Schedule),
+    /// Cancels one that has not fired.
+    #[prost(message, tag = "2")]
+    Cancel(Cancel),
+    /// Moves one that has not fired.
+    #[prost(message, tag = "3")]
+    Reschedule(Reschedule),
+    /// Makes one due now.
+    #[prost(message, tag = "4")]
+    RunNow(RunNow),
 }
 
 /// Cancels a trigger that has not fired.

@@ -167,6 +167,14 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         answer(self.step.schedule_numbered(command, hash))
     }
 
+    /// Replaces a trigger that has not fired. Where there is none, none is created.
+    pub fn replace(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
+        if !self.step.take_place() {
+            return Ok(Err(no_place()));
+        }
+        answer(self.step.replace(command))
+    }
+
     /// Cancels a trigger, by the rules of the command.
     pub fn cancel(&mut self, command: Cancel) -> Result<Result<Reply, Refusal>, DomainError> {
         answer(self.step.cancel(command))

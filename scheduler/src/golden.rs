@@ -153,6 +153,7 @@ fn values_of_every_table(golden: &mut Golden) {
         created: 1_000,
         moved_plus_one: 2_001,
         progress: Some(progress),
+        ..Trigger::default()
     };
     let encode = |row: &(String, Trigger)| encode_trigger(&row.0, &row.1);
     golden.value("trigger", ("order-1".to_owned(), trigger), encode, |kept| decode_trigger(&kept).unwrap());
@@ -163,13 +164,19 @@ fn values_of_every_table(golden: &mut Golden) {
         |kept| trigger_id(&kept).unwrap().to_owned(),
     );
 
-    let remembered = Remembered { request: Bytes::from_static(&[7; 16]), kind: 3, receipt: Some(receipt(0)) };
+    let remembered = Remembered {
+        request: Bytes::from_static(&[7; 16]),
+        kind: 3,
+        receipt: Some(receipt(0)),
+        ..Remembered::default()
+    };
     let tail = Tail {
         origin: Some(Origin { generation: 4_096, due: 4_000 }),
         local: local(),
         ended: Some(receipt(3)),
         requests: vec![remembered],
         forgotten_before_ms: 17,
+        replacement: None,
     };
     let stages = [
         (Stage::Live, Class::Low),
@@ -228,6 +235,7 @@ fn commands_of_every_kind(golden: &mut Golden) {
         skip_when_later_ms: 700,
         fingerprint: 0x0123_4567_89ab_cdef,
         local: local(),
+        ..Schedule::default()
     };
     let kinds = [
         ("schedule", Kind::Schedule(schedule)),
@@ -340,6 +348,45 @@ fn pauses(golden: &mut Golden) {
     golden.value("entry-pause-and-skip", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 }
 
+fn conditions(golden: &mut Golden) {
+    use crate::command::{Change, IfExists, Operation, Transact};
+    let traceparent = format!("00-{:032x}-{:016x}-01", 1, 2);
+    let request = Bytes::from_static(&[7; 16]);
+    let replace = Schedule {
+        id: "a".into(),
+        if_exists: IfExists::Replace.into(),
+        request: request.clone(),
+        traceparent: traceparent.clone(),
+        ..Schedule::default()
+    };
+    let changes = [
+        Change::Schedule(Schedule { id: "b".into(), if_exists: IfExists::Keep.into(), ..Schedule::default() }),
+        Change::Cancel(Cancel { id: "c".into(), ..Cancel::default() }),
+        Change::Reschedule(Reschedule { id: "d".into(), ..Reschedule::default() }),
+        Change::RunNow(RunNow { id: "e".into(), ..RunNow::default() }),
+    ];
+    let operations = changes.map(|change| Operation { change: Some(change) }).into();
+    let kinds = [Kind::Schedule(replace), Kind::Transact(Transact { operations, request: request.clone() })];
+    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 2 };
+    golden.value("entry-replace-and-transact", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
+
+    let traced = ("a".to_owned(), Trigger { traceparent, ..Trigger::default() });
+    golden.value("trigger-traced", traced, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
+    let remembered =
+        Remembered { request, kind: 19, receipt: Some(receipt(0)), fingerprint: 9, existed: true, asked_ms: 6_000 };
+    let tail = Tail { requests: vec![remembered.clone()], replacement: Some(Box::new(remembered)), ..Tail::default() };
+    let record = IdRecord {
+        stage: Stage::Live,
+        lane: LaneId::new(TopicId(7), Class::Low),
+        position: position(),
+        fingerprint: 8,
+        created: at(1_000),
+        visible_until: Timestamp::MIN,
+        tail,
+    };
+    golden.value("id-replaced", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
+}
+
 /// Red when any field of any record, key or command changes its place, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
@@ -348,5 +395,6 @@ fn what_was_written_is_read_and_written_the_same() {
     values_of_every_table(&mut golden);
     commands_of_every_kind(&mut golden);
     pauses(&mut golden);
+    conditions(&mut golden);
     golden.done();
 }

@@ -16,6 +16,22 @@ pub enum Reply {
         /// How the due time had been resolved, by the first request.
         local: Option<LocalTime>,
     },
+    /// To a Schedule that kept or replaced a trigger.
+    Existed {
+        /// Of the trigger that was kept, or of its new version.
+        receipt: Receipt,
+        /// It answers a repeated request.
+        replayed: bool,
+        /// How the due time of that version was resolved.
+        local: Option<LocalTime>,
+    },
+    /// To Transact.
+    Transacted {
+        /// One for each operation, in order. None is a refusal.
+        replies: Vec<Reply>,
+        /// It answers a repeated request.
+        replayed: bool,
+    },
     /// To Reschedule, RunNow, Requeue.
     Moved(Receipt),
     /// To Cancel, Drop, SkipLate.
@@ -149,6 +165,14 @@ pub enum Refusal {
         field: &'static str,
         /// What was expected.
         expected: &'static str,
+    },
+    /// An operation of a Transact was refused, and with it all others.
+    #[error("operation {index}: {refusal}")]
+    Operation {
+        /// Which, counted from 0.
+        index: usize,
+        /// Why.
+        refusal: Box<Refusal>,
     },
     /// A domain refused, in its own schema.
     #[error("refused by the domain")]

@@ -124,6 +124,25 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         }
     }
 
+    /// Schedules a trigger in a topic of the caller's, within the bounds that callers have.
+    pub(crate) fn schedule_for_caller(&mut self, schedule: Schedule) -> Result<Receipt, DomainError> {
+        match self.cx.schedule(schedule)? {
+            Ok(Reply::Scheduled { receipt, .. }) => Ok(receipt),
+            Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
+            Err(refusal) => Err(of_caller(&refusal)),
+        }
+    }
+
+    /// Replaces such a trigger. `None`: it has fired or ended.
+    pub(crate) fn replace_for_caller(&mut self, schedule: Schedule) -> Result<Option<Receipt>, DomainError> {
+        match self.cx.replace(schedule)? {
+            Ok(Reply::Existed { receipt, .. }) => Ok(Some(receipt)),
+            Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
+            Err(Refused::NotFound | Refused::AlreadyFired(_) | Refused::AlreadyEnded(_)) => Ok(None),
+            Err(refusal) => Err(of_caller(&refusal)),
+        }
+    }
+
     /// Cancels a trigger: its receipt, or the one that says why it was too late.
     pub(crate) fn cancel(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
@@ -174,6 +193,16 @@ fn decided(answer: Result<Reply, Refused>) -> Result<Result<Receipt, Box<Receipt
         Err(Refused::AlreadyFired(receipt) | Refused::AlreadyEnded(receipt)) => Ok(Err(Box::new(receipt))),
         Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
         Err(refusal) => Err(unfit(&refusal)),
+    }
+}
+
+/// What the trigger of a caller is refused for. Trying again makes no room for its topic.
+fn of_caller(refusal: &Refused) -> DomainError {
+    match refusal {
+        Refused::TooManyTopics { max } => {
+            Refusal::named("TOO_MANY_TOPICS", refusal.to_string(), [crate::Detail::text("max", max)]).into()
+        }
+        _ => unfit(refusal),
     }
 }
 

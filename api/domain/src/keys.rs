@@ -77,6 +77,8 @@ pub const LAST_BACKUP: u8 = 0xa5;
 
 /// (namespace, state) → counter of gifts whose sending ended in this state.
 pub const SEND_OUTCOMES: u8 = 0xa7;
+/// (namespace, id) → the newest round of debounced calls.
+pub const DEBOUNCE: u8 = 0xab;
 
 fn table(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
@@ -381,6 +383,11 @@ pub fn erasure(due: u64, user: &str) -> Vec<u8> {
 /// An entry of the audit log.
 pub fn audit(time: u64, number: u64) -> Vec<u8> {
     [&[AUDIT][..], &time.to_be_bytes(), &number.to_be_bytes()].concat()
+}
+
+/// The newest round of the calls with this id.
+pub fn debounce(namespace: &str, id: &str) -> Vec<u8> {
+    named(DEBOUNCE, namespace, id.as_bytes())
 }
 
 /// A wallet.

@@ -7,6 +7,7 @@
 
 pub mod audit;
 pub mod command;
+pub mod debounce;
 pub mod gift;
 pub mod gifticon;
 pub mod keys;

@@ -11,6 +11,7 @@
 )]
 
 pub mod calls;
+mod operations;
 
 /// Header of every answer, over gRPC and HTTP: the server's time, in milliseconds since 1970. The time in a request id is to be this one,
 /// which may be far from that of the caller's machine.

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use scheduler::command::{Command, Kind, When};
+use scheduler::command::{Change, Command, Kind, When};
 use scheduler::time::Timestamp;
 
 /// Numbers that a command of the business may need: its own, and one for each trigger that it schedules. None schedules more than three.
@@ -14,6 +14,7 @@ pub(crate) fn places(kind: &Kind) -> usize {
     match kind {
         Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) | Kind::Skip(_) => BUSINESS_PLACES,
         Kind::Complete(command) if !command.business.is_empty() => BUSINESS_PLACES,
+        Kind::Transact(command) => command.operations.len().max(1),
         _ => 1,
     }
 }
@@ -23,6 +24,11 @@ pub(crate) fn is_relative(kind: &Kind) -> bool {
     match kind {
         Kind::Schedule(command) => matches!(command.when, Some(When::After(_))),
         Kind::Reschedule(command) => matches!(command.when, Some(When::After(_))),
+        Kind::Transact(command) => command.operations.iter().any(|operation| match &operation.change {
+            Some(Change::Schedule(command)) => matches!(command.when, Some(When::After(_))),
+            Some(Change::Reschedule(command)) => matches!(command.when, Some(When::After(_))),
+            _ => false,
+        }),
         _ => false,
     }
 }

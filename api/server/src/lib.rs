@@ -68,6 +68,7 @@ pub mod status;
 pub mod systemd;
 mod text;
 pub mod time_rules;
+mod trace;
 mod users;
 pub mod validate;
 pub mod vault;

@@ -411,6 +411,11 @@ fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
             details.bad_request(vec![Violation { field: field.into(), description: expected.into() }]);
             Reason::InvalidField
         }
+        Refusal::Operation { index, refusal } => {
+            details.metadata("operation", index);
+            details.within = format!("operations[{index}].");
+            refused(partition, *refusal, details)
+        }
         Refusal::Business(_) => Reason::DomainRefused,
     }
 }
@@ -419,6 +424,8 @@ fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
 struct Details {
     metadata: HashMap<String, String>,
     others: Vec<prost_types::Any>,
+    /// What the paths of fields begin with.
+    within: String,
 }
 
 impl Details {
@@ -435,7 +442,7 @@ impl Details {
         let field_violations = violations
             .into_iter()
             .map(|one| pb::bad_request::FieldViolation {
-                field: one.field,
+                field: format!("{}{}", self.within, one.field),
                 description: one.description,
                 ..Default::default()
             })

@@ -70,6 +70,21 @@ impl Violations {
         }
     }
 
+    /// Records what another check found wrong. Its value, if that was nothing.
+    ///
+    /// # Errors
+    ///
+    /// The check failed for another reason than a field.
+    pub fn include<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
+        match checked {
+            Err(Error::Invalid(found)) => {
+                found.into_iter().for_each(|one| self.push(&one.field, one.description));
+                Ok(None)
+            }
+            checked => checked.map(Some),
+        }
+    }
+
     /// The value, unless something was wrong.
     ///
     /// # Errors
@@ -245,7 +260,7 @@ pub fn kept(mut error: String) -> String {
 }
 
 /// A value as an error message quotes it: short, and with nothing unprintable.
-fn shown(text: &str) -> String {
+pub(crate) fn shown(text: &str) -> String {
     let start: String = text.chars().take(40).collect();
     let more = if start.len() < text.len() { "…" } else { "" };
     format!("{start:?}{more} ({} bytes)", text.len())

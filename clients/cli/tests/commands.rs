@@ -86,6 +86,9 @@ const RESERVE: &[&str] = &[
 /// Arguments of a call of every command, its exit code, and a pointer that must be in its JSON.
 const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("trigger schedule", &["--topic", "gift", "--id", "x", "--in", "5m", "--payload", "hi"], 0, "/receipt/logIndex"),
+    ("trigger schedule", &["--topic", "gift", "--id", "x", "--in", "5m", "--if-exists", "replace"], 0, "/existed"),
+    ("trigger debounce", &["x", "--topic", "index", "--quiet", "10s", "--payload", "hi"], 0, "/triggerId"),
+    ("trigger transact", &["tests/operations.jsonl"], 0, "/results/1/schedule/id"),
     ("trigger get", &["x"], 0, "/payloadText"),
     ("trigger list", &["--topic", "gift", "--state", "scheduled", "-l", "a=b"], 0, "/triggers/4/id"),
     ("trigger cancel", &["x", "y"], 0, "/results/1/ok/receipt/outcome"),
@@ -228,6 +231,32 @@ fn every_command_speaks_to_people() {
         assert_eq!(output.status.code(), Some(*code), "{words:?}: {stderr}");
         assert!(!stdout.is_empty() || !stderr.is_empty(), "{words:?}");
         assert!(!stdout.contains('\x1b'), "{words:?}: neither colour on a pipe nor the tricks of a payload");
+    }
+}
+
+#[test]
+fn operations_are_read_as_lines_as_a_list_and_as_a_body() {
+    let cancel = r#"{"cancel": {"id": "a-{t}"}}"#;
+    let schedule =
+        r#"{"schedule": {"id": "b-{t}", "topic": "t", "at": "2027-02-14T00:00 Asia/Seoul", "ifExists": "replace"}}"#;
+    for file in [
+        utf16(&format!("{cancel}\n\n{schedule}\n")),
+        format!("[{cancel},\n{schedule}]").into_bytes(),
+        format!(r#"{{"requestId": "r-1", "operations": [{cancel}, {schedule}]}}"#).into_bytes(),
+    ] {
+        let output = fed(&["trigger", "transact", "-"], file);
+        let said = text(&output.stdout);
+        assert!(said.starts_with("a-{t} is cancelled\nb-{t} is due"), "{said}{}", text(&output.stderr));
+        assert!(said.ends_with("(replaced)\n"), "{said}");
+    }
+    for (file, said) in [
+        (format!("{cancel}\n{{\"cancle\": {{}}}}"), "operation 1: cancle"),
+        (r#"{"reschedule": {"id": "a", "in": 5}}"#.to_owned(), "operation 0: in: 5 is not text"),
+        (format!("{cancel}\n{{"), "line 2"),
+    ] {
+        let output = fed(&["trigger", "transact", "-"], file);
+        assert_eq!(output.status.code(), Some(2));
+        assert!(text(&output.stderr).contains(said), "{}", text(&output.stderr));
     }
 }
 

@@ -74,7 +74,7 @@ impl Client {
         mut items: Vec<ScheduleRequest>,
     ) -> Result<Vec<Result<ScheduleResponse, Error>>, Error> {
         for item in &mut items {
-            self.fill(&mut item.namespace, &mut item.id);
+            self.fill_schedule(item);
         }
         let send = |items: Vec<ScheduleRequest>| async {
             let request = BatchScheduleRequest { items };

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use proto::v1::{
-    LatePolicy, LocalTime, LocalTimePolicy, Priority, RetryPolicy, ScheduleRequest, ScheduleResponse, When, when,
+    IfExists, LatePolicy, LocalTime, LocalTimePolicy, Priority, RetryPolicy, ScheduleRequest, ScheduleResponse, When,
+    when,
 };
 
 use crate::call::Client;
@@ -119,7 +120,25 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// The request as it stands, for batches.
+    /// What happens when a trigger has the id already; [`IfExists::Same`] otherwise.
+    pub fn if_exists(mut self, if_exists: IfExists) -> Self {
+        self.request.if_exists = if_exists.into();
+        self
+    }
+
+    /// Makes a repeat of an [`IfExists::Replace`] the same request. One is made otherwise, which covers the client's own repeats.
+    pub fn request_id(mut self, request_id: impl Into<String>) -> Self {
+        self.request.request_id = request_id.into();
+        self
+    }
+
+    /// W3C trace context, which the executor gets with every attempt.
+    pub fn traceparent(mut self, traceparent: impl Into<String>) -> Self {
+        self.request.traceparent = traceparent.into();
+        self
+    }
+
+    /// The request as it stands, for batches and transactions.
     pub fn into_request(self) -> Result<ScheduleRequest, Error> {
         match self.wrong {
             Some(wrong) => Err(wrong),

@@ -93,7 +93,7 @@ impl StreamScheduler {
     /// Schedules one trigger. Waits while the window is full. Dropping the future after it was first polled leaves the
     /// outcome unknown.
     pub async fn schedule_request(&self, mut request: ScheduleRequest) -> Result<ScheduleResponse, Error> {
-        self.client.fill(&mut request.namespace, &mut request.id);
+        self.client.fill_schedule(&mut request);
         let lanes = u32::try_from(self.lanes.len()).unwrap_or(1);
         let index = route::partition(&request.namespace, &request.id, lanes).unwrap_or(0);
         let lane = &self.lanes[index as usize];

@@ -3,9 +3,9 @@
 use futures::Stream;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::{
-    CancelRequest, CancelResponse, ForecastRequest, ForecastResponse, GetRequest, ListRequest, ListResponse,
-    RescheduleRequest, RescheduleResponse, RunNowRequest, RunNowResponse, ScheduleRequest, ScheduleResponse, Trigger,
-    WatchRequest,
+    CancelRequest, CancelResponse, DebounceRequest, DebounceResponse, ForecastRequest, ForecastResponse, GetRequest,
+    ListRequest, ListResponse, Operation, RescheduleRequest, RescheduleResponse, RunNowRequest, RunNowResponse,
+    ScheduleRequest, ScheduleResponse, TransactRequest, TransactResponse, Trigger, WatchRequest,
 };
 
 use crate::call::{Client, MESSAGE_BYTES_MAX};
@@ -42,6 +42,35 @@ impl Client {
     /// Fires a scheduled trigger now, as a new generation.
     pub async fn run_now(&self, request: RunNowRequest) -> Result<RunNowResponse, Error> {
         self.send(request).await
+    }
+
+    /// Merges this call with others of the same id into one trigger, which has the content of the newest.
+    pub async fn debounce(&self, request: DebounceRequest) -> Result<DebounceResponse, Error> {
+        self.send(request).await
+    }
+
+    /// Applies up to 32 operations on triggers with the same tag: all or none. The metadata `operation` of a refusal says which one
+    /// failed. For a request id or a trace context of your own, [`send`](Client::send) a [`TransactRequest`].
+    ///
+    /// ```no_run
+    /// # async fn example(client: client::Client) -> Result<(), client::Error> {
+    /// use client::proto::v1::CancelRequest;
+    /// let cancel = CancelRequest { id: "expire-{order-1}".into(), ..Default::default() };
+    /// let ship = client.schedule("ship", "ship-{order-1}").after(std::time::Duration::from_secs(600)).into_request()?;
+    /// client.transact([cancel.into(), ship.into()]).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn transact(&self, operations: impl IntoIterator<Item = Operation>) -> Result<TransactResponse, Error> {
+        self.send(TransactRequest { operations: operations.into_iter().collect(), ..Default::default() }).await
+    }
+
+    /// Fills in what the caller of a Schedule may leave out, so that repeats are safe.
+    pub(crate) fn fill_schedule(&self, request: &mut ScheduleRequest) {
+        self.fill(&mut request.namespace, &mut request.id);
+        if request.replaces() {
+            self.fill(&mut request.namespace, &mut request.request_id);
+        }
     }
 
     /// A linearizable read of one trigger; NOT_FOUND when no visible trigger has the id.

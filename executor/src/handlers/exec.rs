@@ -27,8 +27,8 @@ const STDERR_GRACE: Duration = Duration::from_millis(200);
 /// own, which is killed when the lease ends.
 ///
 /// Environment: `BOSINGAK_NAMESPACE`, `_ID`, `_TOPIC`, `_SHARD_KEY`, `_PARTITION`, `_GENERATION`, `_ATTEMPT`, `_DUE` and
-/// `_FIRED` (RFC 3339, UTC), `_FENCING_TOKEN` (`epoch.term.counter`), `_IDEMPOTENCY_KEY`, `_LEASE_MS` (time left) and
-/// `_LABELS` (a JSON object).
+/// `_FIRED` (RFC 3339, UTC), `_FENCING_TOKEN` (`epoch.term.counter`), `_IDEMPOTENCY_KEY`, `_LEASE_MS` (time left),
+/// `_LABELS` (a JSON object) and `_TRACEPARENT` (empty without a trace).
 #[derive(Clone, Debug)]
 pub struct Exec {
     program: OsString,
@@ -163,6 +163,7 @@ fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
         ("BOSINGAK_IDEMPOTENCY_KEY", delivery.idempotency_key()),
         ("BOSINGAK_LEASE_MS", delivery.time_left().as_millis().to_string()),
         ("BOSINGAK_LABELS", serde_json::json!(delivery.labels()).to_string()),
+        ("BOSINGAK_TRACEPARENT", delivery.traceparent().unwrap_or_default().to_owned()),
     ]
 }
 

@@ -38,7 +38,8 @@ pub struct UrlError(String);
 /// on the same host.
 ///
 /// Headers: `bosingak-namespace`, `-id`, `-topic`, `-partition`, `-generation`, `-attempt`, `-due` and `-fired` (RFC 3339,
-/// UTC), `-fencing-token` (`epoch.term.counter`), `idempotency-key`, those of [`Http::header`], and `content-type`: the label of that name,
+/// UTC), `-fencing-token` (`epoch.term.counter`), `-traceparent` if there is one,
+/// `idempotency-key`, those of [`Http::header`], and `content-type`: the label of that name,
 /// else what [`Http::header`] says, else `application/json` for JSON and `application/octet-stream` for anything else. An empty payload has
 /// none.
 ///

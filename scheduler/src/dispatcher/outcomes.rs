@@ -328,6 +328,8 @@ fn verdict(reply: Reply) -> (Verdict, Option<Receipt>) {
         Reply::Refused(refusal) => (Verdict::Refused(refusal), None),
         // Business success is answered by `Decided`; these answer other commands than the ones proposed here.
         Reply::Scheduled { .. }
+        | Reply::Existed { .. }
+        | Reply::Transacted { .. }
         | Reply::Moved(_)
         | Reply::Ended(_)
         | Reply::RunDecided { .. }

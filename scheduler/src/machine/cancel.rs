@@ -60,9 +60,14 @@ impl Step<'_, '_> {
             return Ok(Err(answered));
         }
         expect(&found.record, expected_generation)?;
+        self.waiting(found).map(Ok)
+    }
+
+    /// The trigger, unless it has fired or ended.
+    pub(super) fn waiting(&self, found: Found) -> Result<Found, Stop> {
         match found.standing {
-            Standing::Scheduled => Ok(Ok(found)),
-            Standing::Fired(_) if planted::is(Bug::CancelsFired) => Ok(Ok(found)),
+            Standing::Scheduled => Ok(found),
+            Standing::Fired(_) if planted::is(Bug::CancelsFired) => Ok(found),
             Standing::Fired(_) | Standing::Retrying => Err(Refusal::AlreadyFired(self.receipt(&found)?).into()),
             Standing::Completed(_) | Standing::Dead | Standing::Ended => {
                 Err(Refusal::AlreadyEnded(self.receipt(&found)?).into())

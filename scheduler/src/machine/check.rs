@@ -39,6 +39,7 @@ pub(super) fn schedule(command: &Schedule) -> Result<(Class, When), Refusal> {
     let skip = command.skip_when_later_ms;
     require(skip == 0 || (1_000..=30 * DAY_MS).contains(&skip), "late.skip_when_later_than", "1 s..30 d")?;
     local(command.local.as_ref())?;
+    require(command.traceparent.len() <= 55, "traceparent", "at most 55 characters")?;
     Ok((class, when(command.when)?))
 }
 

@@ -5,8 +5,11 @@
 
 use bytes::Bytes;
 
-use crate::record::{IdRecord, Remembered, StoredReceipt, Tail};
-use crate::reply::{Receipt, Refusal};
+use crate::command::LocalTime;
+use crate::keys::{self, IdHash};
+use crate::record::{IdRecord, Remembered, StoredReceipt, Tail, corrupt};
+use crate::reply::{Receipt, Refusal, Reply};
+use crate::store::Read;
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_CORRECTED;
 
@@ -24,14 +27,38 @@ const REQUEST_BYTES: usize = 16;
 /// Commands that take a request id, by their number in [`Kind`](crate::command::Kind).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Asked {
+    Replace = 1,
     Cancel = 2,
     Reschedule = 3,
     RunNow = 4,
     Requeue = 12,
     Drop = 13,
+    Transact = 19,
 }
 
-fn too_old() -> Stop {
+/// What a request was answered the first time.
+pub(super) struct FirstAnswer {
+    pub receipt: Receipt,
+    /// A Schedule kept or replaced a trigger.
+    pub existed: bool,
+}
+
+impl FirstAnswer {
+    pub fn of(remembered: &Remembered) -> Result<FirstAnswer, Stop> {
+        let stored = remembered.receipt.as_ref().ok_or_else(|| corrupt("id"))?;
+        Ok(FirstAnswer { receipt: stored.receipt()?, existed: remembered.existed })
+    }
+
+    /// The reply to a repeated Schedule.
+    pub fn scheduled_again(self, local: Option<LocalTime>) -> Reply {
+        match self.existed {
+            true => Reply::Existed { receipt: self.receipt, replayed: true, local },
+            false => Reply::Scheduled { receipt: self.receipt, replayed: true, local },
+        }
+    }
+}
+
+pub(super) fn too_old() -> Stop {
     Refusal::RequestTooOld { window_ms: REQUEST_WINDOW.as_millis() }.into()
 }
 
@@ -46,7 +73,7 @@ fn time_of(request: &[u8]) -> Option<Timestamp> {
 }
 
 fn decided(remembered: &Remembered) -> Timestamp {
-    Timestamp::from_millis(remembered.receipt.as_ref().map_or(0, |receipt| receipt.decided))
+    Timestamp::from_millis(remembered.receipt.as_ref().map_or(0, |receipt| receipt.decided).max(remembered.asked_ms))
 }
 
 impl Step<'_, '_> {
@@ -67,6 +94,17 @@ impl Step<'_, '_> {
 
     /// What this request was answered, when it is a repeated one.
     pub(super) fn recall(&self, record: &IdRecord, request: &[u8], asked: Asked) -> Result<Option<Receipt>, Stop> {
+        Ok(self.recall_content(record, request, asked, 0)?.map(|first| first.receipt))
+    }
+
+    /// As [`recall`](Self::recall), for a request that brings content. Other content under its id is refused: it would be lost.
+    pub(super) fn recall_content(
+        &self,
+        record: &IdRecord,
+        request: &[u8],
+        asked: Asked,
+        fingerprint: u64,
+    ) -> Result<Option<FirstAnswer>, Stop> {
         if request.is_empty() {
             return Ok(None);
         }
@@ -76,11 +114,37 @@ impl Step<'_, '_> {
             let forgotten = time_of(request).is_some_and(|time| time.as_millis() < record.tail.forgotten_before_ms);
             return if forgotten { Err(too_old()) } else { Ok(None) };
         };
-        if remembered.kind != asked as u32 {
+        if remembered.kind != asked as u32 || remembered.fingerprint != fingerprint {
             return Err(Refusal::Invalid { field: "request_id", expected: "one that no other command has used" }.into());
         }
-        let stored = remembered.receipt.as_ref().ok_or_else(|| crate::record::corrupt("id"))?;
-        Ok(Some(stored.receipt()?))
+        FirstAnswer::of(remembered).map(Some)
+    }
+
+    /// Remembers the reply to a request that brings content, in the row of an id that the request has just used.
+    pub(super) fn remember_content(
+        &mut self,
+        hash: IdHash,
+        request: &Bytes,
+        asked: Asked,
+        fingerprint: u64,
+        reply: &Reply,
+    ) -> Result<(), Stop> {
+        if request.is_empty() {
+            return Ok(());
+        }
+        let (receipt, existed) = match reply {
+            Reply::Existed { receipt, .. } => (receipt, true),
+            Reply::Scheduled { receipt, .. } | Reply::Moved(receipt) | Reply::Ended(receipt) => (receipt, false),
+            other => return Err(Stop::Halt(format!("{other:?} is no answer about one trigger"))),
+        };
+        let mut record = IdRecord::decode(&self.overlay.get(&keys::id(hash))?.ok_or_else(|| corrupt("id"))?)?;
+        self.remember(&mut record.tail, request, asked, receipt);
+        if let Some(newest) = record.tail.requests.last_mut() {
+            (newest.fingerprint, newest.existed) = (fingerprint, existed);
+            newest.asked_ms = self.now.as_millis();
+        }
+        self.put_id(hash, &record);
+        Ok(())
     }
 
     /// Remembers what a request was answered.
@@ -102,7 +166,7 @@ impl Step<'_, '_> {
         let receipt = Some(StoredReceipt::from(receipt));
         // Copied, because the command's bytes share the memory of the whole entry.
         let request = Bytes::copy_from_slice(request);
-        tail.requests.push(Remembered { request, kind: asked as u32, receipt });
+        tail.requests.push(Remembered { request, kind: asked as u32, receipt, ..Remembered::default() });
     }
 
     /// Whether the time is over in which this request is known.

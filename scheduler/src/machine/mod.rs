@@ -4,6 +4,7 @@
 
 mod cancel;
 mod check;
+mod conditions;
 mod dead_letter;
 pub(crate) mod idempotency;
 mod internal;
@@ -15,6 +16,7 @@ mod step;
 mod thin;
 mod topic;
 mod topic_numbers;
+mod transact;
 
 use bytes::Bytes;
 use prost::Message;
@@ -355,8 +357,9 @@ fn run(domain: &dyn Domain, step: &mut Step<'_, '_>, kind: Kind, hash: Option<Id
             let reply = step.skip(command)?;
             given_up(domain, step, of, reply)
         }
+        Kind::Transact(command) if step.level >= LEVEL_CORRECTED => step.transact(command),
         // What a build that knows no more than this level says.
-        Kind::Clear(_) | Kind::SetNamespace(_) | Kind::Skip(_) => {
+        Kind::Clear(_) | Kind::SetNamespace(_) | Kind::Skip(_) | Kind::Transact(_) => {
             Err(Stop::Halt("of a kind that this feature level does not have".into()))
         }
         Kind::Business(command) => {

@@ -1,6 +1,8 @@
 //! Schedule.
 
-use crate::command::{Schedule, When};
+use std::mem::take;
+
+use crate::command::{IfExists, Schedule, When};
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::planted;
@@ -8,7 +10,9 @@ use crate::record::{IdRecord, Stage, Tail, Trigger};
 use crate::reply::{Refusal, Reply};
 use crate::standing::{first_receipt, scheduled_receipt};
 use crate::time::{Delay, Timestamp};
+use crate::upgrade::LEVEL_CORRECTED;
 
+use super::idempotency::FirstAnswer;
 use super::step::Found;
 use super::{HORIZON, Step, Stop, check};
 
@@ -24,6 +28,9 @@ impl Step<'_, '_> {
     /// Creates a trigger, or answers a repeated request like the first.
     pub(crate) fn schedule(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         let found = self.lookup(hash)?;
+        if command.if_exists != IfExists::Same as i32 && self.level >= LEVEL_CORRECTED {
+            return self.schedule_if(found, command, hash);
+        }
         self.schedule_beside(found, command, hash, false)
     }
 
@@ -33,17 +40,22 @@ impl Step<'_, '_> {
         self.schedule_beside(found, command, hash, true)
     }
 
-    fn schedule_beside(
+    pub(super) fn schedule_beside(
         &mut self,
         found: Option<Found>,
-        command: Schedule,
+        mut command: Schedule,
         hash: IdHash,
         of_domain: bool,
     ) -> Result<Reply, Stop> {
         let (class, when) = check::schedule(&command)?;
         if let Some(found) = found {
             if found.record.fingerprint != command.fingerprint {
-                return Err(Refusal::AlreadyExists(self.receipt(&found)?).into());
+                return match &found.record.tail.replacement {
+                    Some(newest) if newest.fingerprint == command.fingerprint => {
+                        Ok(FirstAnswer::of(newest)?.scheduled_again(command.local))
+                    }
+                    _ => Err(Refusal::AlreadyExists(self.receipt(&found)?).into()),
+                };
             }
             let receipt = first_receipt(&found.record);
             return Ok(Reply::Scheduled { receipt, replayed: true, local: found.record.tail.local });
@@ -52,19 +64,7 @@ impl Step<'_, '_> {
         let topic = self.topic_named(&command.namespace, &command.topic, of_domain)?;
         let lane = LaneId::new(topic, class);
         let position = Position { due: due.due, generation: self.generation() };
-        let mut trigger = Trigger {
-            shard_key: command.shard_key,
-            payload: command.payload,
-            labels: command.labels,
-            retry: command.retry,
-            skip_when_later_ms: command.skip_when_later_ms,
-            local: command.local.clone(),
-            requested_due_plus_one: due.requested_plus_one,
-            created: self.now.as_millis(),
-            moved_plus_one: 0,
-            progress: None,
-        };
-        planted::shuffle(&mut trigger.labels);
+        let trigger = self.content(&mut command, &due, self.now);
         let record = IdRecord {
             stage: Stage::Live,
             lane,
@@ -79,6 +79,25 @@ impl Step<'_, '_> {
         self.changed(&command.namespace, &command.id);
         let receipt = scheduled_receipt(position, &trigger);
         Ok(Reply::Scheduled { receipt, replayed: false, local: record.tail.local })
+    }
+
+    /// The row of a trigger, with the content taken out of its command.
+    pub(super) fn content(&self, command: &mut Schedule, due: &Due, created: Timestamp) -> Trigger {
+        let mut trigger = Trigger {
+            shard_key: take(&mut command.shard_key),
+            payload: take(&mut command.payload),
+            labels: take(&mut command.labels),
+            retry: command.retry,
+            skip_when_later_ms: command.skip_when_later_ms,
+            local: command.local.clone(),
+            requested_due_plus_one: due.requested_plus_one,
+            created: created.as_millis(),
+            moved_plus_one: 0,
+            progress: None,
+            traceparent: if self.level >= LEVEL_CORRECTED { take(&mut command.traceparent) } else { String::new() },
+        };
+        planted::shuffle(&mut trigger.labels);
+        trigger
     }
 
     /// A moment within the horizon. One at or behind the entry's time becomes the entry's time, which is after

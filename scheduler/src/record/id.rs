@@ -60,6 +60,9 @@ pub struct Tail {
     /// The newest time, by their own word, of requests that had to be forgotten to remember these, plus one.
     #[prost(uint64, tag = "5")]
     pub forgotten_before_ms: u64,
+    /// The newest replacement, if its content differs from the first. Since feature level 2.
+    #[prost(message, optional, boxed, tag = "6")]
+    pub replacement: Option<Box<Remembered>>,
 }
 
 /// The first version of a trigger.
@@ -85,6 +88,15 @@ pub struct Remembered {
     /// The answer.
     #[prost(message, optional, tag = "3")]
     pub receipt: Option<StoredReceipt>,
+    /// Of a replacement or a Transact: hash of what it asked for. Since feature level 2.
+    #[prost(fixed64, tag = "4")]
+    pub fingerprint: u64,
+    /// Of a Schedule: it kept or replaced a trigger. Since feature level 2.
+    #[prost(bool, tag = "5")]
+    pub existed: bool,
+    /// When the request was applied, in milliseconds; 0: when its receipt says. A trigger that was kept has an older receipt.
+    #[prost(uint64, tag = "6")]
+    pub asked_ms: u64,
 }
 
 impl IdRecord {

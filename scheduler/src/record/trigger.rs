@@ -41,6 +41,9 @@ pub struct Trigger {
     /// In the retry and dead lanes: what the position no longer says.
     #[prost(message, optional, tag = "10")]
     pub progress: Option<Progress>,
+    /// W3C trace context of the call that gave it its content, or empty. Since feature level 2.
+    #[prost(string, tag = "11")]
+    pub traceparent: String,
 }
 
 /// How the attempts of a version went so far.

@@ -82,6 +82,19 @@ pub fn cancel(id: &str) -> Kind {
     Kind::Cancel(Cancel { namespace: NAMESPACE.into(), id: id.into(), ..Cancel::default() })
 }
 
+/// A Transact of these commands, without a request id.
+pub fn transact(commands: impl IntoIterator<Item = Kind>) -> Transact {
+    let change = |kind| match kind {
+        Kind::Schedule(command) => Change::Schedule(command),
+        Kind::Cancel(command) => Change::Cancel(command),
+        Kind::Reschedule(command) => Change::Reschedule(command),
+        Kind::RunNow(command) => Change::RunNow(command),
+        other => panic!("{other:?} is no operation"),
+    };
+    let operations = commands.into_iter().map(|kind| Operation { change: Some(change(kind)) }).collect();
+    Transact { operations, request: Bytes::new() }
+}
+
 pub fn token(counter: u64) -> Option<Token> {
     Some(Token { epoch: 1, term: 1, counter })
 }
@@ -140,7 +153,7 @@ pub fn request(number: u8, time: u64) -> Bytes {
 pub fn receipt(reply: &Reply) -> &Receipt {
     match reply {
         Reply::Scheduled { receipt, .. } | Reply::Moved(receipt) | Reply::Ended(receipt) => receipt,
-        Reply::Decided(receipt) | Reply::AlreadyDecided(receipt) => receipt,
+        Reply::Existed { receipt, .. } | Reply::Decided(receipt) | Reply::AlreadyDecided(receipt) => receipt,
         Reply::Refused(Refusal::AlreadyExists(receipt) | Refusal::AlreadyFired(receipt)) => receipt,
         Reply::Refused(Refusal::AlreadyEnded(receipt) | Refusal::NotDeadLettered(receipt)) => receipt,
         other => panic!("no receipt in {other:?}"),

@@ -1,6 +1,7 @@
 //! The state machine: by scripts, by named cases, and against a model.
 
 mod agreement;
+mod conditions;
 mod harness;
 mod held;
 mod model;

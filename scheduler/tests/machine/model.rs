@@ -36,6 +36,8 @@ pub struct Trigger {
     pub version_at: u64,
     pub first: Receipt,
     pub fingerprint: u64,
+    /// Fingerprint and answer of the newest replacement.
+    pub replacement: Option<(u64, Receipt)>,
     pub skip: u64,
     pub state: State,
     /// Where its row is: lane class and position.
@@ -75,6 +77,9 @@ fn invalid() -> Refusal {
 pub fn plain(reply: Reply) -> Reply {
     match reply {
         Reply::Refused(Refusal::Invalid { .. }) => Reply::Refused(invalid()),
+        Reply::Refused(Refusal::Operation { index, refusal }) if matches!(*refusal, Refusal::Invalid { .. }) => {
+            Reply::Refused(Refusal::Operation { index, refusal: Box::new(invalid()) })
+        }
         reply => reply,
     }
 }
@@ -135,9 +140,11 @@ impl Model {
         self.index += 1;
         self.settle();
         let mut replies = Vec::new();
-        for (place, command) in commands.iter().enumerate() {
+        let mut place = 0;
+        for command in commands {
             let generation = Generation::new(self.index, place);
             let reply = self.command(command, generation).unwrap_or_else(Reply::Refused);
+            place += if let Reply::Transacted { replies, .. } = &reply { replies.len() } else { 1 };
             replies.push(plain(reply));
             self.settle();
         }
@@ -269,17 +276,62 @@ impl Model {
                 let trigger = self.dead(&command.id, command.expected_generation)?;
                 self.end(&command.id, trigger, Outcome::DeadLettered, None).map(Reply::Ended)
             }
+            Kind::Transact(command) => self.transact(command, generation),
             Kind::Business(_) => unreachable!("left to the scripts"),
             Kind::SetNamespace(_) | Kind::Skip(_) => unreachable!("left to pause.rs"),
         }
     }
 
+    /// Tries the operations on a copy, which counts if none is refused.
+    fn transact(&mut self, command: &Transact, generation: Generation) -> Answer {
+        let refused = |index, refusal| Refusal::Operation { index, refusal: Box::new(refusal) };
+        let named = command.operations.iter().map(|operation| match operation.change.clone().unwrap() {
+            Change::Schedule(command) => (command.id.clone(), Kind::Schedule(command)),
+            Change::Cancel(command) => (command.id.clone(), Kind::Cancel(command)),
+            Change::Reschedule(command) => (command.id.clone(), Kind::Reschedule(command)),
+            Change::RunNow(command) => (command.id.clone(), Kind::RunNow(command)),
+        });
+        let (ids, kinds): (Vec<String>, Vec<Kind>) = named.unzip();
+        if ids.is_empty() {
+            return Err(invalid());
+        }
+        if let Some(index) = (0..ids.len()).find(|&index| ids[..index].contains(&ids[index])) {
+            return Err(refused(index, invalid()));
+        }
+        let (mut copy, mut replies) = (self.clone(), Vec::new());
+        for (index, kind) in kinds.iter().enumerate() {
+            let own = Generation::from_number(generation.number() + index as u64);
+            replies.push(copy.command(kind, own).map_err(|refusal| refused(index, refusal))?);
+        }
+        *self = copy;
+        Ok(Reply::Transacted { replies, replayed: false })
+    }
+
+    fn replace(&mut self, command: &Schedule, generation: Generation) -> Answer {
+        let mut trigger = self.unfired(&command.id, 0)?;
+        let due = self.due(command.when)?;
+        trigger.topic = self.topic(&command.topic);
+        trigger.class = Class::first_attempt(command.priority).unwrap();
+        trigger.skip = command.skip_when_later_ms;
+        self.version(&command.id, trigger, due, generation)?;
+        let trigger = self.ids.get_mut(&command.id).unwrap();
+        trigger.replacement = Some((command.fingerprint, trigger.receipt()));
+        Ok(Reply::Existed { receipt: trigger.receipt(), replayed: false, local: None })
+    }
+
     fn schedule(&mut self, command: &Schedule, generation: Generation) -> Answer {
-        if let Some(trigger) = self.get(&command.id) {
-            if trigger.fingerprint != command.fingerprint {
-                return Err(Refusal::AlreadyExists(trigger.receipt()));
-            }
-            return Ok(Reply::Scheduled { receipt: trigger.first.clone(), replayed: true, local: None });
+        if let Some(trigger) = self.get(&command.id).cloned() {
+            let is_first = trigger.fingerprint == command.fingerprint;
+            let again = |receipt| Ok(Reply::Scheduled { receipt, replayed: true, local: None });
+            return match (command.if_exists(), trigger.replacement.clone()) {
+                (IfExists::Keep, _) => {
+                    Ok(Reply::Existed { receipt: trigger.receipt(), replayed: is_first, local: None })
+                }
+                (IfExists::Replace, _) => self.replace(command, generation),
+                (IfExists::Same, _) if is_first => again(trigger.first),
+                (IfExists::Same, Some((fingerprint, receipt))) if fingerprint == command.fingerprint => again(receipt),
+                (IfExists::Same, _) => Err(Refusal::AlreadyExists(trigger.receipt())),
+            };
         }
         let due = self.due(command.when)?;
         let class = Class::first_attempt(command.priority).unwrap();
@@ -301,6 +353,7 @@ impl Model {
                 token: None,
             },
             fingerprint: command.fingerprint,
+            replacement: None,
             skip: command.skip_when_later_ms,
             state: State::Scheduled,
             place: (class, Position { due: ms(due), generation }),

@@ -14,13 +14,14 @@ use scheduler::retention;
 use scheduler::time::{Delay, Timestamp};
 
 use crate::agreement::same_as;
-use crate::harness::{NAMESPACE, Replica, cancel, complete, entry, retry, run, schedule, token};
+use crate::harness::{NAMESPACE, Replica, cancel, complete, entry, retry, run, schedule, token, transact};
 use crate::model::{Model, plain};
 
 /// A command before its numbers are looked up: what is picked depends on what is there by then.
 #[derive(Clone, Debug)]
 enum Op {
-    Schedule { id: u8, topic: u8, class: u32, when: When, fingerprint: u64, skip: bool },
+    Schedule { id: u8, topic: u8, class: u32, when: When, fingerprint: u64, skip: bool, if_exists: IfExists },
+    Transact(Vec<Op>),
     Cancel(u8, bool),
     Reschedule(u8, When),
     RunNow(u8),
@@ -47,14 +48,24 @@ fn when() -> impl Strategy<Value = When> {
     ]
 }
 
+/// What can be part of a Transact.
+fn change() -> impl Strategy<Value = Op> {
+    let id = || 0u8..7;
+    let if_exists = prop_oneof![3 => Just(IfExists::Same), 1 => Just(IfExists::Keep), 2 => Just(IfExists::Replace)];
+    prop_oneof![
+        8 => (id(), 0u8..2, 0u32..3, when(), 1u64..4, any::<bool>(), if_exists).prop_map(|(id, topic, class, when, fingerprint, skip, if_exists)| Op::Schedule { id, topic, class, when, fingerprint, skip, if_exists }),
+        3 => (id(), any::<bool>()).prop_map(|(id, expect)| Op::Cancel(id, expect)),
+        3 => (id(), when()).prop_map(|(id, when)| Op::Reschedule(id, when)),
+        1 => id().prop_map(Op::RunNow),
+    ]
+}
+
 fn op() -> impl Strategy<Value = Op> {
     let id = || 0u8..7;
     let topic = || 0u8..2;
     prop_oneof![
-        8 => (id(), topic(), 0u32..3, when(), 1u64..3, any::<bool>()).prop_map(|(id, topic, class, when, fingerprint, skip)| Op::Schedule { id, topic, class, when, fingerprint, skip }),
-        3 => (id(), any::<bool>()).prop_map(|(id, expect)| Op::Cancel(id, expect)),
-        3 => (id(), when()).prop_map(|(id, when)| Op::Reschedule(id, when)),
-        1 => id().prop_map(Op::RunNow),
+        15 => change(),
+        4 => proptest::collection::vec(change(), 0..4).prop_map(Op::Transact),
         2 => (id(), 1u32..3, any::<bool>()).prop_map(|(id, attempt, stale)| Op::Complete(id, attempt, stale)),
         3 => (id(), 1u32..4).prop_map(|(id, attempt)| Op::Retry(id, attempt)),
         1 => (id(), 1u32..3).prop_map(|(id, attempt)| Op::Fail(id, attempt)),
@@ -109,7 +120,8 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         all[(pick % all.len() as u64) as usize]
     };
     match op {
-        Op::Schedule { id: number, topic, class, when, fingerprint, skip } => Kind::Schedule(Schedule {
+        Op::Schedule { id: number, topic, class, when, fingerprint, skip, if_exists } => Kind::Schedule(Schedule {
+            if_exists: (*if_exists).into(),
             topic: name(*topic),
             priority: *class,
             when: Some(*when),
@@ -117,6 +129,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
             skip_when_later_ms: if *skip { 1_000 } else { 0 },
             ..schedule(&id(number), 0)
         }),
+        Op::Transact(ops) => Kind::Transact(transact(ops.iter().map(|op| resolve(op, model, time)))),
         Op::Cancel(number, expect) => {
             let expected_generation = if *expect { generation(number).number() } else { 0 };
             match cancel(&id(number)) {
@@ -448,6 +461,17 @@ fn wild_command() -> impl Strategy<Value = Kind> {
         (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::RunNow(
             RunNow { namespace, id, expected_generation, request }
         )),
+        (text(), when(), -1i32..4, request()).prop_map(|(id, when, if_exists, request)| Kind::Schedule(Schedule {
+            when,
+            if_exists,
+            request,
+            ..schedule(&id, 0)
+        })),
+        (proptest::collection::vec((text(), when(), -1i32..4), 0..4), request()).prop_map(|(items, request)| {
+            let schedules =
+                items.into_iter().map(|(id, when, if_exists)| Schedule { when, if_exists, ..schedule(&id, 0) });
+            Kind::Transact(Transact { request, ..transact(schedules.map(Kind::Schedule)) })
+        }),
         report.clone().prop_map(|report| Kind::Complete(Complete { report, business: Bytes::new() })),
         (report.clone(), number(), any::<bool>()).prop_map(|(report, retry_after_ms, lease_expired)| Kind::Retry(
             Retry { report, error: "é".repeat(2_000), retry_after_ms, lease_expired }

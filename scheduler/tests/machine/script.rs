@@ -375,6 +375,8 @@ fn show(reply: &Reply) -> String {
             let zone = local.as_ref().map_or("-", |local| &local.zone);
             format!("scheduled {again} zone={zone} {}", show_receipt(receipt))
         }
+        Reply::Existed { receipt, .. } => format!("existed {}", show_receipt(receipt)),
+        Reply::Transacted { replies, .. } => replies.iter().map(show).collect::<Vec<_>>().join("; "),
         Reply::Moved(receipt) => format!("moved {}", show_receipt(receipt)),
         Reply::Ended(receipt) => format!("ended {}", show_receipt(receipt)),
         Reply::Decided(receipt) => format!("decided {}", show_receipt(receipt)),
@@ -407,6 +409,7 @@ fn show_refusal(refusal: &Refusal) -> String {
         }
         Refusal::StaleTopicVersion { given, found } => format!("stale-version given={given} found={found}"),
         Refusal::TooManyTopics { max } => format!("too-many-topics max={max}"),
+        Refusal::Operation { index, refusal } => format!("operation {index} {}", show_refusal(refusal)),
         Refusal::Invalid { field, .. } => format!("invalid {field}"),
         Refusal::Business(body) => format!("business {}", String::from_utf8_lossy(body)),
     }

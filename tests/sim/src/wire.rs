@@ -63,6 +63,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         lease: Some(prost_types::Duration { seconds: (ms / 1_000) as i64, nanos: (ms % 1_000) as i32 * 1_000_000 }),
         partition: 0,
         first,
+        traceparent: record.traceparent,
     }
 }
 
@@ -244,7 +245,8 @@ fn refused(refusal: &Refusal) -> Error {
         Refusal::BeyondHorizon { .. } => (Code::InvalidArgument, Reason::BeyondHorizon),
         Refusal::StaleTopicVersion { .. } => (Code::Aborted, Reason::TopicVersionStale),
         Refusal::TooManyTopics { .. } => (Code::FailedPrecondition, Reason::TooManyTopics),
-        Refusal::Invalid { .. } => (Code::InvalidArgument, Reason::InvalidField),
+        // No caller here sends a Transact.
+        Refusal::Invalid { .. } | Refusal::Operation { .. } => (Code::InvalidArgument, Reason::InvalidField),
         Refusal::Business(_) => (Code::FailedPrecondition, Reason::DomainRefused),
     };
     error(code, reason, refusal.to_string(), None, None)

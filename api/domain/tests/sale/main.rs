@@ -1,5 +1,6 @@
 //! The sale domain in a real partition: the scheduler's machine over rows in memory.
 
+mod debounce;
 mod docs;
 mod golden;
 mod line;

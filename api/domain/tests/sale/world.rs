@@ -99,7 +99,7 @@ impl World {
     }
 
     /// Applies the next entry.
-    fn apply(&mut self, commands: Vec<Proposed>) -> Result<Vec<Replied>, Halt> {
+    pub fn apply(&mut self, commands: Vec<Proposed>) -> Result<Vec<Replied>, Halt> {
         let commands = commands.into_iter().map(|kind| Stored { kind: Some(kind) }).collect();
         let entry = Entry { time: self.now, commands, level: self.level };
         let mut overlay = Overlay::new(&self.store);
@@ -127,6 +127,13 @@ impl World {
 
     /// Triggers of this purpose that are due and not done.
     pub fn due(&mut self, purpose: Purpose) -> Vec<Work> {
+        let mut found = self.all_due();
+        found.retain(|work| triggers::parse(&work.id).expect("a trigger of an order").purpose == purpose);
+        found
+    }
+
+    /// Triggers that are due and not done.
+    pub fn all_due(&mut self) -> Vec<Work> {
         self.apply(Vec::new()).expect("time passes");
         let mut found = Vec::new();
         for topic in read::topics(&self.store).expect("read") {
@@ -142,7 +149,6 @@ impl World {
                 }));
             }
         }
-        found.retain(|work| triggers::parse(&work.id).expect("a trigger of an order").purpose == purpose);
         found
     }
 

@@ -26,6 +26,11 @@ use crate::validate::Violations;
 pub(crate) trait Lead<R: Request> {
     /// Answers it.
     fn lead(&self, at: At<'_>, message: R) -> impl Future<Output = Result<R::Response, Error>> + Send;
+
+    /// Whether it has a field that a leader of the first release would ignore, and so do something else.
+    fn needs_upgrade(_message: &R) -> bool {
+        false
+    }
 }
 
 /// Answers a call that has no partition of its own: from this node's replicas, or by asking others.
@@ -158,6 +163,9 @@ impl Services {
             Place::Settings => self.node.partition(0)?,
             Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
         };
+        if <Services as Lead<R>>::needs_upgrade(&message) && self.node.levels().has_first_release() {
+            return Err(Error::UpgradeUnfinished { partition: partition.number() });
+        }
         match self.elsewhere(partition, &message, call).await? {
             Some(answer) => Ok(answer),
             None => self.lead(At { partition, namespace: &namespace, call }, message).await,

@@ -43,6 +43,7 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         lease: Some(delay(lease)),
         partition,
         first,
+        traceparent: record.traceparent,
     }
 }
 

@@ -1,7 +1,9 @@
 //! Requests become commands here, checked field by field.
 
+use std::mem::take;
+
 use proto::v1;
-use scheduler::command::{self, TopicSettings, When};
+use scheduler::command::{self, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
 
 use super::scalars::{Range, delay_of, moment_of};
@@ -30,8 +32,12 @@ pub struct Scheduled {
 /// # Errors
 ///
 /// [`Error::Invalid`] with everything that is wrong.
-pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<Scheduled, Error> {
+pub fn schedule(mut request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<Scheduled, Error> {
     let mut v = Violations::under(prefix);
+    // These are no content, so they are taken out before the request is hashed.
+    let if_exists = if_exists_of(&mut v, take(&mut request.if_exists));
+    let request_id = v.request_id("request_id", &take(&mut request.request_id));
+    let traceparent = v.traceparent(&take(&mut request.traceparent));
     let sent = Sent::of(&request);
     let namespace = v.namespace("namespace", request.namespace);
     v.not_reserved_namespace("namespace", &namespace);
@@ -63,6 +69,9 @@ pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Re
         skip_when_later_ms,
         fingerprint: sent.fingerprint(),
         local,
+        if_exists: if_exists.into(),
+        request: if if_exists == IfExists::Replace { request_id } else { Default::default() },
+        traceparent,
     };
     v.finish(Scheduled { command, sent })
 }
@@ -273,6 +282,18 @@ pub fn when_of(
                 (None, None)
             }
         },
+    }
+}
+
+fn if_exists_of(v: &mut Violations, given: i32) -> IfExists {
+    match v1::IfExists::try_from(given) {
+        Ok(v1::IfExists::Same | v1::IfExists::Unspecified) => IfExists::Same,
+        Ok(v1::IfExists::Keep) => IfExists::Keep,
+        Ok(v1::IfExists::Replace) => IfExists::Replace,
+        Err(_) => {
+            v.push("if_exists", format!("expected a number of IfExists, got {given}"));
+            IfExists::Same
+        }
     }
 }
 

@@ -42,6 +42,7 @@ pub fn trigger(partition: u32, view: TriggerView) -> v1::Trigger {
         receipt: fired.then(|| receipt(partition, &view.receipt)),
         last_error: view.last_error,
         retry_at: view.retry_at.map(moment),
+        traceparent: content.traceparent,
     }
 }
 

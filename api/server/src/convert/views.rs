@@ -4,9 +4,10 @@ use proto::admin::v1 as admin;
 use proto::v1;
 use scheduler::command;
 use scheduler::dispatcher::{Late, LateCause};
-use scheduler::reply::{Outcome, Receipt};
+use scheduler::reply::{Outcome, Receipt, Reply};
 
 use super::scalars::{delay, moment, token};
+use crate::error::Error;
 
 /// A receipt.
 pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
@@ -60,23 +61,31 @@ pub fn local_time(local: command::LocalTime) -> v1::LocalTime {
 }
 
 /// The answer to a Schedule that was not refused.
+///
+/// # Errors
+///
+/// The reply is that of another command.
 pub fn schedule_response(
     partition: u32,
     namespace: String,
     id: String,
-    found: &Receipt,
-    replayed: bool,
-    local: Option<command::LocalTime>,
-) -> v1::ScheduleResponse {
-    v1::ScheduleResponse {
+    reply: Reply,
+) -> Result<v1::ScheduleResponse, Error> {
+    let (found, replayed, local, existed) = match reply {
+        Reply::Scheduled { receipt, replayed, local } => (receipt, replayed, local, false),
+        Reply::Existed { receipt, replayed, local } => (receipt, replayed, local, true),
+        other => return Err(Error::Internal(format!("Schedule was answered with {other:?}"))),
+    };
+    Ok(v1::ScheduleResponse {
         namespace,
         id,
         due: Some(moment(found.due)),
         generation: found.generation.number(),
-        receipt: Some(receipt(partition, found)),
+        receipt: Some(receipt(partition, &found)),
         replayed,
         local_time: local.map(local_time),
-    }
+        existed,
+    })
 }
 
 fn outcome(outcome: Outcome) -> v1::Outcome {

@@ -42,6 +42,9 @@ fn schedule(id: &str, when: Option<v1::When>) -> v1::ScheduleRequest {
         priority: 2,
         retry: Some(retry()),
         late: Some(v1::LatePolicy { skip_when_later_than: seconds(60) }),
+        if_exists: v1::IfExists::Replace.into(),
+        request_id: "r-1".into(),
+        traceparent: format!("00-{:032x}-{:016x}-01", 1, 2),
     }
 }
 

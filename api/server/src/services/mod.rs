@@ -5,6 +5,7 @@ mod advance;
 pub mod cluster;
 mod complete;
 pub mod dead_letters;
+mod debounce;
 pub mod executor;
 mod extend;
 pub mod forecast;
@@ -15,6 +16,7 @@ pub mod poll;
 mod relay;
 pub mod scheduler;
 pub mod topics;
+mod transact;
 pub mod watch;
 
 use std::sync::Arc;
@@ -28,6 +30,7 @@ use crate::forward;
 use crate::keys::Caller;
 use crate::node::Node;
 use crate::sale;
+use crate::trace::{self, TraceParent};
 
 /// Every service of a node; cheap to clone.
 #[derive(Clone)]
@@ -97,22 +100,24 @@ pub(crate) struct Call {
     key_id: &'static str,
     given: Duration,
     until: Instant,
+    trace: Option<TraceParent>,
 }
 
 impl Call {
     fn new(metadata: &MetadataMap, cap: Duration) -> Call {
         let given = forward::time_left(metadata, cap);
-        Call { forwarded: forward::is_forwarded(metadata), key_id: "", given, until: Instant::now() + given }
+        let trace = TraceParent::of(metadata.as_ref());
+        Call { forwarded: forward::is_forwarded(metadata), trace, ..Call::within(given) }
     }
 
     /// One that came to this node first, to be answered within `given`.
     pub(crate) fn within(given: Duration) -> Call {
-        Call { forwarded: false, key_id: "", given, until: Instant::now() + given }
+        Call { forwarded: false, key_id: "", given, until: Instant::now() + given, trace: None }
     }
 
     /// Of a stream: each item has the time of a unary call.
     pub(crate) fn of_item(metadata: &MetadataMap, cap: Duration) -> Call {
-        Call { forwarded: forward::is_forwarded(metadata), key_id: "", given: cap, until: Instant::now() + cap }
+        Call { forwarded: forward::is_forwarded(metadata), ..Call::within(cap) }
     }
 
     /// Whether it says that another node passed it on.
@@ -128,6 +133,18 @@ impl Call {
     /// The id of the API key that made the call, also after forwarding. Empty without a key.
     pub(crate) fn key_id(&self) -> &'static str {
         self.key_id
+    }
+
+    /// The same call, with the trace context of its headers.
+    pub(crate) fn traced(self, trace: Option<TraceParent>) -> Call {
+        Call { trace, ..self }
+    }
+
+    /// Fills the field `traceparent` of a request from the header of the call, unless the field is set.
+    pub(crate) fn fill_traceparent(&self, field: &mut String) {
+        if let Some(trace) = self.trace.filter(|_| field.is_empty()) {
+            *field = trace.to_string();
+        }
     }
 
     /// The same call, its time beginning now.
@@ -153,6 +170,9 @@ impl Call {
         let mut request = forward::forwarded(message, self.left());
         if !self.key_id().is_empty() {
             request.metadata_mut().insert(forward::KEY_ID, MetadataValue::from_static(self.key_id()));
+        }
+        if let Some(trace) = self.trace.and_then(|trace| trace.to_string().parse().ok()) {
+            request.metadata_mut().insert(trace::HEADER, trace);
         }
         request
     }

@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::scheduler_service_server::SchedulerService;
-use scheduler::command::Kind;
+use scheduler::command::{IfExists, Kind};
 use scheduler::read;
 use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::upgrade::LEVEL_CORRECTED;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -74,6 +75,9 @@ impl Services {
         prefix: &str,
     ) -> Result<Scheduling, Error> {
         let convert::Scheduled { command, sent } = convert::schedule(message, self.node.zones(), prefix)?;
+        if command.if_exists() != IfExists::Same && partition.writes_at() < LEVEL_CORRECTED {
+            return Err(Error::UpgradeUnfinished { partition: partition.number() });
+        }
         let (namespace, id) = (command.namespace.clone(), command.id.clone());
         let awaited = partition.proposer().propose(Kind::Schedule(command))?;
         Ok(Scheduling { partition: partition.clone(), sent, namespace, id, awaited })
@@ -92,7 +96,8 @@ impl Services {
         let mut here = Vec::with_capacity(message.items.len());
         let mut elsewhere: BTreeMap<String, Vec<(usize, v1::ScheduleRequest)>> = BTreeMap::new();
         for (place, item) in message.items.into_iter().enumerate() {
-            let item = with_id(item);
+            let mut item = with_id(item);
+            call.fill_traceparent(&mut item.traceparent);
             let namespace = if item.namespace.is_empty() { "default" } else { &item.namespace };
             let partition = self.node.partition_of(namespace, &item.id);
             if partition.proposer().is_leading() {
@@ -101,6 +106,8 @@ impl Services {
                     Ok(scheduling) => here.push((place, scheduling)),
                     Err(error) => results[place] = Some(Err(error)),
                 }
+            } else if has_condition(&item) && self.node.levels().has_first_release() {
+                results[place] = Some(Err(Error::UpgradeUnfinished { partition: partition.number() }));
             } else {
                 let error = partition.not_leader();
                 match call.pass_on_to(&error) {
@@ -256,8 +263,13 @@ impl Services {
 }
 
 impl Lead<v1::ScheduleRequest> for Services {
-    async fn lead(&self, at: At<'_>, message: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Error> {
+    async fn lead(&self, at: At<'_>, mut message: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Error> {
+        at.call.fill_traceparent(&mut message.traceparent);
         self.begin_schedule(at.partition, message, "")?.finish().await
+    }
+
+    fn needs_upgrade(message: &v1::ScheduleRequest) -> bool {
+        has_condition(message)
     }
 }
 
@@ -342,18 +354,12 @@ impl Scheduling {
         {
             answer = Ok(first);
         }
-        match answer? {
-            Reply::Scheduled { receipt, replayed, local } => Ok(convert::schedule_response(
-                self.partition.number(),
-                self.namespace,
-                self.id,
-                &receipt,
-                replayed,
-                local,
-            )),
-            other => Err(unexpected("Schedule", other)),
-        }
+        convert::schedule_response(self.partition.number(), self.namespace, self.id, answer?)
     }
+}
+
+fn has_condition(message: &v1::ScheduleRequest) -> bool {
+    matches!(message.if_exists(), v1::IfExists::Keep | v1::IfExists::Replace)
 }
 
 fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {

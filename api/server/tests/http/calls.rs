@@ -61,6 +61,7 @@ async fn what_is_scheduled_over_http_is_the_same_request_over_grpc() {
             jitter_percent: 10,
         }),
         late: Some(v1::LatePolicy { skip_when_later_than: length(3_600, 0) }),
+        ..Default::default()
     };
     let again = one.scheduler().schedule(request).await.expect("the same request").into_inner();
     assert!(again.replayed);

@@ -2,6 +2,7 @@
 
 mod browser;
 mod calls;
+mod conditions;
 mod document;
 mod gifts;
 mod inputs;

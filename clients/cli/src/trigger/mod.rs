@@ -1,9 +1,11 @@
 //! `bosingak trigger`: the pieces of work themselves.
 
 mod batch;
+mod debounce;
 mod explain;
 pub mod list;
 mod schedule;
+mod transact;
 mod watch;
 
 use clap::Subcommand;
@@ -23,6 +25,10 @@ pub use batch::Results;
 pub enum Verb {
     /// Schedules one trigger, or many from a file.
     Schedule(Box<schedule::Options>),
+    /// Merges calls with the same id into one trigger, which fires when they have stopped.
+    Debounce(Box<debounce::Options>),
+    /// Changes up to 32 triggers with the same tag: all or none.
+    Transact(transact::Options),
     /// Shows one trigger.
     #[command(visible_alias = "describe")]
     Get {
@@ -63,6 +69,8 @@ pub enum Verb {
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::Schedule(options) => schedule::run(context, *options).await,
+        Verb::Debounce(options) => debounce::run(context, *options).await,
+        Verb::Transact(options) => transact::run(context, options).await,
         Verb::Get { id } => get(context, id).await,
         Verb::Explain { id } => explain::run(context, id).await,
         Verb::List(options) => list::run(context, options).await,
@@ -154,6 +162,7 @@ fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
         ("LAST ERROR", clean(&trigger.last_error)),
         ("RETRY AT", moment::both(trigger.retry_at)),
         ("CREATED", moment::show(trigger.created)),
+        ("TRACEPARENT", clean(&trigger.traceparent)),
         ("PAYLOAD", payload(&trigger.payload)),
     ];
     if let Some(receipt) = &trigger.receipt {

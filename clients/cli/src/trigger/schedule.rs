@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::new_id;
-use proto::v1::{LatePolicy, Priority, RetryPolicy, ScheduleRequest, ScheduleResponse, When, when};
-use serde_json::Value;
+use proto::v1::{
+    IfExists, LatePolicy, Outcome, Priority, Receipt, RetryPolicy, ScheduleRequest, ScheduleResponse, When, when,
+};
+use serde_json::{Map, Value};
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -32,6 +34,25 @@ pub struct Options {
     id: Option<String>,
     #[command(flatten)]
     when: WhenOptions,
+    #[command(flatten)]
+    content: Content,
+    /// What happens when a trigger has the id already. With --batch: for lines that do not say it.
+    #[arg(long, value_enum, value_name = "RULE")]
+    if_exists: Option<Rule>,
+    /// With --if-exists replace: the same command again gets the first answer, and undoes no later replacement.
+    #[arg(long, value_name = "TEXT", requires = "if_exists")]
+    request_id: Option<String>,
+    /// Many at once: a file with a request in JSON on each line; - is standard input. Beside the fields of the
+    /// protocol, a line may have `at` and `in` as on the command line and `payloadText`.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "id", "what", "when", "labels", "shard_key",
+        "priority", "max_attempts", "initial_backoff", "max_backoff", "skip_when_later_than", "local_policy",
+        "traceparent", "request_id"])]
+    batch: Option<PathBuf>,
+}
+
+/// What a trigger has beside its topic, id and due time.
+#[derive(clap::Args)]
+pub(super) struct Content {
     /// What the executor gets, as text.
     #[arg(long, value_name = "TEXT", group = "what")]
     payload: Option<String>,
@@ -59,11 +80,20 @@ pub struct Options {
     /// Dead-letter it instead when it would be later than this.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     skip_when_later_than: Option<Duration>,
-    /// Many at once: a file with a request in JSON on each line; - is standard input. Beside the fields of the
-    /// protocol, a line may have `at` and `in` as on the command line and `payloadText`.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "id", "what", "when", "labels", "shard_key",
-        "priority", "max_attempts", "initial_backoff", "max_backoff", "skip_when_later_than", "local_policy"])]
-    batch: Option<PathBuf>,
+    /// W3C trace context, which the executor gets with every attempt.
+    #[arg(long, value_name = "TEXT")]
+    traceparent: Option<String>,
+}
+
+/// What happens when a trigger has the id already.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Rule {
+    /// The default: the same content changes nothing, other content is refused.
+    Same,
+    /// Leave that trigger as it is.
+    Keep,
+    /// Replace it, unless it has fired or ended.
+    Replace,
 }
 
 /// Class within a topic.
@@ -78,21 +108,35 @@ pub enum Class {
 }
 
 pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+    let if_exists = match options.if_exists {
+        None => IfExists::Unspecified,
+        Some(Rule::Same) => IfExists::Same,
+        Some(Rule::Keep) => IfExists::Keep,
+        Some(Rule::Replace) => IfExists::Replace,
+    };
     if let Some(file) = &options.batch {
-        return batch(context, file).await;
+        return batch(context, file, if_exists).await;
     }
-    let request = options.request()?;
+    let request = ScheduleRequest {
+        topic: options.topic.unwrap_or_default(),
+        id: options.id.unwrap_or_else(new_id),
+        when: Some(options.when.required()?),
+        if_exists: if_exists.into(),
+        request_id: options.request_id.unwrap_or_default(),
+        ..options.content.request()?
+    };
     let answer = context.client.schedule_request(request).await?;
     if context.out.is_json() {
         context.out.message(&answer)?;
     } else {
-        context.out.line(&sentence(&answer))?;
+        context.out.line(&sentence(&answer, if_exists))?;
     }
     Ok(0)
 }
 
-impl Options {
-    fn request(self) -> Result<ScheduleRequest, Failure> {
+impl Content {
+    /// A request with this content and nothing else.
+    pub fn request(self) -> Result<ScheduleRequest, Failure> {
         let payload = match (self.payload, &self.payload_file) {
             (Some(text), _) => Bytes::from(text),
             (None, Some(file)) => read(file, "--payload-file")?,
@@ -112,9 +156,7 @@ impl Options {
             Some(Class::Low) => Priority::Low,
         };
         Ok(ScheduleRequest {
-            topic: self.topic.unwrap_or_default(),
-            id: self.id.unwrap_or_else(new_id),
-            when: Some(self.when.required()?),
+            traceparent: self.traceparent.unwrap_or_default(),
             shard_key: self.shard_key.unwrap_or_default(),
             payload,
             labels: self.labels.into_iter().collect(),
@@ -128,12 +170,23 @@ impl Options {
     }
 }
 
-fn sentence(answer: &ScheduleResponse) -> String {
-    let again = if answer.replayed { " (scheduled before)" } else { "" };
+/// The answer for people.
+pub(super) fn sentence(answer: &ScheduleResponse, if_exists: IfExists) -> String {
+    let outcome = answer.receipt.as_ref().map_or(Outcome::Scheduled, Receipt::outcome);
+    let again = match (answer.existed, if_exists) {
+        (true, IfExists::Keep) if outcome != Outcome::Scheduled => {
+            let state = outcome.as_str_name().trim_start_matches("OUTCOME_");
+            return format!("{} is {state}, generation {} (kept)", clean(&answer.id), answer.generation);
+        }
+        (true, IfExists::Keep) => " (kept)",
+        _ if answer.replayed => " (scheduled before)",
+        (true, _) => " (replaced)",
+        (false, _) => "",
+    };
     format!("{} is due {}, generation {}{again}", clean(&answer.id), moment::both(answer.due), answer.generation)
 }
 
-async fn batch(context: &mut Context, file: &Path) -> Result<u8, Failure> {
+async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Result<u8, Failure> {
     let text = read(file, "--batch")?;
     let text = input::file::decode(&text)
         .map_err(|error| Failure::usage("--batch", error.to_string(), "one request in JSON on each line"))?;
@@ -144,6 +197,9 @@ async fn batch(context: &mut Context, file: &Path) -> Result<u8, Failure> {
             let message = format!("line {}: {}", number + 1, failure.message());
             Failure::usage("--batch", message, r#"{"topic":"orders","id":"order-1","in":"5m","payloadText":"hi"}"#)
         })?);
+    }
+    for item in items.iter_mut().filter(|item| item.if_exists() == IfExists::Unspecified) {
+        item.set_if_exists(if_exists);
     }
     let mut results = Results::new();
     for chunk in items.chunks(BATCH) {
@@ -157,7 +213,7 @@ async fn batch(context: &mut Context, file: &Path) -> Result<u8, Failure> {
         };
         for (item, answer) in chunk.iter().zip(answers) {
             match answer {
-                Ok(answer) => results.done(&answer.id, json::value(&answer)?, sentence(&answer)),
+                Ok(answer) => results.done(&answer.id, json::value(&answer)?, sentence(&answer, item.if_exists())),
                 Err(error) => results.failed(&item.id, error),
             }
         }
@@ -166,31 +222,36 @@ async fn batch(context: &mut Context, file: &Path) -> Result<u8, Failure> {
     results.print(&mut context.out)
 }
 
+/// Takes `at` or `in` out of a request in JSON, which say the due time as the command line does.
+pub(super) fn take_when(object: &mut Map<String, Value>) -> Result<Option<When>, Failure> {
+    let when = match (take_text(object, "at")?, take_text(object, "in")?) {
+        (Some(_), Some(_)) => return Err(Failure::error("at and in exclude each other")),
+        (Some(at), None) => words::at(&at)?,
+        (None, Some(after)) => when::When::After(duration::proto(duration::parse(&after).map_err(Failure::error)?)),
+        (None, None) => return Ok(None),
+    };
+    Ok(Some(When { when: Some(when) }))
+}
+
+fn take_text(object: &mut Map<String, Value>, key: &str) -> Result<Option<String>, Failure> {
+    match object.remove(key) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text)),
+        Some(other) => Err(Failure::error(format!("{key}: {other} is not text"))),
+    }
+}
+
 /// One line of a batch.
 fn item(line: &str) -> Result<ScheduleRequest, Failure> {
     let wrong = |message: String| Failure::error(message);
     let mut object = protojson::object(line).map_err(|error| wrong(error.to_string()))?;
-    let mut text = |key: &str| match object.remove(key) {
-        None | Some(Value::Null) => Ok(None),
-        Some(Value::String(text)) => Ok(Some(text)),
-        Some(other) => Err(wrong(format!("{key}: {other} is not text"))),
-    };
-    let (at, after, payload) = (text("at")?, text("in")?, text("payloadText")?);
+    let (when, payload) = (take_when(&mut object)?, take_text(&mut object, "payloadText")?);
     let mut request: ScheduleRequest = json::message(Value::Object(object)).map_err(wrong)?;
     if let Some(payload) = payload {
         request.payload = payload.into();
     }
-    let when = match (at, after) {
-        (Some(_), Some(_)) => return Err(wrong("at and in exclude each other".to_owned())),
-        (Some(at), None) => Some(words::at(&at)?),
-        (None, Some(after)) => {
-            let after = duration::parse(&after).map_err(wrong)?;
-            Some(when::When::After(duration::proto(after)))
-        }
-        (None, None) => None,
-    };
     if when.is_some() {
-        request.when = Some(When { when });
+        request.when = when;
     }
     if request.when.is_none() {
         return Err(wrong("does not say when it is due: at, in or when".to_owned()));

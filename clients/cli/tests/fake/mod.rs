@@ -168,6 +168,7 @@ impl SchedulerService for Fake {
     async fn schedule(&self, request: Request<ScheduleRequest>) -> Answer<ScheduleResponse> {
         let request = request.into_inner();
         refused(&request.id)?;
+        let existed = request.replaces();
         let local_time = match request.when.and_then(|when| when.when) {
             Some(when::When::Local(local)) => Some(local),
             _ => None,
@@ -179,8 +180,28 @@ impl SchedulerService for Fake {
             generation: 81_920,
             receipt: receipt(Outcome::Scheduled),
             local_time,
+            existed,
             ..ScheduleResponse::default()
         })
+    }
+
+    async fn debounce(&self, request: Request<DebounceRequest>) -> Answer<DebounceResponse> {
+        let trigger_id = format!("bosingak.debounce.{{{}}}.81920", request.into_inner().id);
+        ok(DebounceResponse { trigger_id, due: moment(1_802_530_800), calls: 1, ..DebounceResponse::default() })
+    }
+
+    async fn transact(&self, request: Request<TransactRequest>) -> Answer<TransactResponse> {
+        let mut results = Vec::new();
+        for given in request.into_inner().operations {
+            let result = match given.operation {
+                Some(operation::Operation::Schedule(item)) if item.when.is_some() => {
+                    operation_result::Result::Schedule(self.schedule(Request::new(item)).await?.into_inner())
+                }
+                _ => operation_result::Result::Cancel(CancelResponse { receipt: receipt(Outcome::Cancelled) }),
+            };
+            results.push(OperationResult { result: Some(result) });
+        }
+        ok(TransactResponse { results, replayed: false })
     }
 
     async fn batch_schedule(&self, request: Request<BatchScheduleRequest>) -> Answer<BatchScheduleResponse> {

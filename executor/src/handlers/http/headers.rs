@@ -40,7 +40,9 @@ pub(super) fn of(delivery: &Delivery, own: &HeaderMap) -> Result<HeaderMap, Stri
         let kind = if is_json(delivery.payload()) { "application/json" } else { "application/octet-stream" };
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     }
-    for (name, value) in facts(delivery) {
+    // Not as `traceparent`: receivers would continue a trace that may be months old.
+    let trace = delivery.traceparent().map(|trace| ("bosingak-traceparent", trace.to_owned()));
+    for (name, value) in facts(delivery).into_iter().chain(trace) {
         // Ids are printable ASCII by the protocol; a server that sends others gets no header for them.
         if let Ok(value) = value.parse() {
             headers.insert(HeaderName::from_static(name), value);
@@ -115,6 +117,15 @@ mod tests {
         let (name, value) = own(" Authorization", " Bearer hush ").expect("a header");
         assert_eq!((name.as_str(), value.as_bytes()), ("authorization", &b"Bearer hush"[..]));
         assert!(!format!("{value:?}").contains("hush"));
+    }
+
+    #[test]
+    fn trace_context_is_sent_when_there_is_one() {
+        for (given, sent) in [("", None), ("00-1-2-01", Some(HeaderValue::from_static("00-1-2-01")))] {
+            let delivery =
+                Delivery::from_proto(proto::v1::Delivery { traceparent: given.into(), ..Default::default() });
+            assert_eq!(of(&delivery, &HeaderMap::new()).expect("headers").remove("bosingak-traceparent"), sent);
+        }
     }
 
     /// Red when a header is sent that the page for receivers does not name.

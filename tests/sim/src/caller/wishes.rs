@@ -138,8 +138,7 @@ impl Caller {
             priority: self.rng.below(3) as u32,
             retry: None,
             skip_when_later_ms: if self.rng.chance(30_000) { self.rng.between(1_000, 3_000) } else { 0 },
-            fingerprint: 0,
-            local: None,
+            ..Schedule::default()
         }
     }
 

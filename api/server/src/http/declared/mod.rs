@@ -25,6 +25,7 @@ use super::{Api, LineToken, Problem};
 use crate::calls::{SERVED, Served};
 use crate::error::Error;
 use crate::keys::Caller;
+use crate::trace::TraceParent;
 
 /// Names in a path, and what they are.
 type Names = BTreeMap<String, String>;
@@ -36,6 +37,7 @@ struct Head {
     deadline: Deadline,
     token: LineToken,
     if_none_match: Option<HeaderValue>,
+    trace: Option<TraceParent>,
 }
 
 impl FromRequestParts<Api> for Head {
@@ -48,6 +50,7 @@ impl FromRequestParts<Api> for Head {
             deadline: Deadline::from_request_parts(parts, state).await?,
             token: LineToken::of(&parts.headers, &parts.uri),
             if_none_match: parts.headers.get(header::IF_NONE_MATCH).cloned(),
+            trace: TraceParent::of(&parts.headers),
         })
     }
 }
@@ -133,11 +136,14 @@ async fn answer(
         request.set_field_by_name("token", Field::String(token));
     }
     let id = identified(served, &mut request, key)?;
-    let handle = async |message, call| served.answer(&api.services, &head.caller, head.address, message, call).await;
+    let handle = async |message, call: crate::services::Call| {
+        served.answer(&api.services, &head.caller, head.address, message, call.traced(head.trace)).await
+    };
     let answer = api.call(call.name, head.deadline, request.encode_to_vec().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_fields(|field| as_said(call, field)))?;
     let answer = DynamicMessage::decode(protojson::describe(call.response)?, answer).map_err(unreadable)?;
-    let replayed = answer.get_field_by_name("replayed").and_then(|field| field.as_bool()).unwrap_or_default();
+    let is = |name: &str| answer.get_field_by_name(name).and_then(|field| field.as_bool()).unwrap_or_default();
+    let (replayed, existed) = (is("replayed"), is("existed"));
     let etag = answer.get_field_by_name("etag").and_then(|field| Some(format!("\"{}\"", field.as_str()?)));
     // Also within a list, or marked as weak by a proxy that compresses.
     let is_known = etag
@@ -163,7 +169,7 @@ async fn answer(
         response.headers_mut().insert(REPLAYED, HeaderValue::from_static("true"));
     } else if call.creates == "*" {
         *response.status_mut() = StatusCode::CREATED;
-    } else if !call.creates.is_empty() {
+    } else if !call.creates.is_empty() && !existed {
         let id = if id.is_empty() { made.unwrap_or_default() } else { id };
         *response.status_mut() = StatusCode::CREATED;
         let place = fields_in_path(call.route).fold(call.route.to_owned(), |place, field| {
@@ -258,13 +264,16 @@ fn unwrapped(call: &Call, mut body: Map<String, Value>) -> Map<String, Value> {
 
 /// Puts the header Idempotency-Key where it belongs, and says the id of what is created; empty: nothing is.
 fn identified(served: &Served, request: &mut DynamicMessage, key: IdempotencyKey) -> Result<String, Problem> {
-    let field = if served.call.creates.is_empty() { "request_id" } else { served.call.creates };
+    // The id of a trigger that is replaced is the same in many requests.
+    let if_exists = request.get_field_by_name("if_exists").and_then(|field| field.as_enum_number());
+    let creates = if if_exists == Some(proto::v1::IfExists::Replace.into()) { "" } else { served.call.creates };
+    let field = if creates.is_empty() { "request_id" } else { creates };
     let Some(given) = request.get_field_by_name(field).and_then(|field| field.as_str().map(str::to_owned)) else {
         return Ok(String::new());
     };
     let id = key.or_id(given)?;
     request.set_field_by_name(field, Field::String(id.clone()));
-    Ok(if served.call.creates.is_empty() { String::new() } else { id })
+    Ok(if creates.is_empty() { String::new() } else { id })
 }
 
 /// What a field that is wrong is called over HTTP.

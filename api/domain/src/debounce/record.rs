@@ -1,0 +1,86 @@
+//! Commands, answers and the row of debounced calls. All are stored: fields keep their numbers and meanings.
+
+use bytes::Bytes;
+use scheduler::command::Schedule;
+use scheduler::record::StoredReceipt;
+
+/// A command about the calls with one id.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Command {
+    /// 1..64 characters of `[A-Za-z0-9._-]`.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// `None` after decoding means a kind this build does not know.
+    #[prost(oneof = "Kind", tags = "2, 3")]
+    pub kind: Option<Kind>,
+}
+
+/// The kinds of command.
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub enum Kind {
+    /// A caller calls.
+    #[prost(message, boxed, tag = "2")]
+    Call(Box<Call>),
+    /// The timer of the row has fired.
+    #[prost(message, tag = "3")]
+    Remove(()),
+}
+
+/// One call.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Call {
+    /// The content of the trigger. Apply sets its namespace, id and due time.
+    #[prost(message, required, tag = "1")]
+    pub trigger: Schedule,
+    /// How long no further call must come.
+    #[prost(uint64, tag = "2")]
+    pub quiet_ms: u64,
+    /// How long a round lasts at most, if this call starts one.
+    #[prost(uint64, tag = "3")]
+    pub max_wait_ms: u64,
+    /// 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+}
+
+/// A round as a call left it. It is the answer to that call.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Round {
+    /// Of the command that started it; the id of its trigger ends in it.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// When it ends at the latest, in milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub deadline: u64,
+    /// Calls so far.
+    #[prost(uint32, tag = "3")]
+    pub calls: u32,
+    /// Of the newest version of its trigger.
+    #[prost(message, required, tag = "4")]
+    pub receipt: StoredReceipt,
+}
+
+/// The row of an id.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Debounce {
+    /// The newest round.
+    #[prost(message, required, tag = "1")]
+    pub round: Round,
+    /// When the timer that removes the row is due, in milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub timer_due: u64,
+    /// The last calls that had a request id, the newest last.
+    #[prost(message, repeated, tag = "3")]
+    pub requests: Vec<Remembered>,
+}
+
+/// A call and its answer.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Remembered {
+    /// The request id.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub request: Bytes,
+    /// The answer.
+    #[prost(message, required, tag = "2")]
+    pub round: Round,
+}

@@ -1,0 +1,117 @@
+//! Debounced calls, in the same partition as the tests of sales. Times are counted from `OPENS`.
+
+use bytes::Bytes;
+use domain::debounce::{self, Call, Command, Debounce, Debounces, Kind, Remembered, Round};
+use domain::{Answered, Own, keys, stored, triggers};
+use golden::Golden;
+use prost::Message;
+use scheduler::command::{Cancel, Kind as Proposed, Pause, Schedule, SetNamespace};
+use scheduler::read;
+use scheduler::record::StoredReceipt;
+use scheduler::reply::Outcome;
+
+use crate::world::{OPENS, SHOP, World};
+
+/// Quiet for 10 s, 60 s at most.
+fn command(payload: &str, request: Bytes) -> Own {
+    let trigger = Schedule { topic: "index".into(), payload: payload.to_owned().into(), ..Schedule::default() };
+    let call = Call { trigger, quiet_ms: 10_000, max_wait_ms: 60_000, request };
+    Own::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Call(Box::new(call))) })
+}
+
+fn ask(world: &mut World, at_ms: u64, own: Own) -> Answered<Round> {
+    world.now = OPENS + at_ms;
+    world.command(domain::Kind::Own(own)).expect("taken").own::<Debounces>().expect("an answer")
+}
+
+fn call(world: &mut World, at_ms: u64, payload: &str) -> Round {
+    ask(world, at_ms, command(payload, Bytes::new())).answer
+}
+
+/// Does all that is due at this time, and returns the payloads of the callers' triggers.
+fn run(world: &mut World, at_ms: u64) -> Vec<Bytes> {
+    world.now = OPENS + at_ms;
+    let mut payloads = Vec::new();
+    for work in world.all_due() {
+        if work.topic == triggers::INTERNAL {
+            world.done(&work, domain::Command::decode(work.payload.clone()).expect("a command").kind);
+        } else {
+            world.done(&work, None);
+            payloads.push(work.payload);
+        }
+    }
+    payloads
+}
+
+fn has_row(world: &World) -> bool {
+    stored::read::<Debounce>(&world.store, "debounce", &keys::debounce(SHOP, "doc-42")).expect("read").is_some()
+}
+
+#[test]
+fn it_fires_when_calls_stop_with_the_newest_payload() {
+    let mut world = World::default();
+    let rounds = [(0, "a"), (5_000, "b"), (12_000, "c")].map(|(at, payload)| call(&mut world, at, payload));
+    assert_eq!((rounds[2].number, rounds[2].calls), (rounds[0].number, 3));
+    assert!(run(&mut world, 21_999).is_empty());
+    // In the millisecond in which it fires, a call is too late for it and is not lost.
+    assert_eq!(call(&mut world, 22_000, "d").calls, 1);
+    assert_eq!(run(&mut world, 22_000), ["c"]);
+    assert_eq!(run(&mut world, 32_000), ["d"]);
+}
+
+#[test]
+fn calls_that_never_stop_fire_at_max_wait() {
+    let mut world = World::default();
+    let rounds: Vec<Round> = (0..12).map(|count| call(&mut world, count * 5_000, &count.to_string())).collect();
+    assert!(run(&mut world, 59_999).is_empty());
+    assert_eq!(run(&mut world, 60_000), ["11"]);
+    let next = call(&mut world, 60_001, "next");
+    assert_ne!(next.number, rounds[11].number);
+    assert_eq!((next.calls, next.deadline), (1, OPENS + 120_001));
+    // The timer of the first round leaves the row of the second, and removes it later.
+    assert_eq!(run(&mut world, 120_000), ["next"]);
+    assert!(has_row(&world));
+    run(&mut world, 180_001);
+    assert!(!has_row(&world));
+}
+
+#[test]
+fn a_repeat_undoes_no_newer_call_and_starts_no_round() {
+    let mut world = World::default();
+    let repeated = command("first", Bytes::from_static(&[1; 16]));
+    let first = ask(&mut world, 0, repeated.clone());
+    call(&mut world, 1_000, "second");
+    for (at, fired) in [(2_000, vec![]), (11_000, vec!["second"]), (119_999, vec![])] {
+        let again = ask(&mut world, at, repeated.clone());
+        assert_eq!((&again.answer, again.replayed), (&first.answer, true));
+        assert_eq!(run(&mut world, at), fired);
+    }
+    assert!(run(&mut world, 200_000).is_empty());
+}
+
+#[test]
+fn a_round_ends_when_it_is_cancelled_and_at_max_wait_in_a_pause() {
+    let mut world = World::default();
+    let id = debounce::trigger_id("doc-42", call(&mut world, 0, "a").number);
+    let cancel = Cancel { namespace: SHOP.into(), id, ..Cancel::default() };
+    let pause = SetNamespace { namespace: SHOP.into(), version: 1, pause: Some(Pause::default()) };
+    world.apply(vec![Proposed::Cancel(cancel), Proposed::SetNamespace(pause)]).expect("applied");
+    let rounds = [1_000, 30_000, 61_000].map(|at| call(&mut world, at, "b"));
+    assert_eq!(rounds.each_ref().map(|round| round.calls), [1, 2, 1]);
+    let held = read::get(&world.store, SHOP, &debounce::trigger_id("doc-42", rounds[0].number)).expect("read");
+    assert_eq!(held.map(|view| (view.state, view.due.as_millis())), Some((Outcome::Scheduled, OPENS + 40_000)));
+}
+
+#[test]
+fn stored_bytes_are_kept() {
+    let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/debounce"));
+    let request = Bytes::from_static(&[7; 16]);
+    golden.bytes("command-call", &command("a", request.clone()).encode_to_vec());
+    let remove = Own::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Remove(())) });
+    golden.bytes("command-remove", &remove.encode_to_vec());
+    golden.bytes("key", &keys::debounce(SHOP, "doc-42"));
+    let round = Round { number: 1, deadline: 2, calls: 3, receipt: StoredReceipt { due: 4, ..Default::default() } };
+    let row = Debounce { round: round.clone(), timer_due: 5, requests: vec![Remembered { request, round }] };
+    golden.value("row", row, stored::encode, |kept| stored::decode("debounce", &kept).expect("a row"));
+    golden.done();
+}

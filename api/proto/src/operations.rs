@@ -1,0 +1,36 @@
+//! Requests about triggers as operations of a Transact, and what servers and clients both ask about them.
+
+use crate::v1::operation::Operation as Kind;
+use crate::v1::{CancelRequest, IfExists, Operation, RescheduleRequest, RunNowRequest, ScheduleRequest};
+
+impl ScheduleRequest {
+    /// Whether it replaces a trigger with the same id. Only then does its `request_id` count.
+    pub fn replaces(&self) -> bool {
+        self.if_exists() == IfExists::Replace
+    }
+}
+
+impl Operation {
+    /// The id of its trigger; empty if it is of no kind.
+    pub fn id(&self) -> &str {
+        match &self.operation {
+            Some(Kind::Schedule(request)) => &request.id,
+            Some(Kind::Cancel(request)) => &request.id,
+            Some(Kind::Reschedule(request)) => &request.id,
+            Some(Kind::RunNow(request)) => &request.id,
+            None => "",
+        }
+    }
+}
+
+macro_rules! operations {
+    ($($kind:ident($request:ty)),+) => {$(
+        impl From<$request> for Operation {
+            fn from(request: $request) -> Operation {
+                Operation { operation: Some(Kind::$kind(request)) }
+            }
+        }
+    )+};
+}
+
+operations!(Schedule(ScheduleRequest), Cancel(CancelRequest), Reschedule(RescheduleRequest), RunNow(RunNowRequest));

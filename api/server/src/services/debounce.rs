@@ -1,0 +1,32 @@
+//! Debounce: calls with the same id become one trigger.
+
+use domain::debounce::{self, Command, Debounces, Kind};
+use proto::v1;
+use scheduler::time::Timestamp;
+
+use super::Services;
+use crate::calls::{At, Lead};
+use crate::convert;
+use crate::error::Error;
+
+impl Lead<v1::DebounceRequest> for Services {
+    async fn lead(&self, at: At<'_>, mut message: v1::DebounceRequest) -> Result<v1::DebounceResponse, Error> {
+        at.call.fill_traceparent(&mut message.traceparent);
+        let id = message.id.clone();
+        let call = convert::debounce(message, self.node.zones())?;
+        let command = Command { id: id.clone(), kind: Some(Kind::Call(Box::new(call))) };
+        let answered = self.own::<Debounces>(at.partition, at.namespace, command).await?;
+        let round = answered.answer;
+        let receipt = round.receipt.receipt().map_err(|error| Error::Internal(error.to_string()))?;
+        Ok(v1::DebounceResponse {
+            namespace: at.namespace.to_owned(),
+            trigger_id: debounce::trigger_id(&id, round.number),
+            due: Some(convert::moment(receipt.due)),
+            generation: receipt.generation.number(),
+            receipt: Some(convert::receipt(at.partition.number(), &receipt)),
+            replayed: answered.replayed,
+            deadline: Some(convert::moment(Timestamp::from_millis(round.deadline))),
+            calls: round.calls,
+        })
+    }
+}

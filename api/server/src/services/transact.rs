@@ -1,0 +1,74 @@
+//! Transact: several changes of triggers with one tag, all or none.
+
+use proto::v1;
+use proto::v1::operation_result::Result as Answer;
+use scheduler::command::{Change, Kind, LocalTime, Operation};
+use scheduler::reply::Reply;
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use super::Services;
+use super::scheduler::unexpected;
+use crate::calls::{At, Lead};
+use crate::convert;
+use crate::error::Error;
+
+impl Lead<v1::TransactRequest> for Services {
+    async fn lead(&self, at: At<'_>, mut message: v1::TransactRequest) -> Result<v1::TransactResponse, Error> {
+        at.call.fill_traceparent(&mut message.traceparent);
+        let command = convert::transact(message, self.node.zones())?;
+        if at.partition.writes_at() < LEVEL_CORRECTED {
+            return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
+        }
+        let asked: Vec<Asked> = command.operations.iter().filter_map(Asked::of).collect();
+        match self.decide(at.partition, Kind::Transact(command)).await? {
+            Reply::Transacted { replies, replayed } => {
+                let results = asked.into_iter().zip(replies).map(|(asked, reply)| asked.result(at, reply));
+                Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
+            }
+            other => Err(unexpected("Transact", other)),
+        }
+    }
+}
+
+/// What the result of an operation needs beside its reply.
+enum Asked {
+    Schedule { id: String },
+    Cancel,
+    Reschedule { local: Option<LocalTime> },
+    RunNow,
+}
+
+impl Asked {
+    fn of(operation: &Operation) -> Option<Asked> {
+        Some(match operation.change.as_ref()? {
+            Change::Schedule(command) => Asked::Schedule { id: command.id.clone() },
+            Change::Cancel(_) => Asked::Cancel,
+            Change::Reschedule(command) => Asked::Reschedule { local: command.local.clone() },
+            Change::RunNow(_) => Asked::RunNow,
+        })
+    }
+
+    fn result(self, at: At<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
+        let partition = at.partition.number();
+        let answer = match (self, reply) {
+            (Asked::Schedule { id }, reply) => {
+                Answer::Schedule(convert::schedule_response(partition, at.namespace.to_owned(), id, reply)?)
+            }
+            (Asked::Cancel, Reply::Ended(receipt)) => {
+                Answer::Cancel(v1::CancelResponse { receipt: Some(convert::receipt(partition, &receipt)) })
+            }
+            (Asked::Reschedule { local }, Reply::Moved(receipt)) => Answer::Reschedule(v1::RescheduleResponse {
+                due: Some(convert::moment(receipt.due)),
+                generation: receipt.generation.number(),
+                receipt: Some(convert::receipt(partition, &receipt)),
+                local_time: local.map(convert::local_time),
+            }),
+            (Asked::RunNow, Reply::Moved(receipt)) => Answer::RunNow(v1::RunNowResponse {
+                generation: receipt.generation.number(),
+                receipt: Some(convert::receipt(partition, &receipt)),
+            }),
+            (_, other) => return Err(unexpected("an operation", other)),
+        };
+        Ok(v1::OperationResult { result: Some(answer) })
+    }
+}

@@ -1,0 +1,80 @@
+//! Schedule with a condition: keep or replace the trigger that has the id.
+
+use std::mem::take;
+
+use bytes::Bytes;
+
+use crate::command::{IfExists, Schedule};
+use crate::keys::IdHash;
+use crate::lane::{LaneId, Position};
+use crate::record::{Remembered, StoredReceipt};
+use crate::reply::{Refusal, Reply};
+use crate::standing::{Standing, scheduled_receipt};
+
+use super::idempotency::Asked;
+use super::step::{Found, keep_origin};
+use super::{Step, Stop, check};
+
+impl Step<'_, '_> {
+    /// Creates a trigger, or does what `if_exists` says with the one that was found.
+    pub(super) fn schedule_if(&mut self, found: Option<Found>, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
+        match (IfExists::try_from(command.if_exists), found) {
+            (Ok(IfExists::Replace), found) => self.create_or_replace(found, command, hash),
+            (Ok(IfExists::Keep), Some(found)) => self.keep(&found, &command),
+            (Ok(IfExists::Keep | IfExists::Same), found) => self.schedule_beside(found, command, hash, false),
+            (Err(_), _) => Err(Refusal::Invalid { field: "if_exists", expected: "same, keep or replace" }.into()),
+        }
+    }
+
+    /// Replaces a trigger that has not fired, and creates none.
+    pub(crate) fn replace(&mut self, command: Schedule) -> Result<Reply, Stop> {
+        let found = self.find(&command.namespace, &command.id)?;
+        self.replace_found(found, command)
+    }
+
+    fn keep(&self, found: &Found, command: &Schedule) -> Result<Reply, Stop> {
+        check::schedule(command)?;
+        let local = match found.standing {
+            Standing::Completed(_) | Standing::Ended => None,
+            _ => self.row(&found.record)?.1.local,
+        };
+        let replayed = found.record.fingerprint == command.fingerprint;
+        Ok(Reply::Existed { receipt: self.receipt(found)?, replayed, local })
+    }
+
+    fn create_or_replace(&mut self, found: Option<Found>, mut command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
+        let (request, fingerprint) = (take(&mut command.request), command.fingerprint);
+        self.check_request(&request)?;
+        let reply = match found {
+            Some(found) => match self.recall_content(&found.record, &request, Asked::Replace, fingerprint)? {
+                Some(first) => return Ok(first.scheduled_again(command.local)),
+                None => self.replace_found(found, command)?,
+            },
+            None => self.schedule_beside(None, command, hash, false)?,
+        };
+        self.remember_content(hash, &request, Asked::Replace, fingerprint, &reply)?;
+        Ok(reply)
+    }
+
+    /// The id keeps the fingerprint and the answer of its first request, which may still be repeated.
+    fn replace_found(&mut self, found: Found, mut command: Schedule) -> Result<Reply, Stop> {
+        let (class, when) = check::schedule(&command)?;
+        let Found { hash, mut record, .. } = self.waiting(found)?;
+        let due = self.resolve(when)?;
+        let lane = LaneId::new(self.topic_named(&command.namespace, &command.topic, false)?, class);
+        let mut trigger = self.content(&mut command, &due, record.created);
+        trigger.moved_plus_one = self.now.as_millis() + 1;
+        let receipt = scheduled_receipt(Position { due: due.due, generation: self.generation() }, &trigger);
+
+        let before = record.position;
+        keep_origin(&mut record, before.due);
+        record.tail.replacement = (command.fingerprint != record.fingerprint).then(|| {
+            let (fingerprint, receipt) = (command.fingerprint, Some(StoredReceipt::from(&receipt)));
+            Box::new(Remembered { fingerprint, receipt, ..Remembered::default() })
+        });
+        self.remove_row(record.lane, before);
+        self.new_version(hash, &command.id, record, trigger, lane, due, &Bytes::new(), Asked::Replace)?;
+        self.changed(&command.namespace, &command.id);
+        Ok(Reply::Existed { receipt, replayed: false, local: command.local })
+    }
+}

@@ -1,0 +1,103 @@
+//! Keep, replace and Transact: what the model leaves out, above all request ids.
+
+use bytes::Bytes;
+use scheduler::command::*;
+use scheduler::reply::{Outcome, Refusal, Reply};
+
+use crate::harness::*;
+
+const DAY: u64 = 86_400_000;
+
+/// Its fingerprint is the length of its payload.
+fn with(id: &str, if_exists: IfExists, payload: &'static str) -> Schedule {
+    let fingerprint = payload.len() as u64;
+    Schedule { if_exists: if_exists.into(), payload: payload.into(), fingerprint, ..schedule(id, 9 * DAY) }
+}
+
+fn replace(request: Bytes, payload: &'static str) -> Kind {
+    Kind::Schedule(Schedule { request, ..with("a", IfExists::Replace, payload) })
+}
+
+fn payload(replica: &Replica, id: &str) -> Bytes {
+    replica.get(id).unwrap().content.unwrap().payload
+}
+
+/// Red when a late repeat undoes the replacement after it, whether it created the trigger or replaced one.
+#[test]
+fn replace_answered_twice() {
+    let mut replica = Replica::default();
+    let requests = [(1, "one"), (2, "second"), (3, "the third")];
+    let requests = requests.map(|(number, text)| replace(request(number, 1_000), text));
+    let first = requests.clone().map(|command| receipt(&replica.one(1_000, command)).clone());
+    let [created, replaced, _] = requests.map(|command| replica.one(2_000, command));
+    assert_eq!(created, Reply::Scheduled { receipt: first[0].clone(), replayed: true, local: None });
+    assert_eq!(replaced, Reply::Existed { receipt: first[1].clone(), replayed: true, local: None });
+    assert_eq!(payload(&replica, "a"), "the third");
+    assert_eq!(replica.get("a").unwrap().generation, first[2].generation);
+
+    let other = replica.one(2_000, replace(request(1, 1_000), "other content"));
+    assert!(matches!(other, Reply::Refused(Refusal::Invalid { field: "request_id", .. })), "{other:?}");
+    // Once it has fired, a repeat is still answered and a new request is too late.
+    assert!(matches!(replica.one(9 * DAY - 1, replace(Bytes::from_static(&[4; 16]), "last")), Reply::Existed { .. }));
+    let again = replica.one(9 * DAY, replace(Bytes::from_static(&[4; 16]), "last"));
+    assert!(matches!(again, Reply::Existed { replayed: true, .. }), "{again:?}");
+    assert!(matches!(replica.one(9 * DAY, replace(Bytes::new(), "x")), Reply::Refused(Refusal::AlreadyFired(_))));
+}
+
+/// Red when the operations before a refused one stay.
+#[test]
+fn all_or_nothing() {
+    let mut replica = Replica::default();
+    replica.at(1_000, ["a-{t}", "b-{t}"].map(|id| Kind::Schedule(with(id, IfExists::Same, "old"))).into());
+    let before = (replica.get("a-{t}"), replica.get("b-{t}").unwrap());
+    let both = transact([cancel("a-{t}"), Kind::Schedule(with("b-{t}", IfExists::Same, "other"))]);
+    let refusal = Box::new(Refusal::AlreadyExists(before.1.receipt.clone()));
+    assert_eq!(replica.one(2_000, Kind::Transact(both)), Reply::Refused(Refusal::Operation { index: 1, refusal }));
+    assert_eq!((replica.get("a-{t}"), replica.get("b-{t}").unwrap()), before);
+}
+
+#[test]
+fn a_repeated_transact_gets_its_first_answer_and_no_part_is_applied_twice() {
+    let mut replica = Replica::default();
+    replica.at(1_000, ["a", "b", "kept"].map(|id| Kind::Schedule(with(id, IfExists::Same, "old"))).into());
+    let operations = [
+        cancel("a"),
+        Kind::Schedule(with("b", IfExists::Replace, "newer")),
+        Kind::Schedule(with("c", IfExists::Same, "new")),
+        Kind::Schedule(with("kept", IfExists::Keep, "other")),
+    ];
+    // An id without a time, used long after the kept trigger was made.
+    let (id, now) = (Bytes::from_static(&[1; 16]), 2 * DAY);
+    let command = Kind::Transact(Transact { request: id.clone(), ..transact(operations) });
+    let receipts = |reply: Reply| match reply {
+        Reply::Transacted { replies, replayed } => (replies.iter().map(receipt).cloned().collect::<Vec<_>>(), replayed),
+        other => panic!("{other:?}"),
+    };
+    let (first, replayed) = receipts(replica.one(now, command.clone()));
+    assert_eq!((first[0].outcome, replayed), (Outcome::Cancelled, false));
+    replica.one(now, Kind::Schedule(with("b", IfExists::Replace, "the newest")));
+    assert_eq!(receipts(replica.one(now, command.clone())), (first, true));
+
+    let reused = replica.one(now, Kind::Transact(Transact { request: id, ..transact([cancel("c")]) }));
+    assert!(matches!(reused, Reply::Refused(Refusal::Invalid { field: "request_id", .. })), "{reused:?}");
+    // One row forgets the request.
+    for number in 2..34 {
+        let request = Bytes::from(vec![number; 16]);
+        replica.one(now, Kind::Schedule(Schedule { request, ..with("b", IfExists::Replace, "the newest") }));
+    }
+    assert!(matches!(replica.one(now, command), Reply::Refused(Refusal::RequestTooOld { .. })));
+    assert_eq!(payload(&replica, "b"), "the newest");
+    assert_eq!(payload(&replica, "kept"), "old");
+}
+
+/// Red when a replica applies an entry of the first level otherwise than the first release does.
+#[test]
+fn below_level_2_the_new_fields_do_nothing_and_transact_halts() {
+    let mut replica = Replica::default();
+    let traced = Schedule { traceparent: "00-1-2-01".into(), ..with("a", IfExists::Replace, "old") };
+    let entry = entry_at_level(1, 1_000, vec![Kind::Schedule(traced), replace(Bytes::new(), "other")]);
+    let replies = replica.apply_bytes(1, entry).unwrap().replies;
+    assert!(matches!(replies[1], Reply::Refused(Refusal::AlreadyExists(_))), "{replies:?}");
+    assert_eq!(replica.get("a").unwrap().content.unwrap().traceparent, "");
+    assert!(replica.apply_bytes(2, entry_at_level(1, 1_000, vec![Kind::Transact(transact([cancel("a")]))])).is_err());
+}
