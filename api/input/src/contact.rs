@@ -22,6 +22,18 @@ pub fn phone(given: &str) -> Option<String> {
     digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| format!("+{digits}"))
 }
 
+/// As [`phone`], of a cell in a spreadsheet. It may have taken a Korean mobile number for a quantity, and dropped the 0 or the plus.
+pub fn phone_in_cell(given: &str) -> Option<String> {
+    let given = plain(given);
+    let given = given.trim_start_matches('\'');
+    let digits = crate::number::whole(given).map_or_else(|| given.replace([' ', '-'], ""), |number| number.to_string());
+    phone(given).or_else(|| match digits.len() {
+        10 if digits.starts_with("10") => phone(&format!("0{digits}")),
+        12 if digits.starts_with("8210") => phone(&format!("+{digits}")),
+        _ => None,
+    })
+}
+
 /// An e-mail address without what was copied with it. `None` if a dot is doubled or at an end, which is a typing error. Empty stays empty.
 pub fn email(given: &str) -> Option<String> {
     let given = plain(given);

@@ -8,3 +8,4 @@ pub mod link;
 pub mod number;
 pub mod text;
 pub mod time;
+pub mod written;

@@ -1,6 +1,6 @@
 //! Forms of input, and what each is read as. The server's tests have those that reach a call.
 
-use input::{contact, file, link, number, text, time};
+use input::{contact, file, link, number, text, time, written};
 use proptest::prelude::*;
 
 #[test]
@@ -12,6 +12,97 @@ fn numbers_are_read_where_they_have_one_meaning() {
         ["", "원", "45,00", "0,500", "4500,000", "4.000", "4.5", "-1", "+1", "4²", "4 500", "1E+11", "$45", "4천원"]
     {
         assert_eq!(number::won(given), None, "{given}");
+    }
+}
+
+fn written_as(given: &str, order: Option<written::Order>) -> Result<String, written::Error> {
+    let (day, time) = written::day_and_time(given, order)?;
+    Ok(time.map_or(day.to_string(), |time| (jiff::civil::DateTime::from(day) + time).to_string()))
+}
+
+#[test]
+fn days_are_read_as_they_are_written() {
+    for day in [
+        "2027-02-14",
+        "2027/2/14",
+        "2027. 2. 14.",
+        "2027.02.14(일)",
+        "2027년 2월 14일",
+        "27년 2월 14일 일요일",
+        "20270214",
+        "２０２７－０２－１４",
+        "14/02/2027",
+        "2/14/2027",
+        "14.02.2027",
+        "14-Feb-27",
+        "Sunday, February 14, 2027",
+    ] {
+        assert_eq!(written_as(day, None).as_deref(), Ok("2027-02-14"), "{day}");
+        for time in
+            ["15:30", "15:30:00", "3:30 PM", "오후 3:30:00", "3:30:00 오후", "오후 3시 30분", "오후 3시 반", "15시30분"]
+        {
+            let given = format!("{day} {time}");
+            assert_eq!(written_as(&given, None).as_deref(), Ok("2027-02-14T15:30:00"), "{given}");
+        }
+    }
+    for (given, expected) in [
+        ("46432", "2027-02-14"),
+        ("46432.64583", "2027-02-14T15:30:00"),
+        ("2027-02-14T09:30:00.250", "2027-02-14T09:30:00.25"),
+        ("2027-02-14 24:00", "2027-02-15T00:00:00"),
+        ("2027-02-14 오전 12:00", "2027-02-14T00:00:00"),
+        ("2027-02-14 12 pm", "2027-02-14T12:00:00"),
+        ("3/3/2027", "2027-03-03"),
+        ("June 3, 2027", "2027-06-03"),
+    ] {
+        assert_eq!(written_as(given, None).as_deref(), Ok(expected), "{given}");
+    }
+    assert_eq!(written::time_of_day("0.375"), written::time_of_day("9시"));
+    assert_eq!(["9", "9.30", "0.30", "930", "9:60", "25:00", "오전 13시"].map(written::time_of_day), [None; 7]);
+}
+
+#[test]
+fn a_day_is_never_guessed() {
+    use written::Error::{Ambiguous, Unreadable, Weekday};
+    use written::Order::{DayMonthYear, MonthDayYear, YearMonthDay};
+    for (given, order, expected) in [
+        ("03/04/2027", None, Err(Ambiguous)),
+        ("03/04/2027", Some(DayMonthYear), Ok("2027-04-03")),
+        ("03/04/2027", Some(MonthDayYear), Ok("2027-03-04")),
+        ("14/02/2027", Some(MonthDayYear), Err(Unreadable)),
+        ("27.02.14", None, Err(Ambiguous)),
+        ("27.02.14", Some(YearMonthDay), Ok("2027-02-14")),
+        ("2027-02-14 (월)", None, Err(Weekday)),
+        ("2027-02-30", None, Err(Unreadable)),
+        ("2월 14일", None, Err(Unreadable)),
+        ("2/14 10:30", Some(MonthDayYear), Err(Unreadable)),
+        ("Feb 14 10:30", None, Err(Unreadable)),
+        ("Feb 14 10 pm", None, Err(Unreadable)),
+        ("2027-02 10:30", None, Err(Unreadable)),
+        ("2027-02-14 9", None, Err(Unreadable)),
+        ("2027-02-14 09:00+09", None, Err(Unreadable)),
+        ("4500", None, Err(Unreadable)),
+    ] {
+        assert_eq!(written_as(given, order), expected.map(str::to_owned), "{given}");
+    }
+}
+
+#[test]
+fn a_mobile_number_gets_back_what_a_spreadsheet_dropped() {
+    for given in
+        ["010-1234-5678", "1012345678", "1012345678.0", "1,012,345,678", "10-1234-5678", "821012345678", "'01012345678"]
+    {
+        assert_eq!(contact::phone_in_cell(given).as_deref(), Some("+821012345678"), "{given}");
+    }
+    for given in ["1.01235E+09", "101234567", "2125550100", "12345678"] {
+        assert_eq!(contact::phone_in_cell(given), None, "{given}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn no_date_makes_it_panic(given in "[0-9]{0,9}([ ./:,년월일시반(-]{1,2}([0-9]{1,5}|feb|pm|é)){0,7}") {
+        let _ = (written::day_and_time(&given, None), written::time_of_day(&given));
     }
 }
 

@@ -81,6 +81,8 @@ pub enum Command {
     /// Cancels, shifts or skips all triggers that match a filter, after a preview.
     #[command(subcommand)]
     Bulk(crate::bulk::Verb),
+    /// Schedules triggers or reserves gifts from a spreadsheet, one for each row.
+    Import(Box<crate::import::Options>),
     /// What the cluster tells its operators.
     #[command(subcommand)]
     Alert(crate::alert::Verb),

@@ -11,6 +11,7 @@ mod clock;
 mod cluster;
 mod confirm;
 mod context;
+mod csv_file;
 mod dead_letter;
 mod duration;
 mod executor;
@@ -19,6 +20,7 @@ mod forecast;
 #[cfg(test)]
 mod fuzzing;
 mod gift;
+mod import;
 mod json;
 mod moment;
 mod money;
@@ -128,6 +130,7 @@ async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
         Command::Topic(verb) => topic::run(context, verb).await,
         Command::Namespace(verb) => namespace::run(context, verb).await,
         Command::Bulk(verb) => bulk::run(context, verb).await,
+        Command::Import(options) => import::run(context, *options).await,
         Command::Alert(verb) => alert::run(context, verb).await,
         Command::Forecast(options) => forecast::run(context, options).await,
         Command::Cluster(verb) => cluster::run(context, verb).await,

@@ -3,19 +3,23 @@
 use std::io::Read;
 use std::path::Path;
 
-const BYTES_MAX: u64 = 4 << 20;
-
 /// The text of a file; `-` is standard input. The error names the file.
 pub fn read(path: &Path) -> Result<String, String> {
-    let wrong = |what: String| format!("{}: {what}", path.display());
+    let text = bytes(path, 4)
+        .and_then(|bytes| input::file::decode(&bytes).map_err(|error| format!("{error}; save a spreadsheet as CSV")));
+    text.map_err(|error| format!("{}: {error}", path.display()))
+}
+
+/// The bytes of a file of at most so many MiB; `-` is standard input.
+pub fn bytes(path: &Path, mib_max: u64) -> Result<Vec<u8>, String> {
     let source: Box<dyn Read> = match path == Path::new("-") {
         true => Box::new(std::io::stdin()),
-        false => Box::new(std::fs::File::open(path).map_err(|error| wrong(error.to_string()))?),
+        false => Box::new(std::fs::File::open(path).map_err(|error| error.to_string())?),
     };
     let mut bytes = Vec::new();
-    source.take(BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| wrong(error.to_string()))?;
-    if bytes.len() as u64 > BYTES_MAX {
-        return Err(wrong("expected at most 4 MiB".to_owned()));
+    source.take((mib_max << 20) + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    if bytes.len() as u64 > mib_max << 20 {
+        return Err(format!("expected at most {mib_max} MiB"));
     }
-    input::file::decode(&bytes).map_err(|error| wrong(format!("{error}; save a spreadsheet as CSV")))
+    Ok(bytes)
 }

@@ -111,6 +111,8 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("bulk cancel", &["--topic", "gift", "--dry-run"], 0, "/token"),
     ("bulk shift", &["-30m", "--due-to", "2027-02-14", "--yes"], 0, "/changed"),
     ("bulk skip", &["-l", "a=b", "--token", "t"], 0, "/outstanding"),
+    // Every id is taken there.
+    ("import", &["../../docs/samples/campaign.csv", "--topic", "t", "--dry-run"], 2, "/rows/0/detail"),
     ("trigger explain", &["x"], 0, "/findings/1/command"),
     ("gift summary", &["--due", "내일"], 0, "/sent"),
     ("alert test", &["--timeout", "1s"], 5, "/state"),

@@ -3,7 +3,7 @@
 mod people;
 mod redeem;
 mod reserve;
-mod show;
+pub mod show;
 mod summary;
 
 use clap::{Args, Subcommand};

@@ -5,6 +5,7 @@ use proto::sale::v1::Order;
 
 use super::order::order_state;
 use crate::context::Context;
+use crate::csv_file::{self, lines, text};
 use crate::failure::Failure;
 
 const HEADER: [&str; 12] = [
@@ -25,20 +26,13 @@ const HEADER: [&str; 12] = [
 pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure> {
     // A mistyped sale is an error, and not an empty file.
     super::get(&context.client, sale).await?;
-    // Without a byte order mark Excel reads UTF-8 as CP949.
-    context.out.bytes("\u{feff}".as_bytes())?;
+    context.out.bytes(csv_file::START)?;
     context.out.bytes(&lines([HEADER.map(str::to_owned)])?)?;
     let mut pages = std::pin::pin!(super::orders(&context.client, sale));
     while let Some(page) = pages.try_next().await? {
         context.out.bytes(&lines(page.iter().map(cells))?)?;
     }
     Ok(0)
-}
-
-fn lines(rows: impl IntoIterator<Item = [String; 12]>) -> std::io::Result<Vec<u8>> {
-    let mut writer = csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(Vec::new());
-    rows.into_iter().try_for_each(|row| writer.write_record(row))?;
-    writer.into_inner().map_err(csv::IntoInnerError::into_error)
 }
 
 fn cells(order: &Order) -> [String; 12] {
@@ -58,12 +52,6 @@ fn cells(order: &Order) -> [String; 12] {
         in_korea.unwrap_or_default().replace('T', " ").replace('Z', ""),
         text(&order.given_by),
     ]
-}
-
-/// Excel runs what looks like a formula, drops the zero of `010…`, and makes a date of `1-3-12`. It shows `="…"` as it is.
-fn text(text: &str) -> String {
-    let is_safe = text.chars().next().is_none_or(char::is_alphabetic);
-    if is_safe { text.to_owned() } else { format!("=\"{}\"", text.replace('"', "\"\"")) }
 }
 
 #[cfg(test)]

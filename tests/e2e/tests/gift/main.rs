@@ -3,6 +3,7 @@
 mod cli;
 mod demo;
 mod faults;
+mod import;
 mod released;
 mod restore;
 mod sales;

@@ -1,0 +1,205 @@
+//! Days and times of day as people and spreadsheets write them. What can be read in two ways is refused.
+
+use jiff::SignedDuration;
+use jiff::civil::{Date, date};
+
+use crate::text::{composed, plain};
+
+const MONTHS: [&str; 12] = [
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+];
+/// From Monday.
+const WEEKDAYS: [(&str, &str); 7] = [
+    ("monday", "월요일"),
+    ("tuesday", "화요일"),
+    ("wednesday", "수요일"),
+    ("thursday", "목요일"),
+    ("friday", "금요일"),
+    ("saturday", "토요일"),
+    ("sunday", "일요일"),
+];
+/// The numbers that spreadsheets give to the days from 2000 to 2099.
+const SERIALS: std::ops::Range<f64> = 36_526.0..73_051.0;
+const DAY_SECONDS: f64 = 86_400.0;
+
+/// The order of year, month and day, for dates that do not show it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Order {
+    /// `27.02.14`.
+    YearMonthDay,
+    /// `14/02/27`.
+    DayMonthYear,
+    /// `2/14/27`.
+    MonthDayYear,
+}
+
+/// Why a text is no date.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// It has no known form, or names a day or time that does not exist.
+    Unreadable,
+    /// Its meaning depends on the [`Order`].
+    Ambiguous,
+    /// It names a weekday that the day is not.
+    Weekday,
+}
+
+/// A day, and the time since its midnight if one is given: `2027-02-14 9:30`, `2027. 2. 14. (일) 오후 3시`, `14 Feb 2027 3:30 PM`, `20270214`,
+/// or a spreadsheet's number such as `46432.5`.
+///
+/// # Errors
+///
+/// See [`Error`].
+pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
+    let text = lower(given);
+    if let Some(serial) = decimal(&text).filter(|serial| SERIALS.contains(serial)) {
+        let day = date(1899, 12, 30) + SignedDuration::from_hours(24 * serial as i64);
+        return Ok((day, (serial.fract() != 0.0).then(|| part_of_day(serial.fract()))));
+    }
+    let mut rest = text.as_str();
+    let mut weekday = take_weekday(&mut rest);
+    let day = take_day(&mut rest, order)?;
+    rest = rest.strip_prefix('일').filter(|after| !after.starts_with('요')).unwrap_or(rest);
+    weekday = take_weekday(&mut rest).or(weekday);
+    if weekday.is_some_and(|weekday| weekday != day.weekday().to_monday_zero_offset() as usize) {
+        return Err(Error::Weekday);
+    }
+    match rest.trim_start_matches([' ', '.', ',', 't']) {
+        "" => Ok((day, None)),
+        rest => Ok((day, Some(clock(rest).ok_or(Error::Unreadable)?))),
+    }
+}
+
+/// The time since midnight: `9:30`, `09:30:00`, `3 PM`, `오후 3시 30분`, `24:00`, or a spreadsheet's part of a day such as `0.375`.
+pub fn time_of_day(given: &str) -> Option<SignedDuration> {
+    let text = lower(given);
+    // With two digits it may be 0.30 for half past midnight.
+    let is_part = |part: &f64| *part < 1.0 && (text.len() != 4 || ["0.25", "0.75"].contains(&text.as_str()));
+    decimal(&text).filter(is_part).map(part_of_day).or_else(|| clock(&text))
+}
+
+fn lower(given: &str) -> String {
+    plain(&composed(given)).to_lowercase()
+}
+
+fn decimal(text: &str) -> Option<f64> {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || b".,".contains(&byte));
+    text.replace(',', ".").parse().ok().filter(|_| is_plain)
+}
+
+/// To the second. Spreadsheets save five digits or more, which can be off by half a second.
+fn part_of_day(part: f64) -> SignedDuration {
+    SignedDuration::from_secs((part * DAY_SECONDS).round() as i64)
+}
+
+/// The next run of digits, or of letters.
+fn take<'a>(rest: &mut &'a str) -> &'a str {
+    let text = rest.trim_start_matches([' ', '.', ',', '/', '-', '(', ')', '년']);
+    let is_number = text.starts_with(|c: char| c.is_ascii_digit());
+    let end = text.find(|c: char| if is_number { !c.is_ascii_digit() } else { !c.is_alphabetic() });
+    let (word, after) = text.split_at(end.unwrap_or(text.len()));
+    *rest = after;
+    word
+}
+
+fn take_weekday(rest: &mut &str) -> Option<usize> {
+    let mut after = *rest;
+    let word = take(&mut after);
+    // Three bytes are three Latin letters, or one syllable.
+    let found =
+        WEEKDAYS.iter().position(|(en, ko)| word.len() >= 3 && (en.starts_with(word) || ko.starts_with(word)))?;
+    *rest = after.trim_start_matches(')');
+    Some(found)
+}
+
+fn take_day(rest: &mut &str, order: Option<Order>) -> Result<Date, Error> {
+    let first = take(rest);
+    if first.len() == 8 && first.bytes().all(|byte| byte.is_ascii_digit()) {
+        return day_of([&first[..4], &first[4..6], &first[6..]]);
+    }
+    let (names_year, has_dots) = (rest.trim_start().starts_with('년'), rest.starts_with('.'));
+    let second = take(rest);
+    *rest = rest.trim_start().trim_start_matches('월');
+    let third = take(rest);
+    // In "2/14 10:30" the third number is the hour.
+    if rest.starts_with([':', '시']) {
+        return Err(Error::Unreadable);
+    }
+    let read = |order| match order {
+        Order::YearMonthDay => day_of([first, second, third]),
+        Order::DayMonthYear => day_of([third, second, first]),
+        Order::MonthDayYear => day_of([third, first, second]),
+    };
+    if first.len() == 4 && month_named(first).is_none() || names_year {
+        return read(Order::YearMonthDay);
+    }
+    if month_named(first).is_some() {
+        return read(Order::MonthDayYear);
+    }
+    if month_named(second).is_some() {
+        return read(order.filter(|order| *order == Order::YearMonthDay).unwrap_or(Order::DayMonthYear));
+    }
+    match (order, third.len()) {
+        (Some(order), _) => read(order),
+        (None, 4) if has_dots => read(Order::DayMonthYear),
+        (None, 4) => match (read(Order::DayMonthYear), read(Order::MonthDayYear)) {
+            (Ok(one), Ok(other)) if one != other => Err(Error::Ambiguous),
+            (one, other) => one.or(other),
+        },
+        (None, _) => {
+            let any = read(Order::YearMonthDay).or(read(Order::DayMonthYear)).or(read(Order::MonthDayYear));
+            any.and(Err(Error::Ambiguous))
+        }
+    }
+}
+
+fn month_named(word: &str) -> Option<i8> {
+    (1..).zip(MONTHS).find(|(_, name)| word.len() >= 3 && name.starts_with(word)).map(|(number, _)| number)
+}
+
+fn day_of([year, month, day]: [&str; 3]) -> Result<Date, Error> {
+    let century = match year.len() {
+        2 => Some(2_000),
+        4 => Some(0),
+        _ => None,
+    };
+    let found = || {
+        let month = month_named(month).or_else(|| month.parse().ok())?;
+        Date::new(century? + year.parse::<i16>().ok()?, month, day.parse().ok()?).ok()
+    };
+    found().ok_or(Error::Unreadable)
+}
+
+/// A time of day in lower case.
+fn clock(text: &str) -> Option<SignedDuration> {
+    let halves = [("오전", 0), ("오후", 12), ("am", 0), ("pm", 12), ("a.m.", 0), ("p.m.", 12)];
+    let without = |(word, half)| Some((text.strip_prefix(word).or_else(|| text.strip_suffix(word))?, Some(half)));
+    let (text, half) = halves.into_iter().find_map(without).unwrap_or((text, None));
+    let has_unit = half.is_some() || text.contains([':', '시']);
+    let text = text.replace('반', "30").replace(['시', '분', '초'], ":");
+    let mut parts = text.trim().trim_end_matches(':').split(':').map(str::trim);
+    let number = |text: &str| text.parse::<u8>().ok().filter(|_| !text.starts_with('+')).map(i64::from);
+    let (hour, minute) = (number(parts.next()?)?, parts.next().map_or(Some(0), number)?);
+    let second = parts.next().map_or(Some(0.0), decimal)?;
+    let hour = match half {
+        Some(half) if (1..=12).contains(&hour) => hour % 12 + half,
+        Some(half) if hour / 12 * 12 != half => return None,
+        _ => hour,
+    };
+    if !has_unit || minute >= 60 || second >= 60.0 || parts.next().is_some() {
+        return None;
+    }
+    let time = SignedDuration::from_millis((hour * 60 + minute) * 60_000 + (second * 1_000.0).round() as i64);
+    (time <= SignedDuration::from_hours(24)).then_some(time)
+}

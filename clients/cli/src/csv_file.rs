@@ -1,0 +1,16 @@
+//! CSV that Excel shows as it was written.
+
+/// Without a byte order mark Excel reads UTF-8 as CP949.
+pub const START: &[u8] = "\u{feff}".as_bytes();
+
+pub fn lines<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> std::io::Result<Vec<u8>> {
+    let mut writer = csv::WriterBuilder::new().terminator(csv::Terminator::CRLF).from_writer(Vec::new());
+    rows.into_iter().try_for_each(|row| writer.write_record(row))?;
+    writer.into_inner().map_err(csv::IntoInnerError::into_error)
+}
+
+/// Excel runs what looks like a formula, drops the zero of `010…`, and makes a date of `1-3-12`. It shows `="…"` as it is.
+pub fn text(text: &str) -> String {
+    let is_safe = text.chars().next().is_none_or(char::is_alphabetic);
+    if is_safe { text.to_owned() } else { format!("=\"{}\"", text.replace('"', "\"\"")) }
+}

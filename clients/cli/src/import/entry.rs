@@ -1,0 +1,83 @@
+//! A row on its way: what it asks for, and what became of it.
+
+use client::{Error, Repeat};
+
+use super::due::Due;
+
+/// What became of a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outcome {
+    Ready,
+    Scheduled,
+    Reserved,
+    Exists,
+    Cancelled,
+    Pending,
+    Failed,
+    Wrong,
+    Refused,
+    Unknown,
+    NotSent,
+}
+
+impl Outcome {
+    pub fn word(self) -> &'static str {
+        match self {
+            Outcome::Ready => "ready",
+            Outcome::Scheduled => "scheduled",
+            Outcome::Reserved => "reserved",
+            Outcome::Exists => "existing",
+            Outcome::Cancelled => "cancelled",
+            Outcome::Pending => "pending",
+            Outcome::Failed => "failed",
+            Outcome::Wrong => "wrong",
+            Outcome::Refused => "refused",
+            Outcome::Unknown => "unknown",
+            Outcome::NotSent => "not sent",
+        }
+    }
+
+    pub fn is_good(self) -> bool {
+        matches!(self, Outcome::Ready | Outcome::Scheduled | Outcome::Reserved | Outcome::Exists)
+    }
+}
+
+/// An outcome, and the reason or state in words.
+pub type Verdict = (Outcome, String);
+
+pub struct Entry {
+    pub row: u32,
+    pub id: String,
+    pub due: Option<Due>,
+    pub outcome: Outcome,
+    pub detail: String,
+}
+
+impl Entry {
+    pub fn set(&mut self, (outcome, detail): Verdict) {
+        (self.outcome, self.detail) = (outcome, detail);
+    }
+}
+
+/// Of a row whose id is in use: the first thing that differs, if any does.
+pub fn taken(same: &[(bool, &str)], kind: &str) -> Option<Verdict> {
+    let (_, what) = same.iter().find(|(is_same, _)| !is_same)?;
+    Some((
+        Outcome::Wrong,
+        format!("the id belongs to a {kind} with another {what}; an import changes nothing that exists"),
+    ))
+}
+
+pub fn cancelled() -> Verdict {
+    (Outcome::Cancelled, "it was imported before and then cancelled; another try needs a new id".to_owned())
+}
+
+/// Of a row whose call failed.
+pub fn of_error(error: &Error) -> Verdict {
+    let outcome = match error.repeat() {
+        Repeat::Never => Outcome::Refused,
+        Repeat::NotExecuted => Outcome::NotSent,
+        _ => Outcome::Unknown,
+    };
+    (outcome, error.to_string())
+}

@@ -1,0 +1,215 @@
+//! `bosingak import`: triggers or gifts from a spreadsheet.
+//!
+//! All rows are read, then compared with what the cluster has, and only then sent. A dry run stops before the last step.
+
+mod cells;
+mod columns;
+mod due;
+mod entry;
+mod gifts;
+mod list;
+mod options;
+mod report;
+mod sheet;
+mod triggers;
+mod workbook;
+
+use std::io::IsTerminal;
+
+use client::{Client, Error, Reason};
+use futures::StreamExt;
+use jiff::{SignedDuration, Timestamp};
+
+use cells::Cells;
+use columns::{Column, Columns, Field};
+use due::Due;
+use entry::{Entry, Outcome, Verdict};
+use list::List;
+pub use options::Options;
+
+use crate::context::Context;
+use crate::failure::{DENIED, Failure, PARTIAL, UNAVAILABLE, USAGE};
+use crate::output::remark;
+use crate::table::clean;
+
+const LOOKUPS_AT_ONCE: usize = 128;
+
+/// What the rows of a file are.
+trait Kind {
+    type Request: Clone;
+    /// In the plural.
+    const NAME: &'static str;
+    /// Rows that are sent together.
+    const AT_ONCE: usize;
+    /// Fields that need a column or an option, beside id and time.
+    const REQUIRED: &'static [Field];
+
+    /// Whether the column is a field of a request.
+    fn reads(column: &Column) -> bool;
+
+    /// Whether the other columns make up a payload.
+    fn has_payload_of_others(_: &Columns) -> bool {
+        false
+    }
+
+    /// Reads a row. What is wrong is noted in `cells`.
+    fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> Self::Request;
+
+    /// Compares a request with what has its id. Fails with NOT_FOUND if nothing has.
+    async fn existing(client: &Client, request: &Self::Request, due: &Due) -> Result<Verdict, Error>;
+
+    /// Completes a request whose id is free, or says why it cannot be sent.
+    async fn check_new(
+        &mut self,
+        client: &Client,
+        request: &mut Self::Request,
+        ahead: SignedDuration,
+    ) -> Result<Option<String>, Error>;
+
+    /// One result for each request, in their order.
+    async fn send(client: &Client, requests: Vec<Self::Request>) -> Vec<Result<Verdict, Error>>;
+}
+
+pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+    let list = List::read(&options).map_err(|error| unusable(&options, error))?;
+    let has = |field| list.columns.of(field).is_some();
+    if options.topic.is_some() || options.product.is_none() && has(Field::Topic) {
+        let labels = options.labels.iter().cloned().collect();
+        import(context, &options, &list, triggers::Triggers { labels, allow_past: options.allow_past }).await
+    } else if options.product.is_none() && !has(Field::Product) {
+        Err(unusable(
+            &options,
+            list.missing("a column topic or --topic for triggers, or product or --product for gifts"),
+        ))
+    } else if options.allow_past || !options.labels.is_empty() {
+        Err(Failure::usage("--label, --allow-past", "are for triggers, and the rows are gifts", "without them"))
+    } else {
+        import(context, &options, &list, gifts::Gifts::default()).await
+    }
+}
+
+fn unusable(options: &Options, error: String) -> Failure {
+    Failure::usage(&options.file.display().to_string(), error, "`bosingak import --help`")
+}
+
+async fn import<K: Kind>(context: &mut Context, options: &Options, list: &List, mut kind: K) -> Result<u8, Failure> {
+    let (result_file, format) = (options.result_file()?, context.out.format);
+    let (mut entries, mut requests) = list.entries(&mut kind, options).map_err(|error| unusable(options, error))?;
+    let others = list.columns.all().iter().filter(|column| !K::reads(column));
+    let others: Vec<&str> = others.map(|column| column.header.as_str()).collect();
+    if !others.is_empty() {
+        let role = if K::has_payload_of_others(&list.columns) { "make up the payload" } else { "are not used" };
+        remark(format, &format!("columns that {role}: {}", clean(&others.join(", "))));
+    }
+    check(&context.client, &mut kind, &mut entries, &mut requests).await?;
+
+    let save = |entries: &[Entry]| result_file.as_deref().map_or(Ok(()), |path| report::write(path, entries));
+    let is_held = !options.skip_wrong && entries.iter().any(|entry| entry.outcome == Outcome::Wrong);
+    let ready: Vec<usize> = (0..entries.len()).filter(|at| entries[*at].outcome == Outcome::Ready).collect();
+    let mut stopped = None;
+    if !options.dry_run {
+        if !is_held {
+            // If this process is killed, the file stays true.
+            ready.iter().for_each(|at| entries[*at].set((Outcome::Unknown, "import the file again".to_owned())));
+            save(&entries)?;
+        }
+        ready.iter().for_each(|at| entries[*at].set((Outcome::NotSent, String::new())));
+        if !is_held {
+            stopped = send::<K>(&context.client, &ready, &mut entries, &requests).await;
+        }
+    }
+    let saved = save(&entries);
+    report::print(&mut context.out, K::NAME, &entries, result_file.as_deref().filter(|_| saved.is_ok()))?;
+    context.out.flush()?;
+    saved?;
+    if let Some(failure) = stopped {
+        return Err(failure.about("the import stopped, and can be repeated"));
+    }
+    if is_held && !options.dry_run {
+        remark(format, "nothing was imported: correct the wrong rows, or pass them over with --skip-wrong");
+    }
+    Ok(match entries.iter().all(|entry| entry.outcome.is_good()) {
+        true => 0,
+        false if is_held => USAGE,
+        false => PARTIAL,
+    })
+}
+
+/// Finds the rows that exist already, and those that the cluster would refuse.
+async fn check<K: Kind>(
+    client: &Client,
+    kind: &mut K,
+    entries: &mut [Entry],
+    requests: &mut [K::Request],
+) -> Result<(), Failure> {
+    let now = now(client).await?;
+    let ready = entries.iter_mut().zip(requests).filter(|(entry, _)| entry.outcome == Outcome::Ready);
+    let ready = ready.filter_map(|(entry, request)| Some((entry.due.clone()?, entry, request)));
+    let lookups = ready
+        .map(|(due, entry, request)| async move { (K::existing(client, request, &due).await, due, entry, request) });
+    let mut lookups = futures::stream::iter(lookups).buffer_unordered(LOOKUPS_AT_ONCE);
+    let mut new = Vec::new();
+    while let Some((found, due, entry, request)) = lookups.next().await {
+        match if_found(found)? {
+            Some(verdict) => entry.set(verdict),
+            None => new.push((due, entry, request)),
+        }
+    }
+    for (due, entry, request) in new {
+        if let Some(mistake) = kind.check_new(client, request, due.timestamp().duration_since(now)).await? {
+            entry.set((Outcome::Wrong, mistake));
+        }
+    }
+    Ok(())
+}
+
+/// The time here, or the cluster's if that is later, as a virtual clock can be.
+async fn now(client: &Client) -> Result<Timestamp, Error> {
+    let partitions = match client.cluster_status().await {
+        Ok(status) => status.partitions,
+        Err(error) if error.reason() == Some(&Reason::PermissionDenied) => Vec::new(),
+        Err(error) => return Err(error),
+    };
+    let marks = partitions.iter().filter_map(|partition| Timestamp::from_second(partition.watermark?.seconds).ok());
+    Ok(marks.fold(Timestamp::now(), Timestamp::max))
+}
+
+fn if_found<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
+    match answer {
+        Err(error) if error.reason() == Some(&Reason::NotFound) => Ok(None),
+        answer => answer.map(Some),
+    }
+}
+
+/// Sends the rows at these places. It stops with the failure if the cluster does not answer, or does not allow it.
+async fn send<K: Kind>(
+    client: &Client,
+    places: &[usize],
+    entries: &mut [Entry],
+    requests: &[K::Request],
+) -> Option<Failure> {
+    let shows_progress = std::io::stderr().is_terminal();
+    for (number, chunk) in places.chunks(K::AT_ONCE).enumerate() {
+        if shows_progress {
+            eprint!("{} of {} sent\r", number * K::AT_ONCE, places.len());
+        }
+        let answers = K::send(client, chunk.iter().map(|at| requests[*at].clone()).collect()).await;
+        if shows_progress {
+            eprint!("\x1b[K");
+        }
+        let mut stop = None;
+        for (at, answer) in chunk.iter().zip(answers) {
+            entries[*at].set(answer.unwrap_or_else(|error| {
+                let verdict = entry::of_error(&error);
+                stop = stop
+                    .take()
+                    .or(Some(Failure::from(error)).filter(|failure| [UNAVAILABLE, DENIED].contains(&failure.code())));
+                verdict
+            }));
+        }
+        if stop.is_some() {
+            return stop;
+        }
+    }
+    None
+}

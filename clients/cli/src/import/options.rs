@@ -1,0 +1,110 @@
+//! The options of `bosingak import`.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use input::written::Order;
+
+use super::columns::{self, Field};
+use super::due;
+use crate::failure::Failure;
+use crate::trigger::list::label;
+
+const FILLING: &str = "For rows that do not say";
+
+#[derive(clap::Args)]
+pub struct Options {
+    /// A CSV or xlsx file with the columns id and due; - is standard input. With a topic its rows are triggers, with a product gifts.
+    pub file: PathBuf,
+    /// Checks every row and changes nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Imports the other rows if some are wrong. Without it, nothing is imported then.
+    #[arg(long)]
+    pub skip_wrong: bool,
+    /// Takes triggers whose time has passed. They fire at once.
+    #[arg(long)]
+    pub allow_past: bool,
+    /// Where to write what became of each row [default: NAME.result.csv beside the file, except in a dry run].
+    #[arg(long, value_name = "FILE")]
+    result: Option<PathBuf>,
+    /// Which sheet of a workbook to read.
+    #[arg(long, value_name = "NAME")]
+    pub sheet: Option<String>,
+    /// Which column holds a field, as in due=행사일; may be given more than once.
+    #[arg(long = "column", value_name = "FIELD=HEADER", value_parser = columns::choice)]
+    pub columns: Vec<(Field, String)>,
+    /// Is put before every id, as in spring-.
+    #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true, value_parser = prefix)]
+    pub id_prefix: String,
+    /// How to read days such as 03/04/2027 and 27.03.04: ymd, dmy or mdy.
+    #[arg(long, value_name = "ORDER", value_parser = order)]
+    pub date_order: Option<Order>,
+    /// A label for every trigger, as in campaign=spring; may be given more than once.
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    pub labels: Vec<(String, String)>,
+    /// Topic of the triggers.
+    #[arg(long, help_heading = FILLING, conflicts_with_all = ["product", "sender", "sender_name", "message"])]
+    pub topic: Option<String>,
+    /// When they are due, as in "2027-02-14 09:30".
+    #[arg(long, help_heading = FILLING, value_name = "TIME")]
+    at: Option<String>,
+    /// Time zone of the days and times.
+    #[arg(long, help_heading = FILLING, default_value = input::time::HOME, value_parser = zone)]
+    zone: String,
+    /// Product of the gifts.
+    #[arg(long, help_heading = FILLING, value_name = "ID")]
+    pub product: Option<String>,
+    /// Who gives the gifts, by an id of yours.
+    #[arg(long, help_heading = FILLING, value_name = "ID")]
+    sender: Option<String>,
+    /// Name of who gives the gifts.
+    #[arg(long, help_heading = FILLING, value_name = "NAME")]
+    sender_name: Option<String>,
+    /// Message of the gifts.
+    #[arg(long, help_heading = FILLING, value_name = "TEXT")]
+    message: Option<String>,
+}
+
+impl Options {
+    pub fn defaults(&self) -> BTreeMap<Field, String> {
+        let given = [
+            (Field::Topic, &self.topic),
+            (Field::Due, &self.at),
+            (Field::Product, &self.product),
+            (Field::Sender, &self.sender),
+            (Field::SenderName, &self.sender_name),
+            (Field::Message, &self.message),
+        ];
+        let given = given.into_iter().filter_map(|(field, value)| Some((field, value.clone()?)));
+        given.chain([(Field::Zone, self.zone.clone())]).collect()
+    }
+
+    pub fn result_file(&self) -> Result<Option<PathBuf>, Failure> {
+        let is_wanted = !self.dry_run && self.file != Path::new("-");
+        let path = self.result.clone().or_else(|| is_wanted.then(|| self.file.with_extension("result.csv")));
+        let real = |path: &PathBuf| path.canonicalize().ok();
+        if path.as_ref().and_then(real).is_some_and(|path| Some(path) == real(&self.file)) {
+            return Err(Failure::usage("--result", "is the file to import", "another name"));
+        }
+        Ok(path)
+    }
+}
+
+fn order(text: &str) -> Result<Order, &'static str> {
+    match text.to_lowercase().as_str() {
+        "ymd" => Ok(Order::YearMonthDay),
+        "dmy" => Ok(Order::DayMonthYear),
+        "mdy" => Ok(Order::MonthDayYear),
+        _ => Err("expected ymd, dmy or mdy"),
+    }
+}
+
+fn zone(text: &str) -> Result<String, &'static str> {
+    due::zone(text).map(|_| text.to_owned()).ok_or("expected a time zone such as Asia/Seoul")
+}
+
+fn prefix(text: &str) -> Result<String, &'static str> {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_graphic());
+    is_plain.then(|| text.to_owned()).ok_or("expected ASCII characters without blanks")
+}

@@ -1,0 +1,64 @@
+//! What became of the rows: in the result file, and on the screen.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use super::entry::{Entry, Outcome};
+use crate::csv_file::{self, text};
+use crate::failure::Failure;
+use crate::output::Output;
+use crate::table::clean;
+
+/// Rows with trouble that are shown on the screen.
+const SHOWN_MAX: usize = 20;
+
+fn due(entry: &Entry) -> String {
+    entry.due.as_ref().map(ToString::to_string).unwrap_or_default()
+}
+
+pub fn write(path: &Path, entries: &[Entry]) -> Result<(), Failure> {
+    let header = ["row", "id", "result", "due", "detail"].map(str::to_owned);
+    let cells = |entry: &Entry| {
+        [entry.row.to_string(), text(&entry.id), entry.outcome.word().to_owned(), due(entry), text(&entry.detail)]
+    };
+    let lines = csv_file::lines([header].into_iter().chain(entries.iter().map(cells)))?;
+    std::fs::write(path, [csv_file::START, &lines].concat()).map_err(|error| {
+        let hint = "close it if a spreadsheet has it open, or name another with --result FILE";
+        Failure::error(format!("cannot write {}: {error}", path.display())).or_hint(hint)
+    })
+}
+
+pub fn print(out: &mut Output, kind: &str, entries: &[Entry], file: Option<&Path>) -> Result<(), Failure> {
+    let mut counts = BTreeMap::<Outcome, usize>::new();
+    entries.iter().for_each(|entry| *counts.entry(entry.outcome).or_default() += 1);
+    if out.is_json() {
+        let counts: BTreeMap<_, _> = counts.iter().map(|(outcome, count)| (outcome.word(), count)).collect();
+        let row = |entry: &Entry| {
+            let (result, due) = (entry.outcome.word(), entry.due.as_ref().map(|due| due.timestamp().to_string()));
+            json!({ "row": entry.row, "id": entry.id, "result": result, "due": due, "detail": entry.detail })
+        };
+        let (rows, file) = (entries.iter().map(row).collect::<Value>(), file.map(|file| file.display().to_string()));
+        return out.json(&json!({ "kind": kind, "counts": counts, "rows": rows, "resultFile": file }));
+    }
+    let troubled: Vec<_> =
+        entries.iter().filter(|entry| !entry.outcome.is_good() && !entry.detail.is_empty()).collect();
+    for entry in troubled.iter().take(SHOWN_MAX) {
+        out.line(&format!("row {}, {}: {}", entry.row, entry.outcome.word(), clean(&entry.detail)))?;
+    }
+    if troubled.len() > SHOWN_MAX {
+        let all = if file.is_some() { "the result file" } else { "--result FILE" };
+        out.line(&format!("and {} more; {all} lists them", troubled.len() - SHOWN_MAX))?;
+    }
+    let counts: Vec<String> = counts.iter().map(|(outcome, count)| format!("{count} {}", outcome.word())).collect();
+    out.line(&format!("{kind}: {}", counts.join(", ")))?;
+    let dues = || entries.iter().filter(|entry| entry.outcome.is_good()).filter_map(|entry| entry.due.as_ref());
+    if let (Some(first), Some(last)) =
+        (dues().min_by_key(|due| due.timestamp()), dues().max_by_key(|due| due.timestamp()))
+    {
+        let is_one = first.timestamp() == last.timestamp();
+        out.line(&if is_one { format!("due {first}") } else { format!("due from {first} to {last}") })?;
+    }
+    file.map_or(Ok(()), |file| out.line(&format!("results are in {}", file.display())))
+}
