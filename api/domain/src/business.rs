@@ -6,7 +6,7 @@ use scheduler::domain::DomainError;
 
 use crate::context::Context;
 use crate::reply::Reply;
-use crate::{audit, debounce, recovery, sale, users, wallet};
+use crate::{audit, debounce, gift, recovery, sale, users, wallet};
 
 /// A business. It is a folder of this crate, and the folder of the same name in `api/server` has its calls.
 pub trait Business {
@@ -111,7 +111,15 @@ macro_rules! businesses {
     };
 }
 
-businesses!(sale::Sales, wallet::Wallets, users::Users, audit::Audit, recovery::Recovery, debounce::Debounces);
+businesses!(
+    sale::Sales,
+    wallet::Wallets,
+    users::Users,
+    audit::Audit,
+    recovery::Recovery,
+    debounce::Debounces,
+    gift::Moves
+);
 
 fn apply_to<B: Business>(cx: &mut Context<'_, '_, '_, '_>, command: Bytes) -> Result<Reply, DomainError> {
     if cx.level() < B::LEVEL {

@@ -76,3 +76,4 @@ pub mod verify;
 mod wallet;
 pub mod warnings;
 pub mod work;
+mod zone_moves;

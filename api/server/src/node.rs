@@ -369,6 +369,7 @@ impl Server {
         let services = services::Services::new(node.clone());
         for partition in node.partitions() {
             until_closing(Box::pin(partition.clone().run()));
+            until_closing(Box::pin(crate::zone_moves::run(services.clone(), partition.clone())));
             until_closing(Box::pin(remote::run(services.clone(), partition.clone())));
             until_closing(Box::pin(crate::users::run(services.clone(), partition.clone())));
         }

@@ -31,6 +31,9 @@ pub struct Report {
     /// Its own warnings.
     #[prost(string, repeated, tag = "3")]
     pub warnings: Vec<String>,
+    /// The version of its zone data.
+    #[prost(string, tag = "50")]
+    pub zone_data: String,
 }
 
 /// The last reports of this node and the others. Clones share them.
@@ -41,6 +44,8 @@ pub struct Reports(Arc<Mutex<Known>>);
 struct Known {
     own: Option<Report>,
     others: BTreeMap<u64, Other>,
+    /// Reports so far that named other zone data than ours.
+    zone_differences: u64,
 }
 
 #[derive(Default)]
@@ -48,6 +53,7 @@ struct Other {
     warnings: Vec<String>,
     keys: Difference,
     gift_key: Difference,
+    zone_data: String,
 }
 
 /// Since when a hash differs from ours, on the monotonic clock.
@@ -72,12 +78,14 @@ impl Reports {
 
     fn note(&self, node: u64, theirs: Report, ours: &Report, now: Duration) {
         let mut known = self.lock();
+        known.zone_differences += u64::from(theirs.zone_data != ours.zone_data);
         let other = known.others.entry(node).or_default();
         other.keys.note(theirs.keys != ours.keys, now);
         // A node without a gift key seals nothing.
         let both_seal = !theirs.gift_key.is_empty() && !ours.gift_key.is_empty();
         other.gift_key.note(both_seal && theirs.gift_key != ours.gift_key, now);
         other.warnings = theirs.warnings;
+        other.zone_data = theirs.zone_data;
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
@@ -94,10 +102,36 @@ pub fn of(node: &Node) -> Vec<String> {
         warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
     }
     let mut all = differences(node, |other| &other.keys, "api.keys_file", "copy one file to all nodes");
+    all.extend(zone_difference(node));
     for (text, ids) in by_text {
         all.push(format!("{} {}: {text}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", ")));
     }
     all
+}
+
+fn zone_difference(node: &Node) -> Option<String> {
+    let mut by_version = BTreeMap::from([(node.zones().version().to_owned(), vec![node.raft().id()])]);
+    let known = node.reports().lock();
+    for (id, other) in &known.others {
+        by_version.entry(other.zone_data.clone()).or_default().push(*id);
+    }
+    let describe = |(version, mut ids): (String, Vec<u64>)| {
+        ids.sort_unstable();
+        let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+        format!("{version} on {} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
+    };
+    let all: Vec<String> = by_version.into_iter().map(describe).collect();
+    (all.len() > 1).then(|| format!("zone data differs between nodes: {}. Install the newest on all", all.join("; ")))
+}
+
+/// `None` unless all members are known to have this node's zone data. The number is the same for as long as none was seen to have other data.
+pub(crate) fn zone_agreement(node: &Node) -> Option<u64> {
+    let (members, known) = (node.raft().members(), node.reports().lock());
+    let has_ours = |id: u64| known.others.get(&id).is_some_and(|other| other.zone_data == node.zones().version());
+    members
+        .iter()
+        .all(|member| member.node == node.raft().id() || has_ours(member.node))
+        .then_some(known.zone_differences)
 }
 
 /// Different gift keys are an alarm: what one node seals, the other cannot open.
@@ -140,6 +174,7 @@ fn report(node: &Node) -> Report {
         keys: node.config().api_keys_file.as_deref().and_then(keys_hash).unwrap_or_default(),
         gift_key: node.gifts().map(|gifts| gifts.vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
         warnings: local(node),
+        zone_data: node.zones().version().to_owned(),
     }
 }
 

@@ -11,3 +11,4 @@ mod secure;
 mod support;
 mod verify;
 mod world;
+mod zone_moves;

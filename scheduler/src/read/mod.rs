@@ -7,6 +7,7 @@ mod counts;
 mod dispatch;
 mod held;
 mod list;
+mod local;
 mod namespace;
 mod view;
 
@@ -26,6 +27,7 @@ pub use dispatch::{DueRow, DueRows, due_positions, due_rows, ended_positions};
 pub(crate) use dispatch::{all_ended, completed, rows_between};
 pub use held::held_rows;
 pub use list::{Cursor, DeadPage, ListQuery, Page, dead_letters, list};
+pub use local::{LocalTrigger, local_triggers};
 pub use namespace::{namespace, namespaces, paused_namespace};
 pub use view::{TriggerView, first_reply, get, get_at};
 

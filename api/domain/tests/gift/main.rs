@@ -10,6 +10,7 @@ mod golden;
 mod invariants;
 mod lifetime;
 mod manage;
+mod moves;
 mod notification;
 mod payment;
 mod random;

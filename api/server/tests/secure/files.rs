@@ -92,6 +92,7 @@ async fn every_node_tells_of_files_that_differ_for_a_minute() {
 /// Nodes of different builds exchange these bytes.
 #[test]
 fn a_report_keeps_its_bytes() {
-    let report = warnings::Report { keys: "k".into(), gift_key: "g".into(), warnings: vec!["w".into()] };
-    assert_eq!(report.encode_to_vec(), b"\x0a\x01k\x12\x01g\x1a\x01w");
+    let report =
+        warnings::Report { keys: "k".into(), gift_key: "g".into(), warnings: vec!["w".into()], zone_data: "z".into() };
+    assert_eq!(report.encode_to_vec(), b"\x0a\x01k\x12\x01g\x1a\x01w\x92\x03\x01z");
 }

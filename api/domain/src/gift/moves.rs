@@ -1,0 +1,111 @@
+//! A gift follows its local time when new zone data gives that time another moment.
+
+use std::ops::ControlFlow;
+
+use scheduler::command::{LocalTime, Reschedule, When};
+use scheduler::domain::DomainError;
+use scheduler::store::{Read, StoreError};
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use super::{Gift, State, check, find, note, save};
+use crate::business::{Answered, Business};
+use crate::context::Context;
+use crate::{keys, stored};
+
+/// The business of [`Move`]. It answers whether the gift has moved.
+#[derive(Clone, Copy, Debug)]
+pub struct Moves;
+
+/// Gives a gift that is not sent yet another moment. Nothing happens if its time has been changed meanwhile, or has come.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Move {
+    /// Which.
+    #[prost(string, tag = "1")]
+    pub gift: String,
+    /// The moment that it has, in milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub from: u64,
+    /// The new one. If it has passed, the gift is sent at once.
+    #[prost(uint64, tag = "3")]
+    pub to: u64,
+    /// The local time that it has, with the new version of the zone data.
+    #[prost(message, optional, tag = "4")]
+    pub local: Option<LocalTime>,
+}
+
+impl Business for Moves {
+    const NUMBER: u32 = 8;
+    const LEVEL: u32 = LEVEL_CORRECTED;
+    type Command = Move;
+    type Answer = bool;
+
+    fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Move) -> Result<Answered<bool>, DomainError> {
+        check::local(command.local.as_ref())?;
+        let mut gift = find(cx, &command.gift)?;
+        let both = gift.local.as_ref().zip(command.local.as_ref());
+        let is_same = both.is_some_and(|(old, new)| *old == LocalTime { tzdb: old.tzdb.clone(), ..new.clone() });
+        if !waits(&gift) || gift.send_at != command.from || !is_same {
+            return Ok(Answered::now(false));
+        }
+        // Until it is paid it has no trigger.
+        if gift.state() == State::Reserved {
+            let reschedule = Reschedule {
+                namespace: cx.namespace().to_owned(),
+                id: gift.send_trigger.clone(),
+                when: Some(When::At(command.to)),
+                local: command.local.clone(),
+                ..Reschedule::default()
+            };
+            if cx.reschedule(reschedule)?.is_err() {
+                return Ok(Answered::now(false));
+            }
+        }
+        (gift.send_at, gift.local) = (command.to, command.local);
+        note(cx, &mut gift, "moved, because the rules of its time zone have changed");
+        save(cx, &mut gift)?;
+        Ok(Answered::now(true))
+    }
+}
+
+/// A gift that is not sent yet, and has a local time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalGift {
+    /// Tenant.
+    pub namespace: String,
+    /// Its id.
+    pub id: String,
+    /// The moment that the local time was resolved to, in milliseconds.
+    pub send_at: u64,
+    /// The local time.
+    pub local: LocalTime,
+}
+
+/// Those among the next `rows_max` gifts of all namespaces, and where to go on if there may be more.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn local_gifts(
+    rows: &dyn Read,
+    from: Option<&[u8]>,
+    rows_max: usize,
+) -> Result<(Vec<LocalGift>, Option<Vec<u8>>), StoreError> {
+    let (mut found, mut count, mut end) = (Vec::new(), 0, Ok(None));
+    rows.scan(from.unwrap_or(&[keys::GIFT]), &[keys::GIFT + 1], &mut |key, value| {
+        count += 1;
+        end = stored::decode("gift", value).map(|gift: Gift| {
+            if waits(&gift)
+                && let Some(local) = gift.local
+            {
+                found.push(LocalGift { namespace: keys::namespace_of(key), id: gift.id, send_at: gift.send_at, local });
+            }
+            (count >= rows_max).then(|| [key, &[0]].concat())
+        });
+        if matches!(end, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    Ok((found, end?))
+}
+
+fn waits(gift: &Gift) -> bool {
+    matches!(gift.state(), State::PendingPayment | State::Reserved)
+}

@@ -1,0 +1,70 @@
+//! Waiting triggers that were scheduled for a local time.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+
+use crate::command::LocalTime;
+use crate::keys;
+use crate::lane::{Class, Generation};
+use crate::record::{corrupt, decode_trigger};
+use crate::store::{Read, StoreError};
+use crate::time::Timestamp;
+use crate::topics::Topics;
+
+use super::{Cursor, status};
+
+/// A trigger that has not fired, and has a local time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalTrigger {
+    /// Tenant.
+    pub namespace: String,
+    /// Its id.
+    pub id: String,
+    /// This version.
+    pub generation: Generation,
+    /// The moment that the local time was resolved to. The trigger is due later if that had passed.
+    pub resolved: Timestamp,
+    /// The local time.
+    pub local: LocalTime,
+}
+
+/// Those among the next `rows_max` waiting triggers of all namespaces, and where to go on if there may be more.
+pub fn local_triggers(
+    store: &dyn Read,
+    after: Option<Cursor>,
+    rows_max: usize,
+) -> Result<(Vec<LocalTrigger>, Option<Cursor>), StoreError> {
+    let (topics, watermark) = (Topics::load(store)?, status(store)?.watermark());
+    let (mut found, mut rows, mut end) = (Vec::new(), 0, Ok(None));
+    for topic in topics.iter() {
+        for class in Class::ALL.into_iter().filter(|class| class.is_first_attempt()) {
+            let (lane, fired) = (topic.lane(class), topic.lanes[class as usize].fired_up_to(watermark));
+            let last = match after {
+                Some(cursor) if lane < cursor.lane => continue,
+                Some(cursor) if lane == cursor.lane => cursor.position.max(fired),
+                _ => fired,
+            };
+            let mut take = |key: &[u8], value: &[u8]| {
+                let position = keys::position_of(key).ok_or_else(|| corrupt("trigger"))?;
+                let (id, trigger) = decode_trigger(&Bytes::copy_from_slice(value))?;
+                if let Some(local) = trigger.local {
+                    let resolved =
+                        trigger.requested_due_plus_one.checked_sub(1).map_or(position.due, Timestamp::from_millis);
+                    let (namespace, generation) = (topic.namespace.clone(), position.generation);
+                    found.push(LocalTrigger { namespace, id, generation, resolved, local });
+                }
+                rows += 1;
+                Ok::<_, StoreError>((rows >= rows_max).then_some(Cursor { lane, position }))
+            };
+            store.scan(&keys::due(lane, last.next()), &keys::lane_end(keys::DUE, lane), &mut |key, value| {
+                end = take(key, value);
+                if matches!(end, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            })?;
+            if let Some(cursor) = end.clone()? {
+                return Ok((found, Some(cursor)));
+            }
+        }
+    }
+    Ok((found, None))
+}
