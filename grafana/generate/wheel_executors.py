@@ -204,8 +204,24 @@ CALLS = [
     ),
 ]
 
+SERIES = [
+    row("Series"),
+    graph(
+        "Occurrences that did not run",
+        "short",
+        """Per minute, by reason. Normal is 0, apart from what you excluded. Overlap: work takes longer than its interval, or has no executor.
+        Missed: the cluster was away. `bosingak series get ID` lists the newest of a series.""",
+        query(
+            f"60 * sum by (namespace, reason) (rate(bosingak_series_not_run_total{{{NODES}}}[$__rate_interval]))",
+            "{{namespace}} {{reason}}",
+        ),
+        width=24,
+        stack=True,
+    ),
+]
+
 DASHBOARD = dashboard(
     "bosingak-wheel-executors",
     "What is pending, what is handed out and comes back, who does the work, what callers see.",
-    WHEEL + DELIVERY + EXECUTORS + CALLS,
+    WHEEL + DELIVERY + EXECUTORS + CALLS + SERIES,
 )

@@ -42,7 +42,7 @@ pub struct Arguments {
     /// Where spawned nodes keep their data; a real disk.
     #[arg(long, value_name = "DIR", default_value = ".")]
     pub dir: PathBuf,
-    /// Triggers, where the scenario has a fixed number of them.
+    /// Triggers or series, where the scenario has a fixed number of them.
     #[arg(long)]
     pub count: Option<u64>,
     /// How long to load, where the scenario is about a rate.
@@ -112,6 +112,8 @@ pub enum Scenario {
     ScheduleBatch,
     /// Many triggers due at one millisecond.
     Burst,
+    /// Many daily series with the same moment.
+    Series,
     /// How late single triggers are when nothing else goes on.
     Lateness,
     /// Bursts whose leader is killed, again and again.
@@ -152,6 +154,7 @@ impl Scenario {
             Self::ScheduleStream => "schedule-stream",
             Self::ScheduleBatch => "schedule-batch",
             Self::Burst => "burst",
+            Self::Series => "series",
             Self::Lateness => "lateness",
             Self::Failover => "failover",
             Self::Growth => "growth",
@@ -172,6 +175,8 @@ impl Scenario {
     fn needs_own_nodes(self) -> bool {
         match self {
             Self::Demo | Self::Echo | Self::Etcd | Self::Failover | Self::Growth => true,
+            // Its series would run every day from then on.
+            Self::Series => true,
             // The clocks of their nodes are moved.
             Self::GiftMidnight | Self::Valentine => true,
             Self::Schedule | Self::ScheduleStream | Self::ScheduleBatch | Self::Burst | Self::Lateness => false,
@@ -242,6 +247,9 @@ impl Arguments {
                     self.factor
                 ));
             }
+        }
+        if self.scenario == Scenario::Series {
+            within("payload", self.payload as u64, 0, 3_900)?;
         }
         if self.scenario == Scenario::Mixed {
             within("seconds", self.seconds, plan::DAY_S_MIN, 86_400)?;

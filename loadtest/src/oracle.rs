@@ -160,9 +160,11 @@ impl Oracle {
         self.fates[at] = Fate { asked: true, due_ms, burst, ..Fate::default() };
     }
 
-    /// The number of an id of ours.
+    /// The number of an id of ours. The work of a series has the number of its series.
     #[must_use]
     pub fn number(&self, id: &str) -> Option<u64> {
+        let series = id.strip_prefix("bosingak.series.{").and_then(|rest| rest.split_once('}'));
+        let id = series.map_or(id, |(series, _)| series);
         id.strip_prefix(&self.prefix)?.parse().ok()
     }
 

@@ -148,6 +148,11 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         self.step.effect(Effect::Changed { namespace: namespace.to_owned(), id: id.to_owned() });
     }
 
+    /// Whether a trigger has ended, which a dead letter has too. `None` when there is none or its retention has passed.
+    pub fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, DomainError> {
+        Ok(self.step.has_ended(namespace, id)?)
+    }
+
     /// Schedules a trigger, by the rules of the command.
     pub fn schedule(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
         let hash = keys::IdHash::of(&command.namespace, &command.id);

@@ -6,7 +6,7 @@ use scheduler::domain::DomainError;
 
 use crate::context::Context;
 use crate::reply::Reply;
-use crate::{audit, debounce, gift, recovery, sale, users, wallet};
+use crate::{audit, debounce, gift, recovery, sale, series, users, wallet};
 
 /// A business. It is a folder of this crate, and the folder of the same name in `api/server` has its calls.
 pub trait Business {
@@ -118,6 +118,7 @@ businesses!(
     audit::Audit,
     recovery::Recovery,
     debounce::Debounces,
+    series::Recurring,
     gift::Moves
 );
 

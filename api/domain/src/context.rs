@@ -143,6 +143,16 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         }
     }
 
+    /// Schedules a trigger in a caller's topic, by the rules for callers. False: it was refused, and nothing happened.
+    pub(crate) fn try_schedule(&mut self, schedule: Schedule) -> Result<bool, DomainError> {
+        Ok(self.cx.schedule(schedule)?.is_ok())
+    }
+
+    /// As [`DomainContext::has_ended`].
+    pub(crate) fn has_ended(&self, id: &str) -> Result<Option<bool>, DomainError> {
+        self.cx.has_ended(self.namespace, id)
+    }
+
     /// Cancels a trigger: its receipt, or the one that says why it was too late.
     pub(crate) fn cancel(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };

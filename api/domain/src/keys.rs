@@ -77,6 +77,10 @@ pub const LAST_BACKUP: u8 = 0xa5;
 
 /// (namespace, state) → counter of gifts whose sending ended in this state.
 pub const SEND_OUTCOMES: u8 = 0xa7;
+/// (namespace, series) → series.
+pub const SERIES: u8 = 0xa8;
+/// (namespace, reason) → counter of occurrences that did not run.
+pub const SERIES_NOT_RUN: u8 = 0xa9;
 /// (namespace, id) → the newest round of debounced calls.
 pub const DEBOUNCE: u8 = 0xab;
 
@@ -363,6 +367,16 @@ pub fn send_outcomes(namespace: &str, state: &str) -> Vec<u8> {
 /// How many payments of orders had this outcome.
 pub fn payment_outcomes(namespace: &str, provider: &str, outcome: &str) -> Vec<u8> {
     pair(PAYMENT_OUTCOMES, namespace, provider, outcome)
+}
+
+/// A series.
+pub fn series(namespace: &str, id: &str) -> Vec<u8> {
+    named(SERIES, namespace, id.as_bytes())
+}
+
+/// How many occurrences of series did not run for this reason.
+pub fn series_not_run(namespace: &str, reason: &str) -> Vec<u8> {
+    named(SERIES_NOT_RUN, namespace, reason.as_bytes())
 }
 
 /// A user.

@@ -22,6 +22,7 @@ pub mod remote;
 pub mod results;
 pub mod sale;
 pub mod secret;
+pub mod series;
 pub mod shop;
 pub mod stored;
 pub mod subject;
@@ -79,6 +80,7 @@ impl Domain for Domains {
             (Some(triggers::Business::Gift), Some(trigger)) => gift::given_up(&mut cx, id, &trigger),
             (Some(triggers::Business::Order), Some(trigger)) => sale::given_up(&mut cx, id, &trigger),
             (Some(triggers::Business::Sale), Some(trigger)) => sale::timer_given_up(&mut cx, id, &trigger),
+            (None, _) => series::given_up(&mut cx, id),
             // Operators who were not told that a terminal is locked see it in the list of terminals.
             (
                 Some(
@@ -86,8 +88,7 @@ impl Domain for Domains {
                     | triggers::Business::Order
                     | triggers::Business::Sale
                     | triggers::Business::Shop,
-                )
-                | None,
+                ),
                 _,
             ) => Ok(()),
         }

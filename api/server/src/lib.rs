@@ -60,6 +60,7 @@ pub mod rows;
 mod sale;
 pub mod scrape;
 pub mod secure;
+pub mod series;
 pub mod services;
 mod settings;
 pub mod shop;

@@ -371,6 +371,7 @@ impl Server {
             until_closing(Box::pin(partition.clone().run()));
             until_closing(Box::pin(crate::zone_moves::run(services.clone(), partition.clone())));
             until_closing(Box::pin(remote::run(services.clone(), partition.clone())));
+            until_closing(Box::pin(crate::series::run(node.clone(), partition.clone())));
             until_closing(Box::pin(crate::users::run(services.clone(), partition.clone())));
         }
         let (raft, clock) = (node.raft().clone(), node.clock().clone());

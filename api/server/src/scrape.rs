@@ -35,6 +35,7 @@ pub async fn page(node: &Node) -> String {
     crate::backup::age(&mut page, node);
     wallet::figures(&mut page, &led);
     remote::figures(&mut page, &led);
+    crate::series::figures(&mut page, &led);
     page.text
 }
 

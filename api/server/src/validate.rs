@@ -33,6 +33,8 @@ pub const EXECUTOR_TOPICS_MAX: usize = 64;
 
 /// Ids, topics and executors whose names begin with this are the server's own.
 pub const RESERVED: &str = "bosingak.";
+/// Beginnings of ids that the server gives to the work of callers: occurrences of series, and debounced calls.
+const GIVEN_TO_CALLERS: [&str; 2] = [domain::series::WORK_PREFIX, "bosingak.debounce."];
 /// The namespace of the server's own triggers.
 pub const RESERVED_NAMESPACE: &str = "bosingak";
 
@@ -135,6 +137,13 @@ impl Violations {
         self.require(!name.starts_with(RESERVED), field, || {
             format!("expected a name that does not begin with {RESERVED}, which is reserved, got {}", shown(name))
         });
+    }
+
+    /// As [`not_reserved`](Self::not_reserved), for the id of a trigger that exists: callers may name their work, whoever gave it its id.
+    pub fn callers_id(&mut self, field: &str, id: &str) {
+        if !GIVEN_TO_CALLERS.iter().any(|prefix| id.starts_with(prefix)) {
+            self.not_reserved(field, id);
+        }
     }
 
     /// Checks a shard key; empty is fine, it means the id.

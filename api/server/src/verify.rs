@@ -99,7 +99,16 @@ fn rows(partition: &Partition<'_>) -> Checked {
             problems.push(problem);
         }
     };
-    let result = scheduler::verify::rows(&Rows(partition.store), &mut keep);
+    let result = scheduler::verify::rows(&Rows(partition.store), &mut keep).and_then(|mut summary| {
+        // Series are judged by their triggers, so those have to be right.
+        if summary.problems == 0 {
+            domain::series::verify(&Rows(partition.store), &mut |problem| {
+                summary.problems += 1;
+                keep(problem);
+            })?;
+        }
+        Ok(summary)
+    });
     let (mut summary, failed) = match result {
         Ok(summary) => (summary, None),
         Err(error) => (Summary::default(), Some(error.to_string())),

@@ -8,6 +8,7 @@ mod http;
 mod retention_on_disk;
 mod sale;
 mod secure;
+mod series;
 mod support;
 mod verify;
 mod world;

@@ -69,6 +69,9 @@ pub enum Command {
     /// Pieces of work with a due time.
     #[command(subcommand, visible_alias = "triggers")]
     Trigger(trigger::Verb),
+    /// Work that recurs: by a cron rule, an interval or an rrule.
+    #[command(subcommand)]
+    Series(crate::series::Verb),
     /// Triggers that were given up.
     #[command(subcommand, visible_alias = "dead-letters")]
     DeadLetter(dead_letter::Verb),
@@ -157,6 +160,7 @@ impl Command {
             Command::Product(_) => Some(("`bosingak product list`", "`bosingak product get ID`")),
             Command::Shop(_) => Some(("`bosingak shop list`, `bosingak shop get ID`", "`bosingak shop get ID`")),
             Command::Notification(_) => Some(("`bosingak notification list GIFT`", "`bosingak notification get ID`")),
+            Command::Series(_) => Some(("`bosingak series list`", "`bosingak series get ID`")),
             Command::Sale(_) => Some(("`bosingak sale list`", "`bosingak sale get ID`")),
             Command::Order(_) => {
                 Some(("`bosingak sale list`, `bosingak order list --user ID`", "`bosingak order get SALE ID`"))

@@ -31,6 +31,7 @@ mod pause;
 mod payment;
 mod product;
 mod sale;
+mod series;
 mod setup;
 mod shop;
 mod table;
@@ -126,6 +127,7 @@ async fn run(args: Args) -> Result<u8, Failure> {
 async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
     match command {
         Command::Trigger(verb) => trigger::run(context, verb).await,
+        Command::Series(verb) => series::run(context, verb).await,
         Command::DeadLetter(verb) => dead_letter::run(context, verb).await,
         Command::Topic(verb) => topic::run(context, verb).await,
         Command::Namespace(verb) => namespace::run(context, verb).await,

@@ -14,6 +14,7 @@ mod mixed;
 mod rest;
 mod sale;
 mod schedule;
+mod series;
 mod soak;
 mod valentine;
 mod verify;
@@ -40,6 +41,7 @@ pub async fn run(arguments: &Arguments) -> anyhow::Result<Report> {
         Scenario::Echo => echo::run(&run).await,
         Scenario::Schedule | Scenario::ScheduleStream | Scenario::ScheduleBatch => schedule::run(&run).await,
         Scenario::Burst => burst::run(&run).await,
+        Scenario::Series => series::run(&run).await,
         Scenario::Lateness => lateness::run(&run).await,
         Scenario::Failover => failover::run(&run).await,
         Scenario::Growth => growth::run(&run).await,

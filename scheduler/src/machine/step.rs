@@ -155,6 +155,12 @@ impl<'s, 'o> Step<'s, 'o> {
         self.lookup(IdHash::of(namespace, id))?.ok_or_else(|| Refusal::NotFound.into())
     }
 
+    /// Whether a trigger has ended or is a dead letter; `None` when there is none.
+    pub(crate) fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, StoreError> {
+        let found = self.lookup(IdHash::of(namespace, id))?;
+        Ok(found.map(|found| matches!(found.standing, Standing::Completed(_) | Standing::Dead | Standing::Ended)))
+    }
+
     pub(super) fn receipt(&self, found: &Found) -> Result<Receipt, StoreError> {
         standing::receipt(self.overlay, &found.record, &found.standing)
     }

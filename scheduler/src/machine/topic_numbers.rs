@@ -36,11 +36,16 @@ impl Step<'_, '_> {
             }
         };
         let namespace_paused = corrected && read::paused_namespace(self.overlay, namespace, name)?.is_some();
+        let mut settings = crate::record::default_settings();
+        if corrected && name == crate::record::SERIES_TOPIC {
+            // There is a timer for every occurrence, and nobody asks for one that has ended.
+            settings.retention_ms = 1_000;
+        }
         let topic = Topic {
             id,
             namespace: namespace.to_owned(),
             name: name.to_owned(),
-            settings: crate::record::default_settings(),
+            settings,
             version: 0,
             idle: false,
             namespace_paused,

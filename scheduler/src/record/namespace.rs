@@ -10,6 +10,8 @@ use crate::store::StoreError;
 pub const EVERY_NAMESPACE: &str = "*";
 /// The topic of alerts for operators.
 pub const ALERT_TOPIC: &str = "operator.alert";
+/// The topic of the timers of series.
+pub const SERIES_TOPIC: &str = "bosingak.series";
 
 /// A namespace that somebody has set.
 #[derive(Clone, PartialEq, Eq, prost::Message)]

@@ -30,7 +30,7 @@ pub(super) enum Action {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Change,
-    /// It belongs to a gift or an order.
+    /// It belongs to a gift or an order, or is the timer of a series.
     Keep,
     /// It fired after the preview.
     Fired,
@@ -80,7 +80,7 @@ impl Plan {
 
     pub fn judge(&self, view: &TriggerView, mark: &Mark) -> Verdict {
         let is_open = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
-        let is_owned = view.id.starts_with(RESERVED);
+        let is_owned = view.id.starts_with(RESERVED) && !view.id.starts_with(domain::series::WORK_PREFIX);
         match self.action {
             _ if view.generation.index() > mark.index => Verdict::Ignore,
             // The server's own topics cannot be paused.

@@ -85,8 +85,7 @@ pub fn cancel(request: v1::CancelRequest, prefix: &str) -> Result<command::Cance
     let mut v = Violations::under(prefix);
     let namespace = v.namespace("namespace", request.namespace);
     v.id("id", &request.id);
-    v.not_reserved("id", &request.id);
-    v.not_reserved("id", &request.id);
+    v.callers_id("id", &request.id);
     let request_id = v.request_id("request_id", &request.request_id);
     v.finish(command::Cancel {
         namespace,
@@ -150,7 +149,7 @@ pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue
     let namespace = v.namespace("namespace", request.namespace);
     v.id("id", &request.id);
     if domain::triggers::parse(&request.id).is_none_or(|named| !named.purpose.is_clock()) {
-        v.not_reserved("id", &request.id);
+        v.callers_id("id", &request.id);
     }
     let request_id = v.request_id("request_id", &request.request_id);
     v.finish(command::Requeue {
@@ -170,7 +169,10 @@ pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, 
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
     v.id("id", &request.id);
-    v.not_reserved("id", &request.id);
+    // A timer that was given up has been replaced, so nothing depends on it.
+    if domain::series::series_of_timer(&request.id).is_none() {
+        v.callers_id("id", &request.id);
+    }
     let request_id = v.request_id("request_id", &request.request_id);
     v.finish(command::Drop {
         namespace,
@@ -297,7 +299,7 @@ fn if_exists_of(v: &mut Violations, given: i32) -> IfExists {
     }
 }
 
-fn class_of(v: &mut Violations, priority: i32) -> Class {
+pub(crate) fn class_of(v: &mut Violations, priority: i32) -> Class {
     match v1::Priority::try_from(priority) {
         Ok(v1::Priority::High) => Class::High,
         Ok(v1::Priority::Normal | v1::Priority::Unspecified) => Class::Normal,
@@ -309,7 +311,7 @@ fn class_of(v: &mut Violations, priority: i32) -> Class {
     }
 }
 
-fn retry_of(v: &mut Violations, field: &str, given: &v1::RetryPolicy) -> command::RetryPolicy {
+pub(crate) fn retry_of(v: &mut Violations, field: &str, given: &v1::RetryPolicy) -> command::RetryPolicy {
     let path = |name: &str| format!("{field}.{name}");
     v.require(given.max_attempts <= 100, &path("max_attempts"), || {
         format!("expected 1 to 100, or 0 for the topic's, got {}", given.max_attempts)

@@ -12,13 +12,7 @@ use super::views::{local_time, receipt};
 /// A trigger as it is read. Whether it is handed out is not known to the rows: `delivered` is false.
 pub fn trigger(partition: u32, view: TriggerView) -> v1::Trigger {
     let content = view.content.unwrap_or_default();
-    let retry = content.retry.map(|retry| v1::RetryPolicy {
-        max_attempts: retry.max_attempts,
-        initial_backoff: some_delay(retry.initial_backoff_ms),
-        max_backoff: some_delay(retry.max_backoff_ms),
-        multiplier_percent: retry.multiplier_percent,
-        jitter_percent: retry.jitter_percent_plus_one.saturating_sub(1),
-    });
+    let retry = content.retry.map(retry_policy);
     let late = some_delay(content.skip_when_later_ms).map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
     let fired = view.receipt.fired.is_some() || !matches!(view.state, Outcome::Scheduled);
     v1::Trigger {
@@ -46,6 +40,16 @@ pub fn trigger(partition: u32, view: TriggerView) -> v1::Trigger {
     }
 }
 
+pub(crate) fn retry_policy(retry: scheduler::command::RetryPolicy) -> v1::RetryPolicy {
+    v1::RetryPolicy {
+        max_attempts: retry.max_attempts,
+        initial_backoff: some_delay(retry.initial_backoff_ms),
+        max_backoff: some_delay(retry.max_backoff_ms),
+        multiplier_percent: retry.multiplier_percent,
+        jitter_percent: retry.jitter_percent_plus_one.saturating_sub(1),
+    }
+}
+
 fn some_delay(ms: u64) -> Option<prost_types::Duration> {
     (ms != 0).then(|| delay(Delay::from_millis(ms)))
 }
@@ -61,7 +65,7 @@ fn state(outcome: Outcome) -> v1::TriggerState {
     }
 }
 
-fn priority(class: Class) -> v1::Priority {
+pub(crate) fn priority(class: Class) -> v1::Priority {
     match class {
         Class::High => v1::Priority::High,
         Class::Low => v1::Priority::Low,

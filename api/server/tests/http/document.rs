@@ -8,6 +8,7 @@ use crate::support::{One, within};
 
 /// Every call there is, as documented; whoever adds one adds it here.
 const CALLS: &[&str] = &[
+    "DELETE /v1/namespaces/{namespace}/series/{id}",
     "GET /problems",
     "GET /problems/{reason}",
     "GET /v1/audit",
@@ -38,6 +39,8 @@ const CALLS: &[&str] = &[
     "GET /v1/namespaces/{namespace}/sales/{id}/line/watch",
     "GET /v1/namespaces/{namespace}/sales/{id}/orders/{order}",
     "GET /v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch",
+    "GET /v1/namespaces/{namespace}/series",
+    "GET /v1/namespaces/{namespace}/series/{id}",
     "GET /v1/namespaces/{namespace}/shops",
     "GET /v1/namespaces/{namespace}/shops/{id}",
     "GET /v1/namespaces/{namespace}/topics",
@@ -75,6 +78,11 @@ const CALLS: &[&str] = &[
     "POST /v1/namespaces/{namespace}/sales/{id}/orders",
     "POST /v1/namespaces/{namespace}/sales/{id}/orders/{order}/cancel",
     "POST /v1/namespaces/{namespace}/sales/{id}/orders/{order}/pay",
+    "POST /v1/namespaces/{namespace}/series/preview",
+    "POST /v1/namespaces/{namespace}/series/{id}/backfill",
+    "POST /v1/namespaces/{namespace}/series/{id}/exclude",
+    "POST /v1/namespaces/{namespace}/series/{id}/pause",
+    "POST /v1/namespaces/{namespace}/series/{id}/resume",
     "POST /v1/namespaces/{namespace}/sessions",
     "POST /v1/namespaces/{namespace}/sessions/check",
     "POST /v1/namespaces/{namespace}/sessions/log-out",
@@ -102,6 +110,7 @@ const CALLS: &[&str] = &[
     "POST /v1/namespaces/{namespace}/work/poll",
     "PUT /v1/namespaces/{namespace}/products/{id}",
     "PUT /v1/namespaces/{namespace}/sales/{id}",
+    "PUT /v1/namespaces/{namespace}/series/{id}",
     "PUT /v1/namespaces/{namespace}/shops/{id}",
     "PUT /v1/namespaces/{namespace}/topics/{name}/target",
 ];

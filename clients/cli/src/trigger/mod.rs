@@ -4,7 +4,7 @@ mod batch;
 mod debounce;
 mod explain;
 pub mod list;
-mod schedule;
+pub mod schedule;
 mod transact;
 mod watch;
 

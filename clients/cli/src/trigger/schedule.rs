@@ -107,6 +107,16 @@ pub enum Class {
     Low,
 }
 
+impl From<Class> for Priority {
+    fn from(class: Class) -> Priority {
+        match class {
+            Class::High => Priority::High,
+            Class::Normal => Priority::Normal,
+            Class::Low => Priority::Low,
+        }
+    }
+}
+
 pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
     let if_exists = match options.if_exists {
         None => IfExists::Unspecified,
@@ -149,12 +159,7 @@ impl Content {
             max_backoff: self.max_backoff.map(duration::proto),
             ..RetryPolicy::default()
         });
-        let priority = match self.priority {
-            None => Priority::Unspecified,
-            Some(Class::High) => Priority::High,
-            Some(Class::Normal) => Priority::Normal,
-            Some(Class::Low) => Priority::Low,
-        };
+        let priority = self.priority.map_or(Priority::Unspecified, Priority::from);
         Ok(ScheduleRequest {
             traceparent: self.traceparent.unwrap_or_default(),
             shard_key: self.shard_key.unwrap_or_default(),
@@ -266,7 +271,8 @@ fn item(line: &str) -> Result<ScheduleRequest, Failure> {
 }
 
 /// A file, or standard input.
-fn read(file: &Path, flag: &str) -> Result<Bytes, Failure> {
+/// The bytes of a file, or of standard input.
+pub fn read(file: &Path, flag: &str) -> Result<Bytes, Failure> {
     let read = if file == Path::new("-") {
         let mut bytes = Vec::new();
         std::io::stdin().lock().read_to_end(&mut bytes).map(|_| bytes)

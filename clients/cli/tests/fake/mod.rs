@@ -4,6 +4,7 @@ mod gifts;
 mod notifications;
 mod recovery;
 mod sales;
+mod series;
 pub mod shops;
 mod users;
 mod wallets;
@@ -25,6 +26,7 @@ use proto::notification::v1::notification_service_server::NotificationServiceSer
 use proto::payment::v1::payment_service_server::PaymentServiceServer;
 use proto::product::v1::product_service_server::ProductServiceServer;
 use proto::sale::v1::sale_service_server::SaleServiceServer;
+use proto::series::v1::series_service_server::SeriesServiceServer;
 use proto::shop::v1::shop_service_server::ShopServiceServer;
 use proto::user::v1::user_service_server::UserServiceServer;
 use proto::v1::dead_letter_service_server::{DeadLetterService, DeadLetterServiceServer};
@@ -64,6 +66,7 @@ pub fn start() -> (SocketAddr, tokio::runtime::Runtime) {
             .add_service(SaleServiceServer::new(fake.clone()))
             .add_service(UserServiceServer::new(fake.clone()))
             .add_service(AuditServiceServer::new(fake.clone()))
+            .add_service(SeriesServiceServer::new(fake.clone()))
             .add_service(WalletServiceServer::new(fake.clone()))
             .add_service(NotificationServiceServer::new(fake.clone()))
             .add_service(ClusterServiceServer::new(fake))

@@ -19,6 +19,7 @@ mod pause;
 mod python;
 mod races;
 mod restart;
+mod series;
 mod setup;
 mod stop;
 mod top;

@@ -9,6 +9,7 @@ use harness::{caller, record, wait};
 use proto::sale::v1::{
     EnterLineRequest, Item, JoinLineRequest, Line, PayOrderRequest, PlaceOrderRequest, PutSaleRequest, Sale,
 };
+use proto::series::v1::{PutSeriesRequest, Series, Template, series::Rule};
 use proto::v1;
 use proto::wallet::v1::ChargeWalletRequest;
 use serde_json::Value;
@@ -62,6 +63,10 @@ async fn every_expression_returns_a_series_and_no_alert_is_raised() {
     let client = client::Client::connect(scene.cluster.endpoints().join(",")).await.unwrap();
     scene.session(1).schedule(record::request("held", "paused", in_ms(7_200_000))).await.unwrap();
     client.pause_topic(v1::PauseTopicRequest { name: "paused".into(), ..Default::default() }).await.unwrap();
+    let rule = Some(Rule::Every(prost_types::Duration { seconds: 5, nanos: 0 }));
+    let trigger = Some(Template { topic: "panels".into(), ..Template::default() });
+    let series = Some(Series { id: "often".into(), rule, trigger, ..Series::default() });
+    client.send(PutSeriesRequest { series, ..Default::default() }).await.unwrap();
 
     let wanted = wanted(&prometheus).await;
     let deadline = Instant::now() + PATIENCE;

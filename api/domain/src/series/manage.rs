@@ -1,0 +1,169 @@
+//! What callers do to a series: put, pause, resume, exclude, delete; and the move after new zone data.
+
+use scheduler::domain::DomainError;
+
+use super::command::{Answer, Exclude, Move, Put, Resume};
+use super::record::{Date, Series, State, Why};
+use super::{get, occur, store, timer};
+use crate::business::Answered;
+use crate::context::Context;
+use crate::keys;
+use crate::refusal::{Detail, Refusal};
+
+/// Future dates that can be excluded.
+const EXCLUDED_MAX: usize = 64;
+
+type Applied = Result<Answered<Answer>, DomainError>;
+
+/// Refuses what cannot be the id of a series.
+///
+/// # Errors
+///
+/// [`Reason::Invalid`](crate::Reason::Invalid).
+pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
+    let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    match allowed && (1..=64).contains(&id.len()) {
+        true => Ok(()),
+        false => Err(Refusal::invalid(field, "1 to 64 characters of [A-Za-z0-9._-]")),
+    }
+}
+
+pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, id: &str, put: Put) -> Applied {
+    check_id("series.id", id)?;
+    let mut series = get(cx, cx.namespace(), id)?.unwrap_or_else(|| Series { id: id.to_owned(), ..Series::default() });
+    let is_new = series.version == 0;
+    // Before the version is compared: this may repeat the request that raised it.
+    if !is_new && series.settings == put.settings {
+        return unchanged(series);
+    }
+    if put.expected_version != 0 && put.expected_version != series.version {
+        return Err(Refusal::version(series.version).into());
+    }
+    if is_new || series.settings.rule != put.settings.rule {
+        let field = format!("series.{}", put.settings.rule.field());
+        let next = put.next.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
+        begin_rule(cx, &mut series, put.since, next)?;
+    }
+    series.settings = put.settings;
+    series.version += 1;
+    changed(cx, series)
+}
+
+/// Lets the dates of a new rule count, of which `next` is the first after `since`.
+fn begin_rule(
+    cx: &mut Context<'_, '_, '_, '_>,
+    series: &mut Series,
+    since: u64,
+    next: Date,
+) -> Result<(), DomainError> {
+    let now = cx.now().as_millis();
+    if series.state() == State::Active && series.carried.is_none() {
+        series.carried = series.next.take().filter(|date| date.at <= now);
+    }
+    // The old rule may have gone on since the leader calculated. What it has run must not run again.
+    series.done_until = series.done_until.max(since).max(series.carried.as_ref().map_or(0, |date| date.at));
+    series.next = Some(next).filter(|next| next.at > series.done_until);
+    series.last_date.clear();
+    series.caught_up = 0;
+    if series.state() == State::Paused {
+        return Ok(());
+    }
+    series.set_state(State::Active);
+    series.ended_at = 0;
+    timer::replace(cx, series)
+}
+
+pub(super) fn pause(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Applied {
+    let mut series = not_ended(cx, id, "PAUSED")?;
+    if series.state() == State::Paused {
+        return unchanged(series);
+    }
+    timer::remove(cx, &mut series)?;
+    series.set_state(State::Paused);
+    changed(cx, series)
+}
+
+pub(super) fn resume(cx: &mut Context<'_, '_, '_, '_>, id: &str, resume: Resume) -> Applied {
+    let mut series = not_ended(cx, id, "ACTIVE")?;
+    if series.state() == State::Active {
+        return unchanged(series);
+    }
+    if !resume.catch_up {
+        for (date, why) in [(series.waiting.take(), Why::Overlap), (series.carried.take(), Why::Missed)] {
+            date.map_or(Ok(()), |date| occur::pass_over(cx, &mut series, date, why))?;
+        }
+        series.done_until = series.done_until.max(cx.now().as_millis());
+    }
+    series.set_state(State::Active);
+    // The timer is due at once, and the leader calculates the next date.
+    (series.next, series.waiting_since, series.caught_up) = (None, 0, 0);
+    timer::replace(cx, &mut series)?;
+    changed(cx, series)
+}
+
+pub(super) fn exclude(cx: &mut Context<'_, '_, '_, '_>, id: &str, Exclude { date, undo }: Exclude) -> Applied {
+    let mut series = existing(cx, id)?;
+    let now = cx.now().as_millis();
+    match (series.excluded.iter().position(|one| one.name == date.name), undo) {
+        (Some(_), false) | (None, true) => return unchanged(series),
+        (Some(index), true) => drop(series.excluded.remove(index)),
+        (None, false) if date.at <= now => {
+            return Err(Refusal::invalid("local_time", format!("a future occurrence, got {}", date.name)).into());
+        }
+        (None, false) if series.excluded.iter().filter(|one| one.at > now).count() >= EXCLUDED_MAX => {
+            let expected = format!("at most {EXCLUDED_MAX} excluded occurrences in a series");
+            return Err(Refusal::invalid("local_time", expected).into());
+        }
+        (None, false) => {
+            let index = series.excluded.partition_point(|one| one.at <= date.at);
+            series.excluded.insert(index, date);
+            // Past ones are kept for a while, but not without bound.
+            if series.excluded.len() > 2 * EXCLUDED_MAX {
+                series.excluded.remove(0);
+            }
+        }
+    }
+    changed(cx, series)
+}
+
+pub(super) fn delete(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Applied {
+    let Some(mut series) = get(cx, cx.namespace(), id)? else { return Ok(Answered::again(Answer::default())) };
+    timer::remove(cx, &mut series)?;
+    cx.delete(&keys::series(cx.namespace(), id))?;
+    Ok(Answered::now(Answer::default()))
+}
+
+pub(super) fn move_next(cx: &mut Context<'_, '_, '_, '_>, id: &str, moved: Move) -> Applied {
+    let as_read = |series: &Series| {
+        series.state() == State::Active && series.timer == moved.timer && series.revision == moved.revision
+    };
+    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(as_read) else {
+        return Ok(Answered::again(Answer::default()));
+    };
+    series.next = Some(moved.next);
+    timer::replace(cx, &mut series)?;
+    changed(cx, series).map(|_| Answered::now(Answer::default()))
+}
+
+fn existing(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Series, DomainError> {
+    get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("series").into())
+}
+
+fn not_ended(cx: &Context<'_, '_, '_, '_>, id: &str, wanted: &str) -> Result<Series, DomainError> {
+    let series = existing(cx, id)?;
+    if series.state() == State::Ended {
+        let details = [Detail::text("state", "ENDED"), Detail::text("wanted", wanted)];
+        return Err(Refusal::named("WRONG_STATE", "the series has ended: put it with a new rule", details).into());
+    }
+    Ok(series)
+}
+
+fn changed(cx: &mut Context<'_, '_, '_, '_>, mut series: Series) -> Applied {
+    series.revision += 1;
+    store(cx, &series)?;
+    Ok(Answered::now(Answer { series: Some(series) }))
+}
+
+fn unchanged(series: Series) -> Applied {
+    Ok(Answered::again(Answer { series: Some(series) }))
+}

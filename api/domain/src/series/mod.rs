@@ -1,0 +1,67 @@
+//! Series: work that recurs.
+//!
+//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Occur`], and that one command
+//! schedules the work of an occurrence and the next timer. Dates are calculated by the leader and travel in commands, so replicas with
+//! different zone data stay identical.
+
+mod command;
+mod manage;
+mod occur;
+mod read;
+mod record;
+mod timer;
+mod verify;
+mod work;
+
+pub use command::{Answer, Command, Exclude, Kind, Move, Occur, Put, Resume};
+pub use manage::check_id;
+pub use read::{for_each, get, list, not_run_count};
+pub use record::{Counts, Date, Missed, NotRun, Overlap, Rule, Series, Settings, State, Template, Why};
+pub use scheduler::record::SERIES_TOPIC as TIMER_TOPIC;
+pub(crate) use timer::given_up;
+pub use timer::series_of_timer;
+pub use verify::verify;
+pub use work::{LABEL, WORK_PREFIX, work};
+
+use scheduler::domain::DomainError;
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use crate::business::{Answered, Business};
+use crate::context::Context;
+use crate::keys;
+
+/// Occurrences that did not run which a series keeps.
+pub const NOT_RUN_MAX: usize = 32;
+
+/// The business of series.
+#[derive(Clone, Copy, Debug)]
+pub struct Recurring;
+
+impl Business for Recurring {
+    const NUMBER: u32 = 6;
+    const LEVEL: u32 = LEVEL_CORRECTED;
+    type Command = Command;
+    type Answer = Answer;
+
+    fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Command) -> Result<Answered<Answer>, DomainError> {
+        let id = command.series.as_str();
+        match command.kind {
+            Some(Kind::Put(put)) => manage::put(cx, id, *put),
+            Some(Kind::Occur(occurred)) => occur::occur(cx, id, *occurred).map(|()| Answered::now(Answer::default())),
+            Some(Kind::Pause(())) => manage::pause(cx, id),
+            Some(Kind::Resume(resume)) => manage::resume(cx, id, resume),
+            Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
+            Some(Kind::Delete(())) => manage::delete(cx, id),
+            Some(Kind::Move(moved)) => manage::move_next(cx, id, moved),
+            None => Err(DomainError::Halt("a command about series that this build does not know".into())),
+        }
+    }
+
+    fn reads(command: &Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
+        call(keys::series(namespace, &command.series));
+    }
+}
+
+fn store(cx: &mut Context<'_, '_, '_, '_>, series: &Series) -> Result<(), DomainError> {
+    cx.put(&keys::series(cx.namespace(), &series.id), series)
+}

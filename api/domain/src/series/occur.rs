@@ -1,0 +1,157 @@
+//! From one occurrence to the next. The leader has decided which dates were missed or left out; apply decides about overlap.
+
+use scheduler::domain::DomainError;
+
+use super::command::Occur;
+use super::record::{Date, NotRun, Overlap, Series, State, Why};
+use super::{NOT_RUN_MAX, get, store, timer, work};
+use crate::context::Context;
+use crate::keys;
+
+const DAY_MS: u64 = 86_400_000;
+/// How long a series that has ended can be read.
+const ENDED_KEPT_MS: u64 = 7 * DAY_MS;
+/// How long an exclusion is kept after its moment. In another zone its local time may come more than a day later.
+const EXCLUDED_KEPT_MS: u64 = 2 * DAY_MS;
+
+/// Applies what the leader found. It is never refused, or the series would have no timer.
+pub(super) fn occur(cx: &mut Context<'_, '_, '_, '_>, id: &str, occur: Occur) -> Result<(), DomainError> {
+    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer == occur.timer) else {
+        return Ok(());
+    };
+    let (now, removal) = (cx.now().as_millis(), series.ended_at.saturating_add(ENDED_KEPT_MS));
+    let due = match series.state() {
+        State::Paused => return Ok(()),
+        State::Ended if now >= removal => return cx.delete(&keys::series(cx.namespace(), id)),
+        State::Ended => removal,
+        State::Active if series.revision != occur.revision => now,
+        State::Active => advance(cx, &mut series, occur)?,
+    };
+    timer::set(cx, &mut series, due)?;
+    store(cx, &series)
+}
+
+/// Deals with the dates, and answers when the next timer is due.
+fn advance(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, mut occur: Occur) -> Result<u64, DomainError> {
+    let now = cx.now().as_millis();
+    if series.waiting.is_some()
+        && is_free(cx, series)?
+        && let Some(date) = series.waiting.take()
+    {
+        run(cx, series, date)?;
+    }
+    for why in Why::ALL {
+        count(cx, series, why, *occur.passed.of(why))?;
+    }
+    for passed in occur.not_run {
+        deal_with(series, &passed.date);
+        remember(series, passed);
+    }
+    if let Some(date) = occur.run {
+        let is_free = is_free(cx, series)?;
+        if occur.catches_up && !is_free {
+            series.next = Some(date);
+            return Ok(next_check(series, now));
+        }
+        deal_with(series, &date);
+        series.caught_up = series.caught_up.saturating_add(occur.catches_up.into());
+        match series.settings.overlap() {
+            _ if is_free => run(cx, series, date)?,
+            Overlap::BufferOne => buffer(cx, series, date)?,
+            Overlap::Skip | Overlap::Allow => pass_over(cx, series, date, Why::Overlap)?,
+        }
+    }
+    series.next = occur.next;
+    Ok(go_on(series, now))
+}
+
+/// Tidies up after the dates are dealt with, and answers when the next timer is due.
+fn go_on(series: &mut Series, now: u64) -> u64 {
+    let (next, done_until) = (series.next.as_ref().map(|next| next.at), series.done_until);
+    series.excluded.retain(|date| date.at.saturating_add(EXCLUDED_KEPT_MS) > done_until);
+    if next.is_none_or(|next| next > now) {
+        series.caught_up = 0;
+    }
+    if series.waiting.is_some() {
+        return next_check(series, now).min(next.unwrap_or(u64::MAX));
+    }
+    series.waiting_since = 0;
+    next.unwrap_or_else(|| {
+        series.set_state(State::Ended);
+        series.ended_at = now;
+        now + ENDED_KEPT_MS
+    })
+}
+
+/// Whether new work may start.
+fn is_free(cx: &Context<'_, '_, '_, '_>, series: &Series) -> Result<bool, DomainError> {
+    if series.settings.overlap() == Overlap::Allow || series.work.is_empty() {
+        return Ok(true);
+    }
+    Ok(cx.has_ended(&series.work)? != Some(false))
+}
+
+/// When to look again whether the work has ended: the longer it has taken, the less often.
+fn next_check(series: &mut Series, now: u64) -> u64 {
+    if series.waiting_since == 0 {
+        series.waiting_since = now;
+    }
+    now + (now.saturating_sub(series.waiting_since) / 10).clamp(1_000, 600_000)
+}
+
+/// Notes that a date will not be looked at again.
+fn deal_with(series: &mut Series, date: &Date) {
+    series.done_until = series.done_until.max(date.at);
+    if series.carried.take().as_ref() != Some(date) {
+        series.last_date.clone_from(&date.name);
+    }
+}
+
+fn run(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> Result<(), DomainError> {
+    series.waiting_since = 0;
+    let mut work = work(cx.namespace(), series, &date);
+    // After a change of the zone, a local time can come a second time.
+    if cx.has_ended(&work.id)?.is_some() {
+        work.id = format!("{}~{}", work.id, cx.generation().number());
+    }
+    let id = work.id.clone();
+    if !cx.try_schedule(work)? {
+        return pass_over(cx, series, date, Why::Refused);
+    }
+    series.work = id;
+    series.counts.ran += 1;
+    Ok(())
+}
+
+fn buffer(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> Result<(), DomainError> {
+    series.waiting_since = 0;
+    series.waiting.replace(date).map_or(Ok(()), |older| pass_over(cx, series, older, Why::Overlap))
+}
+
+/// Notes that a date does not run.
+pub(super) fn pass_over(
+    cx: &mut Context<'_, '_, '_, '_>,
+    series: &mut Series,
+    date: Date,
+    why: Why,
+) -> Result<(), DomainError> {
+    remember(series, NotRun { date, why: why.into() });
+    count(cx, series, why, 1)
+}
+
+fn remember(series: &mut Series, not_run: NotRun) {
+    let index = series.not_run.partition_point(|one| one.date.at <= not_run.date.at);
+    series.not_run.insert(index, not_run);
+    if series.not_run.len() > NOT_RUN_MAX {
+        series.not_run.remove(0);
+    }
+}
+
+fn count(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, why: Why, dates: u64) -> Result<(), DomainError> {
+    if dates == 0 {
+        return Ok(());
+    }
+    let count = series.counts.of(why);
+    *count = count.saturating_add(dates);
+    cx.add(&keys::series_not_run(cx.namespace(), why.name()), dates.cast_signed())
+}

@@ -1,0 +1,266 @@
+//! What is stored about a series. Fields keep their numbers and meanings. Moments are in milliseconds.
+
+use bytes::Bytes;
+use scheduler::command::{Label, RetryPolicy};
+
+/// A series and how far it has come.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Series {
+    /// Unique in its namespace.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// What the caller said.
+    #[prost(message, required, tag = "2")]
+    pub settings: Settings,
+    /// Of the settings, from 1.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+    /// Grows with every change that makes a calculation of dates out of date.
+    #[prost(uint64, tag = "4")]
+    pub revision: u64,
+    /// Where it stands.
+    #[prost(enumeration = "State", tag = "5")]
+    pub state: i32,
+    /// Dates up to this moment are dealt with, or do not count.
+    #[prost(uint64, tag = "6")]
+    pub done_until: u64,
+    /// Name of the newest date of this rule that is dealt with. It does not run again when new zone data gives it a later moment.
+    #[prost(string, tag = "7")]
+    pub last_date: String,
+    /// The first date after `done_until`. Absent when there is none, or while a timer is on its way to calculate it.
+    #[prost(message, optional, tag = "8")]
+    pub next: Option<Date>,
+    /// A date of the rule before, which was due when the rule changed. It comes before all others.
+    #[prost(message, optional, tag = "9")]
+    pub carried: Option<Date>,
+    /// Id of its timer; empty in a pause.
+    #[prost(string, tag = "10")]
+    pub timer: String,
+    /// Id of its newest work.
+    #[prost(string, tag = "11")]
+    pub work: String,
+    /// The date that waits for that work to end.
+    #[prost(message, optional, tag = "12")]
+    pub waiting: Option<Date>,
+    /// Since when a date waits for it, this one or a missed one; 0: none does.
+    #[prost(uint64, tag = "13")]
+    pub waiting_since: u64,
+    /// Missed dates that have run in a row under [`Missed::All`].
+    #[prost(uint32, tag = "14")]
+    pub caught_up: u32,
+    /// Dates that are left out, in order. Their names count; their moments say when they can be forgotten.
+    #[prost(message, repeated, tag = "15")]
+    pub excluded: Vec<Date>,
+    /// What became of its dates.
+    #[prost(message, required, tag = "16")]
+    pub counts: Counts,
+    /// The newest dates that did not run, oldest first.
+    #[prost(message, repeated, tag = "17")]
+    pub not_run: Vec<NotRun>,
+    /// When it ended, if it has.
+    #[prost(uint64, tag = "18")]
+    pub ended_at: u64,
+}
+
+/// Where a series stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum State {
+    /// Its timer is due at its next date.
+    Active = 0,
+    /// It has no timer.
+    Paused = 1,
+    /// It has no next date, and its timer will remove it.
+    Ended = 2,
+}
+
+/// What a caller says about a series.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Settings {
+    /// When it runs.
+    #[prost(message, required, tag = "1")]
+    pub rule: Rule,
+    /// What happens to dates that are found late.
+    #[prost(enumeration = "Missed", tag = "2")]
+    pub missed: i32,
+    /// What happens to dates while work has not ended.
+    #[prost(enumeration = "Overlap", tag = "3")]
+    pub overlap: i32,
+    /// What it runs.
+    #[prost(message, required, tag = "4")]
+    pub template: Template,
+}
+
+/// Everything that dates depend on. One of `cron`, `every_s` and `rrule` is set. Apply only compares rules.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Rule {
+    /// Five fields.
+    #[prost(string, tag = "1")]
+    pub cron: String,
+    /// Seconds between dates.
+    #[prost(uint32, tag = "2")]
+    pub every_s: u32,
+    /// RFC 5545.
+    #[prost(string, tag = "3")]
+    pub rrule: String,
+    /// IANA name; empty: UTC.
+    #[prost(string, tag = "4")]
+    pub zone: String,
+    /// The earliest local time; may be empty.
+    #[prost(string, tag = "5")]
+    pub start: String,
+    /// Number of the public `LocalTimePolicy`.
+    #[prost(int32, tag = "6")]
+    pub clock_change: i32,
+}
+
+impl Rule {
+    /// The name of the field that is set.
+    pub fn field(&self) -> &'static str {
+        match self {
+            _ if self.every_s > 0 => "every",
+            _ if self.rrule.is_empty() => "cron",
+            _ => "rrule",
+        }
+    }
+}
+
+/// What happens to a date that is found late.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Missed {
+    /// It runs unless a later one is due.
+    Latest = 0,
+    /// It does not run.
+    Never = 1,
+    /// It runs.
+    All = 2,
+}
+
+/// What happens to a date while the newest work has not ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Overlap {
+    /// It does not run.
+    Skip = 0,
+    /// It waits, until a newer one takes its place.
+    BufferOne = 1,
+    /// It runs.
+    Allow = 2,
+}
+
+/// The work of every occurrence, as [`Schedule`](scheduler::command::Schedule) has these fields.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Template {
+    /// Handler.
+    #[prost(string, tag = "1")]
+    pub topic: String,
+    /// The id of the work when empty.
+    #[prost(string, tag = "2")]
+    pub shard_key: String,
+    /// Opaque.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub payload: Bytes,
+    /// Sorted by key.
+    #[prost(message, repeated, tag = "4")]
+    pub labels: Vec<Label>,
+    /// Number of a class.
+    #[prost(uint32, tag = "5")]
+    pub priority: u32,
+    /// As the topic says when absent.
+    #[prost(message, optional, tag = "6")]
+    pub retry: Option<RetryPolicy>,
+}
+
+/// An occurrence.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Date {
+    /// As it stands in the id of its work: `2027-02-14T00:00`.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// Its moment.
+    #[prost(uint64, tag = "2")]
+    pub at: u64,
+    /// A clock change skips or repeats it, and the rule rejects such dates.
+    #[prost(bool, tag = "3")]
+    pub is_rejected: bool,
+}
+
+/// An occurrence that did not run.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct NotRun {
+    /// Which.
+    #[prost(message, required, tag = "1")]
+    pub date: Date,
+    /// Why.
+    #[prost(enumeration = "Why", tag = "2")]
+    pub why: i32,
+}
+
+/// Why an occurrence did not run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum Why {
+    /// It was found too late.
+    Missed = 0,
+    /// The work before it had not ended.
+    Overlap = 1,
+    /// Somebody left it out.
+    Excluded = 2,
+    /// A clock change skips or repeats it.
+    ClockChange = 3,
+    /// Its work could not be scheduled.
+    Refused = 4,
+}
+
+impl Why {
+    /// All of them.
+    pub const ALL: [Why; 5] = [Why::Missed, Why::Overlap, Why::Excluded, Why::ClockChange, Why::Refused];
+
+    /// As it stands in keys and metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Why::Missed => "missed",
+            Why::Overlap => "overlap",
+            Why::Excluded => "excluded",
+            Why::ClockChange => "clock_change",
+            Why::Refused => "refused",
+        }
+    }
+}
+
+/// Occurrences by what became of them.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Counts {
+    /// Their work was scheduled.
+    #[prost(uint64, tag = "1")]
+    pub ran: u64,
+    /// [`Why::Missed`].
+    #[prost(uint64, tag = "2")]
+    pub missed: u64,
+    /// [`Why::Overlap`].
+    #[prost(uint64, tag = "3")]
+    pub overlap: u64,
+    /// [`Why::Excluded`].
+    #[prost(uint64, tag = "4")]
+    pub excluded: u64,
+    /// [`Why::ClockChange`].
+    #[prost(uint64, tag = "5")]
+    pub clock_change: u64,
+    /// [`Why::Refused`].
+    #[prost(uint64, tag = "6")]
+    pub refused: u64,
+}
+
+impl Counts {
+    /// The count of one reason.
+    pub fn of(&mut self, why: Why) -> &mut u64 {
+        match why {
+            Why::Missed => &mut self.missed,
+            Why::Overlap => &mut self.overlap,
+            Why::Excluded => &mut self.excluded,
+            Why::ClockChange => &mut self.clock_change,
+            Why::Refused => &mut self.refused,
+        }
+    }
+}

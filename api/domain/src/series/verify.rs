@@ -1,0 +1,62 @@
+//! Whether every series that is not paused has exactly one timer.
+
+use scheduler::read::{self, ListQuery};
+use scheduler::reply::Outcome;
+use scheduler::store::{Read, StoreError};
+use scheduler::verify::Problem;
+
+use super::record::State;
+use super::{TIMER_TOPIC, for_each, get, series_of_timer};
+use crate::keys;
+
+/// Reports series without a timer, and timers that wait without being that of their series.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn verify(rows: &dyn Read, report: &mut dyn FnMut(Problem)) -> Result<(), StoreError> {
+    for_each(rows, |namespace, series| {
+        if series.state() == State::Paused {
+            return Ok(());
+        }
+        let state = read::get(rows, namespace, &series.timer)?.map(|timer| timer.state);
+        if !matches!(state, Some(Outcome::Scheduled | Outcome::Fired | Outcome::Retrying)) {
+            let wrong = format!("has no timer: {:?} has ended or is not there", series.timer);
+            report(problem(namespace, &series.id, wrong, "it does not run again until it is paused and resumed"));
+        }
+        Ok(())
+    })?;
+    let topics = read::topics(rows)?;
+    let mut timers = topics.iter().filter(|topic| topic.name == TIMER_TOPIC);
+    timers.try_for_each(|topic| strays(rows, &topic.namespace, report))
+}
+
+/// A timer that had fired when it was replaced is no problem: it could not be cancelled.
+fn strays(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(Problem)) -> Result<(), StoreError> {
+    let query = ListQuery {
+        namespace: namespace.to_owned(),
+        topic: Some(TIMER_TOPIC.to_owned()),
+        states: vec![Outcome::Scheduled],
+        limit: 1_000,
+        ..ListQuery::default()
+    };
+    let mut cursor = None;
+    loop {
+        let page = read::list(rows, &query, cursor)?;
+        for timer in page.items {
+            let id = series_of_timer(&timer.id).unwrap_or_default();
+            if get(rows, namespace, id)?.is_none_or(|series| series.timer != timer.id) {
+                let wrong = format!("does not know its timer {:?}", timer.id);
+                report(problem(namespace, id, wrong, "that timer fires and starts nothing"));
+            }
+        }
+        cursor = page.next;
+        if cursor.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+fn problem(namespace: &str, id: &str, wrong: String, means: &'static str) -> Problem {
+    Problem { key: keys::series(namespace, id), row: format!("series {namespace}/{id}"), wrong, means }
+}

@@ -1,0 +1,30 @@
+//! The work of an occurrence: an ordinary trigger in the caller's topic.
+
+use scheduler::command::{Label, Schedule, When};
+
+use super::record::{Date, Series};
+
+/// What the ids of work begin with. The id of the series follows in braces, which keeps the work in its partition.
+pub const WORK_PREFIX: &str = "bosingak.series.";
+/// The key of the label that names the series.
+pub const LABEL: &str = "series";
+
+/// The command that schedules the work of a date.
+pub fn work(namespace: &str, series: &Series, date: &Date) -> Schedule {
+    let template = series.settings.template.clone();
+    let mut labels = template.labels;
+    labels.push(Label { key: LABEL.to_owned(), value: series.id.clone() });
+    labels.sort();
+    Schedule {
+        namespace: namespace.to_owned(),
+        id: format!("{WORK_PREFIX}{{{}}}.{}", series.id, date.name),
+        topic: template.topic,
+        when: Some(When::At(date.at)),
+        shard_key: template.shard_key,
+        payload: template.payload,
+        labels,
+        priority: template.priority,
+        retry: template.retry,
+        ..Schedule::default()
+    }
+}

@@ -1,0 +1,61 @@
+//! Backfill: the work of past occurrences, as ordinary Schedule commands. Their ids make a repeated call harmless.
+
+use domain::series::{self, Date};
+use proto::series::v1;
+use scheduler::command::Kind;
+use scheduler::reply::Reply;
+
+use super::calendar::Calendar;
+use super::{manage, plan, times};
+use crate::calls::{At, Lead};
+use crate::error::Error;
+use crate::services::Services;
+
+const OCCURRENCES_MAX: usize = 1_000;
+/// Commands that are unanswered at a time, so that a backfill does not fill the proposer's queue.
+const CHUNK: usize = 100;
+
+impl Lead<v1::BackfillRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::BackfillRequest) -> Result<v1::BackfillResponse, Error> {
+        let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        if !(1..=16).contains(&message.name.len()) || !message.name.bytes().all(allowed) {
+            return Err(Error::invalid("name", "expected 1 to 16 characters of [a-z0-9-]"));
+        }
+        let series = manage::stored(at, &message.id).await?;
+        let calendar = Calendar::of(&series.settings.rule, self.node.zones())?;
+        let dates = dates(&calendar, &message, at.partition.present().as_millis())?;
+        let mut answer = v1::BackfillResponse::default();
+        for chunk in dates.chunks(CHUNK) {
+            let propose = |date: &Date| {
+                let mut work = series::work(at.namespace, &series, date);
+                work.id = format!("{}+{}", work.id, message.name);
+                at.partition.proposer().propose(Kind::Schedule(work))
+            };
+            let proposed = chunk.iter().map(propose).collect::<Result<Vec<_>, _>>()?;
+            for awaited in proposed {
+                match awaited.answer().await?.accepted(at.partition.number())? {
+                    Reply::Scheduled { replayed: true, .. } => answer.existed += 1,
+                    _ => answer.scheduled += 1,
+                }
+            }
+        }
+        Ok(answer)
+    }
+}
+
+/// The dates that a request is about, oldest first.
+fn dates(calendar: &Calendar, message: &v1::BackfillRequest, now: u64) -> Result<Vec<Date>, Error> {
+    let from = calendar.moment(times::given("from_time", &message.from_time)?);
+    let to = calendar.moment(times::given("to_time", &message.to_time)?);
+    let wrong = |expected: String| Err(Error::invalid("to_time", format!("expected {expected}")));
+    if to <= from || to > plan::horizon(from) {
+        return wrong("a time after from_time, by at most ten years".into());
+    }
+    let dates = calendar.dates(from.saturating_sub(1), to - 1).map(|found| found.date);
+    let dates: Vec<Date> = dates.filter(|date| !date.is_rejected).take(OCCURRENCES_MAX + 1).collect();
+    match (dates.iter().find(|date| date.at > now), dates.get(OCCURRENCES_MAX)) {
+        (Some(future), _) => wrong(format!("only past occurrences, and {} is in the future", future.name)),
+        (_, Some(over)) => wrong(format!("at most {OCCURRENCES_MAX} occurrences: end this backfill at {}", over.name)),
+        (None, None) => Ok(dates),
+    }
+}

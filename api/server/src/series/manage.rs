@@ -1,0 +1,126 @@
+//! The calls that put, read, pause, resume and delete a series, and exclude its occurrences.
+
+use domain::Business;
+use domain::series::{self, Command, Date, Exclude, Kind, Recurring, Resume, Series};
+use proto::series::v1;
+
+use super::calendar::{CHANGE_MAX_S, Calendar};
+use super::times::{self, Given, SECOND_PASS};
+use super::{convert, plan};
+use crate::calls::{Anywhere, At, Lead};
+use crate::error::{Error, invalid};
+use crate::product::not_found;
+use crate::services::{Call, Services};
+
+impl Lead<v1::PutSeriesRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::PutSeriesRequest) -> Result<v1::PutSeriesResponse, Error> {
+        let given = message.series.unwrap_or_default();
+        let id = given.id.clone();
+        let settings = convert::settings(given, self.node.zones())?;
+        let calendar = Calendar::of(&settings.rule, self.node.zones())?;
+        let put = plan::put(settings, message.expected_version, &calendar, at.partition.present().as_millis());
+        let (series, replayed) = self.change_series(at, id, Kind::Put(Box::new(put))).await?;
+        Ok(v1::PutSeriesResponse { series, replayed })
+    }
+}
+
+impl Lead<v1::GetSeriesRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::GetSeriesRequest) -> Result<v1::GetSeriesResponse, Error> {
+        let series = stored(at, &message.id).await?;
+        let series = convert::shown(series, self.node.zones(), at.partition.present().as_millis());
+        Ok(v1::GetSeriesResponse { series: Some(series) })
+    }
+}
+
+impl Anywhere<v1::ListSeriesRequest> for Services {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListSeriesRequest,
+        _: Call,
+    ) -> Result<v1::ListSeriesResponse, Error> {
+        let (zones, now) = (self.node.zones(), self.node.present().as_millis());
+        let (series, next_page_token) = self.page(message.page_size, &message.page_token, |rows, after, most| {
+            let found = series::list(rows, namespace, after, most)?.into_iter();
+            Ok(found.map(|series| (series.id.clone(), convert::shown(series, zones, now))).collect())
+        })?;
+        Ok(v1::ListSeriesResponse { series, next_page_token })
+    }
+}
+
+impl Lead<v1::DeleteSeriesRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::DeleteSeriesRequest) -> Result<v1::DeleteSeriesResponse, Error> {
+        let (_, replayed) = self.change_series(at, message.id, Kind::Delete(())).await?;
+        Ok(v1::DeleteSeriesResponse { deleted: !replayed })
+    }
+}
+
+impl Lead<v1::PauseSeriesRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::PauseSeriesRequest) -> Result<v1::PauseSeriesResponse, Error> {
+        let (series, replayed) = self.change_series(at, message.id, Kind::Pause(())).await?;
+        Ok(v1::PauseSeriesResponse { series, replayed })
+    }
+}
+
+impl Lead<v1::ResumeSeriesRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::ResumeSeriesRequest) -> Result<v1::ResumeSeriesResponse, Error> {
+        let resume = Kind::Resume(Resume { catch_up: message.catch_up });
+        let (series, replayed) = self.change_series(at, message.id, resume).await?;
+        Ok(v1::ResumeSeriesResponse { series, replayed })
+    }
+}
+
+impl Lead<v1::ExcludeOccurrenceRequest> for Services {
+    async fn lead(
+        &self,
+        at: At<'_>,
+        message: v1::ExcludeOccurrenceRequest,
+    ) -> Result<v1::ExcludeOccurrenceResponse, Error> {
+        let series = stored(at, &message.id).await?;
+        let date = named(&series, &Calendar::of(&series.settings.rule, self.node.zones())?, &message.local_time)?;
+        let local_time = date.name.clone();
+        let exclude = Kind::Exclude(Exclude { date, undo: message.undo });
+        let (series, replayed) = self.change_series(at, message.id, exclude).await?;
+        Ok(v1::ExcludeOccurrenceResponse { series, local_time, replayed })
+    }
+}
+
+impl Services {
+    /// Proposes a command. Answers the series as it is then, and whether there was nothing to change.
+    async fn change_series(&self, at: At<'_>, id: String, kind: Kind) -> Result<(Option<v1::Series>, bool), Error> {
+        series::check_id("id", &id).map_err(invalid)?;
+        let answered =
+            self.own::<Recurring>(at.partition, at.namespace, Command { series: id, kind: Some(kind) }).await?;
+        let now = at.partition.present().as_millis();
+        Ok((answered.answer.series.map(|series| convert::shown(series, self.node.zones(), now)), answered.replayed))
+    }
+}
+
+/// A series, with everything that was acknowledged before.
+pub(super) async fn stored(at: At<'_>, id: &str) -> Result<Series, Error> {
+    series::check_id("id", id).map_err(invalid)?;
+    let partition = at.partition.number();
+    match at.partition.find(|rows| series::get(rows, at.namespace, id)).await? {
+        Some(series) => Ok(series),
+        None if at.partition.writes_at() < Recurring::LEVEL => Err(Error::UpgradeUnfinished { partition }),
+        None => Err(not_found(partition, "series")),
+    }
+}
+
+/// The date that a caller means: one of the rule, or one that was excluded under an earlier rule.
+fn named(series: &Series, calendar: &Calendar, text: &str) -> Result<Date, Error> {
+    let first_pass = text.trim_end().strip_suffix(SECOND_PASS);
+    let given = times::given("local_time", first_pass.unwrap_or(text))?;
+    let at = calendar.moment(given);
+    let name = if let Given::Local(local) = given { times::name(local, first_pass.is_some()) } else { String::new() };
+    let is_meant = |date: &Date| date.name == name || (date.at == at && (name.is_empty() || calendar.is_in_utc()));
+    // A date that is named by its local time may have a moment on either side of a clock change.
+    let around = if calendar.is_in_utc() { 1 } else { CHANGE_MAX_S.cast_unsigned() * 1_000 };
+    let near = calendar.dates(at.saturating_sub(around), at + around).map(|found| found.date);
+    near.chain(series.excluded.iter().cloned()).find(is_meant).ok_or_else(|| {
+        let next = calendar.dates(at.saturating_sub(1), plan::horizon(at)).next();
+        let hint = next.map_or_else(String::new, |next| format!("; the next one is {}", next.date.name));
+        let text = input::text::cut(text, 64);
+        Error::invalid("local_time", format!("expected an occurrence of the series, got {text:?}{hint}"))
+    })
+}

@@ -1,0 +1,119 @@
+//! The calculation of dates alone.
+
+use proto::series::v1::Series;
+use proto::v1::LocalTimePolicy;
+use server::error::Error;
+use server::local_time::Zones;
+use server::series::{Calendar, Occurrence, settings};
+
+use super::{job, ms};
+
+const TEN_YEARS_MS: u64 = 3_653 * 86_400_000;
+
+fn calendar(series: Series) -> Result<Calendar, Error> {
+    let zones = Zones::bundled();
+    Calendar::of(&settings(series, &zones)?.rule, &zones)
+}
+
+/// The form of the lines is explained in `dates.txt`.
+fn check(line: &str) {
+    let [rule, zone, start, policy, after, expected] = line.split('|').map(str::trim).collect::<Vec<_>>()[..] else {
+        panic!("six fields: {line}")
+    };
+    let clock_change =
+        LocalTimePolicy::from_str_name(&format!("LOCAL_TIME_POLICY_{policy}")).unwrap_or_default().into();
+    let series = Series { start: start.into(), clock_change, ..job(rule, zone) };
+    let calendar = calendar(series).unwrap_or_else(|error| panic!("{line}: {error}"));
+    let (mut year, mut before, until) = (&after[..4], ms(after), ms(after) + TEN_YEARS_MS);
+    let mut dates = calendar.dates(before, until);
+    for word in expected.split(' ') {
+        let found = dates.next();
+        // A leader begins anew at every date.
+        assert_eq!(calendar.dates(before, until).next(), found, "{line}: anew before {word}");
+        if word == "." {
+            return assert_eq!(found, None, "{line}");
+        }
+        let date = found.unwrap_or_else(|| panic!("{line}: no {word}")).date;
+        let (mut moment, name) = word.trim_end_matches('!').split_once('=').unwrap_or((word.trim_end_matches('!'), ""));
+        if moment.as_bytes()[4] == b'-' {
+            (year, moment) = (&moment[..4], &moment[5..]);
+        }
+        assert_eq!(
+            (date.at, date.is_rejected),
+            (ms(&format!("{year}-{moment}Z")), word.ends_with('!')),
+            "{line}: {date:?}"
+        );
+        assert!(name.is_empty() || name == date.name, "{line}: {date:?}");
+        before = date.at;
+    }
+}
+
+#[test]
+fn rules_have_their_dates() {
+    let lines = include_str!("dates.txt").lines().chain(include_str!("random.txt").lines());
+    lines.filter(|line| !line.is_empty() && !line.starts_with('#')).for_each(check);
+}
+
+#[test]
+fn days_with_a_clock_change_are_shorter_and_longer() {
+    let (spring, autumn) = (("2027-03-14T05:00Z", "2027-03-15T04:00Z"), ("2027-11-07T04:00Z", "2027-11-08T05:00Z"));
+    for (rule, (from, to), count) in
+        [("* * * * *", spring, 1_380), ("* * * * *", autumn, 1_500), ("0 */2 * * *", spring, 12)]
+    {
+        let calendar = calendar(job(rule, "America/New_York")).expect("a rule");
+        let dates: Vec<Occurrence> = calendar.dates(ms(from) - 1, ms(to) - 1).collect();
+        assert_eq!(dates.len(), count, "{rule} from {from}");
+        assert!(dates.is_sorted_by(|one, next| one.date.at < next.date.at));
+    }
+}
+
+#[test]
+fn rules_are_put_into_words() {
+    for (rule, words) in [
+        ("0 9 13 * fri", "At 09:00, on day 13 or Friday."),
+        ("every 5400", "Every 90 minutes."),
+        ("FREQ=WEEKLY;INTERVAL=2", "Every 2 weeks at 14:00, on Wednesday."),
+        (
+            "FREQ=YEARLY;BYDAY=2TU,-1FR;BYMONTH=3;COUNT=3",
+            "Every year at 14:00, on the 2nd Tuesday or the last Friday, in March, 3 times.",
+        ),
+    ] {
+        let series = Series { start: "2027-01-06T14:00".into(), ..job(rule, "Asia/Seoul") };
+        assert_eq!(calendar(series).expect("a rule").describe(), words);
+    }
+}
+
+#[test]
+fn what_is_wrong_is_named() {
+    let long = "1,".repeat(300) + "1 * * * *";
+    for (rule, zone, start, field, says) in [
+        ("0 9 * * MONTUE", "UTC", "", "cron", "MONTUE"),
+        ("0 9 * * jan", "UTC", "", "cron", "jan"),
+        ("0 0 9 * * *", "UTC", "", "cron", "five fields"),
+        ("60 * * * *", "UTC", "", "cron", "60"),
+        ("*/0 * * * *", "UTC", "", "cron", "*/0"),
+        ("0 9 * * 월", "UTC", "", "cron", "ASCII"),
+        (&long, "UTC", "", "cron", "512 bytes"),
+        ("0 9 * * *", "", "", "time_zone", "Asia/Seoul"),
+        ("0 9 * * *", "KST", "", "time_zone", "did you mean Asia/Seoul"),
+        ("0 9 * * *", "UTC", "2027-01-01T00:00Z", "start", "without a zone"),
+        ("every 0", "", "", "every", "1 s to 366 days"),
+        ("every 31622401", "", "", "every", "1 s to 366 days"),
+        ("FREQ=DAILY", "UTC", "", "start", "time of day"),
+        ("FREQ=DAILY", "UTC", "0001-01-01", "start", "1900 to 2199"),
+        ("FREQ=HOURLY", "UTC", "2027-01-01", "rrule", "DAILY, WEEKLY"),
+        ("BYDAY=MO", "UTC", "2027-01-01", "rrule", "expected FREQ"),
+        ("FREQ=DAILY;COUNT=1001", "UTC", "2027-01-01", "rrule", "1 to 1000"),
+        ("FREQ=DAILY;INTERVAL=0", "UTC", "2027-01-01", "rrule", "1 to 1000"),
+        ("FREQ=DAILY;COUNT=2;UNTIL=20280101", "UTC", "2027-01-01", "rrule", "not both"),
+        ("FREQ=MONTHLY;BYSETPOS=1", "UTC", "2027-01-01", "rrule", "BYSETPOS"),
+        ("FREQ=WEEKLY;BYDAY=2MO", "UTC", "2027-01-01", "rrule", "MONTHLY or YEARLY"),
+        ("FREQ=WEEKLY;BYDAY=월", "UTC", "2027-01-01", "rrule", "BYDAY such as"),
+    ] {
+        let Err(Error::Invalid(wrong)) = calendar(Series { start: start.into(), ..job(rule, zone) }) else {
+            panic!("{rule} {zone} {start} is taken")
+        };
+        assert_eq!(wrong[0].field, format!("series.{field}"), "{rule}");
+        assert!(wrong[0].description.contains(says), "{rule}: {}", wrong[0].description);
+    }
+}

@@ -1,0 +1,82 @@
+//! Kept bytes of the keys, the row, the commands and the answer of series.
+
+use domain::series::{
+    Answer, Command, Counts, Date, Exclude, Kind, Missed, Move, NotRun, Occur, Overlap, Put, Recurring, Resume, Rule,
+    Series, Settings, State, Template, Why,
+};
+use domain::{Own, keys, stored};
+use golden::Golden;
+use prost::Message;
+use scheduler::command::{Label, RetryPolicy};
+
+fn date(day: u64) -> Date {
+    Date { name: format!("2027-02-{day}T00:00"), at: 1_801_321_200_000 + day * 86_400_000, is_rejected: day == 13 }
+}
+
+fn settings() -> Settings {
+    let (cron, rrule, zone, start) =
+        ("0 0 * * *".into(), "FREQ=DAILY".into(), "Asia/Seoul".into(), "2027-01-01T00:00".into());
+    let template = Template {
+        topic: "settle".into(),
+        shard_key: "books".into(),
+        payload: "close-the-day".into(),
+        labels: vec![Label { key: "team".into(), value: "billing".into() }],
+        priority: 2,
+        retry: Some(RetryPolicy { max_attempts: 3, ..RetryPolicy::default() }),
+    };
+    let rule = Rule { cron, every_s: 90, rrule, zone, start, clock_change: 4 };
+    Settings { rule, missed: Missed::All.into(), overlap: Overlap::BufferOne.into(), template }
+}
+
+#[test]
+fn golden_bytes_of_series() {
+    let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/series"));
+    golden.bytes("key-series", &keys::series("shop", "nightly"));
+    golden.bytes("key-not-run", &Why::ALL.map(|why| keys::series_not_run("shop", why.name())).concat());
+    let counts = Counts { ran: 1, missed: 2, overlap: 3, excluded: 4, clock_change: 5, refused: 6 };
+    let not_run = Why::ALL.map(|why| NotRun { date: date(13), why: why.into() }).to_vec();
+    let timer = "bosingak.timer.{nightly}.8192".to_owned();
+    let series = Series {
+        id: "nightly".into(),
+        settings: settings(),
+        version: 2,
+        revision: 3,
+        state: State::Ended.into(),
+        done_until: date(14).at,
+        last_date: date(14).name,
+        next: Some(date(16)),
+        carried: Some(date(15)),
+        timer: timer.clone(),
+        work: "bosingak.series.{nightly}.2027-02-12T00:00".into(),
+        waiting: Some(date(14)),
+        waiting_since: date(14).at + 4,
+        caught_up: 7,
+        excluded: vec![date(20)],
+        counts,
+        not_run: not_run.clone(),
+        ended_at: date(21).at,
+    };
+    golden.value("series", series.clone(), stored::encode, |bytes| stored::decode("series", &bytes).expect("a row"));
+    let answer = Answer { series: Some(series) };
+    golden.value("answer", answer, Message::encode_to_vec, |bytes| Answer::decode(bytes).expect("an answer"));
+    let put = Put { settings: settings(), expected_version: 1, since: date(14).at, next: Some(date(15)) };
+    let (run, next) = (Some(date(14)), Some(date(15)));
+    let occur = Occur { timer: timer.clone(), revision: 3, passed: counts, not_run, run, catches_up: true, next };
+    for (name, kind) in [
+        ("put", Kind::Put(Box::new(put))),
+        ("occur", Kind::Occur(Box::new(occur))),
+        ("pause", Kind::Pause(())),
+        ("resume", Kind::Resume(Resume { catch_up: true })),
+        ("exclude", Kind::Exclude(Exclude { date: date(20), undo: true })),
+        ("delete", Kind::Delete(())),
+        ("move", Kind::Move(Move { timer, revision: 3, next: date(16) })),
+    ] {
+        golden.value(
+            &format!("command-{name}"),
+            Command { series: "nightly".into(), kind: Some(kind) },
+            |command| Own::of::<Recurring>(command).encode_to_vec(),
+            |bytes| Command::decode(Own::decode(bytes).expect("of a business").command).expect("a command"),
+        );
+    }
+    golden.done();
+}

@@ -1,0 +1,26 @@
+//! Series: their dates alone, with the state machine, and on nodes.
+
+mod calls;
+mod dates;
+mod golden;
+mod machine;
+mod world;
+
+use proto::series::v1::series::Rule;
+use proto::series::v1::{Series, Template};
+
+/// The series `job` with a cron rule, an rrule, or `every N` seconds.
+pub fn job(rule: &str, zone: &str) -> Series {
+    let rule = match rule.strip_prefix("every ") {
+        Some(seconds) => Rule::Every(prost_types::Duration { seconds: seconds.parse().expect("seconds"), nanos: 0 }),
+        None if rule.contains('=') => Rule::Rrule(rule.into()),
+        None => Rule::Cron(rule.into()),
+    };
+    let trigger = Some(Template { topic: "work".into(), payload: "first".into(), ..Template::default() });
+    Series { id: "job".into(), rule: Some(rule), time_zone: zone.into(), trigger, ..Series::default() }
+}
+
+/// A moment in RFC 3339, in milliseconds.
+pub fn ms(text: &str) -> u64 {
+    text.parse::<jiff::Timestamp>().unwrap_or_else(|error| panic!("{text}: {error}")).as_millisecond() as u64
+}

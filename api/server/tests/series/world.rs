@@ -1,0 +1,171 @@
+//! One partition with one series, and its time. The tests play caller, leader and executor.
+
+use domain::series::{self, Command, Date, Exclude, Kind, Occur, Recurring, Series, Why};
+use domain::{Domains, Own, Refusal};
+use prost::Message;
+use proto::series::v1;
+use scheduler::command::{self, Business, Complete, Entry, Kind as Proposed, Report};
+use scheduler::machine::{FEATURE_LEVEL, Machine};
+use scheduler::memory::MemoryStore;
+use scheduler::overlay::Overlay;
+use scheduler::read::{self, TriggerView};
+use scheduler::reply::{Refusal as Refused, Reply};
+use server::local_time::Zones;
+use server::series::{Calendar, plan, settings};
+
+use super::ms;
+
+pub const NAMESPACE: &str = "shop";
+
+pub struct World {
+    machine: Machine<Domains>,
+    pub store: MemoryStore,
+    pub now: u64,
+    /// How long work takes.
+    pub work_s: u64,
+    /// The work that was scheduled, as it was then.
+    pub runs: Vec<TriggerView>,
+    /// Work that an executor has, and when it will end.
+    running: Vec<(u64, TriggerView)>,
+    /// Timers that were completed.
+    pub timers: u32,
+}
+
+/// A time in February 2027 in Seoul, such as `15T09:00`.
+pub fn at(time: &str) -> u64 {
+    ms(&format!("2027-02-{time}+09:00"))
+}
+
+pub fn report(trigger: &TriggerView) -> Option<Report> {
+    let (namespace, id, generation) = (NAMESPACE.to_owned(), trigger.id.clone(), trigger.generation.number());
+    Some(Report { namespace, id, generation, attempt: 1, ..Report::default() })
+}
+
+fn body(kind: Kind) -> bytes::Bytes {
+    let command = Command { series: "job".into(), kind: Some(kind) };
+    server::business::encode(domain::Kind::Own(Own::of::<Recurring>(&command)))
+}
+
+impl World {
+    /// With a series that is put at this time.
+    pub fn with(series: v1::Series, time: &str) -> World {
+        let (machine, store, now) = (Machine::new(Domains), MemoryStore::default(), at(time));
+        let mut world = World { machine, store, now, work_s: 10, runs: Vec::new(), running: Vec::new(), timers: 0 };
+        world.put(series);
+        world
+    }
+
+    /// Applies one entry. The series has exactly one timer after each.
+    pub fn apply(&mut self, kind: Option<Proposed>) -> Option<Reply> {
+        let commands = kind.into_iter().map(|kind| command::Command { kind: Some(kind) }).collect();
+        let entry = Entry { time: self.now, commands, level: FEATURE_LEVEL }.encode_to_vec().into();
+        let mut overlay = Overlay::new(&self.store);
+        let mut applied = self.machine.apply(self.machine.applied() + 1, entry, &mut overlay).expect("no halt");
+        let writes = overlay.into_writes();
+        self.store.write(writes);
+        series::verify(&self.store, &mut |problem| panic!("{problem:?}")).expect("read");
+        applied.replies.pop()
+    }
+
+    /// Whether there was nothing to change.
+    pub fn ask(&mut self, kind: Kind) -> Result<bool, Refusal> {
+        match self.apply(Some(Proposed::Business(Business { namespace: NAMESPACE.into(), body: body(kind) }))) {
+            Some(Reply::Business(body)) => Ok(domain::Reply::decode(body).expect("a reply").replayed),
+            Some(Reply::Refused(Refused::Business(body))) => Err(Refusal::decode(body).expect("a refusal")),
+            other => panic!("answered {other:?}"),
+        }
+    }
+
+    /// The command that a leader makes of this series now.
+    pub fn putting(&self, series: v1::Series, expected_version: u64) -> Kind {
+        let settings = settings(series, &Zones::bundled()).expect("a series");
+        let calendar = Calendar::of(&settings.rule, &Zones::bundled()).expect("a rule");
+        Kind::Put(Box::new(plan::put(settings, expected_version, &calendar, self.now)))
+    }
+
+    pub fn put(&mut self, series: v1::Series) -> bool {
+        self.ask(self.putting(series, 0)).expect("put")
+    }
+
+    pub fn exclude(&mut self, time: &str, undo: bool) -> Result<bool, Refusal> {
+        let date = Date { name: format!("2027-02-{time}"), at: at(time), is_rejected: false };
+        self.ask(Kind::Exclude(Exclude { date, undo }))
+    }
+
+    pub fn find(&self) -> Option<Series> {
+        series::get(&self.store, NAMESPACE, "job").expect("read")
+    }
+
+    pub fn series(&self) -> Series {
+        self.find().expect("the series")
+    }
+
+    pub fn trigger(&self, id: &str) -> Option<TriggerView> {
+        read::get(&self.store, NAMESPACE, id).expect("read")
+    }
+
+    pub fn timer(&self) -> Option<TriggerView> {
+        self.trigger(&self.find()?.timer)
+    }
+
+    /// The completion that the leader proposes for the timer now.
+    pub fn completion(&self) -> Proposed {
+        let calendar = Calendar::of(&self.series().settings.rule, &Zones::bundled()).expect("a rule");
+        self.completion_with(plan::occur(&self.series(), &calendar, self.now))
+    }
+
+    pub fn completion_with(&self, occur: Occur) -> Proposed {
+        let report = report(&self.timer().expect("a timer"));
+        Proposed::Complete(Complete { report, business: body(Kind::Occur(Box::new(occur))) })
+    }
+
+    /// Applies the completion of a timer, and has an executor take the work that it scheduled.
+    pub fn complete(&mut self, completion: Proposed) {
+        let before = self.series().work;
+        let reply = self.apply(Some(completion));
+        assert!(matches!(reply, Some(Reply::Decided(_))), "{reply:?}");
+        self.timers += 1;
+        if let Some(work) = self.find().filter(|series| series.work != before).and_then(|it| self.trigger(&it.work)) {
+            self.running.push((self.now + self.work_s * 1_000, work.clone()));
+            self.runs.push(work);
+        }
+    }
+
+    /// Time passes until then. Timers and work are completed when they are due, or at once if that has passed.
+    pub fn until(&mut self, time: &str) {
+        loop {
+            let timer = self.timer().map(|timer| timer.due.as_millis());
+            let work = self.running.first().map(|(ends, _)| *ends);
+            let Some(next) = timer.into_iter().chain(work).min().filter(|next| *next <= at(time)) else { break };
+            self.now = self.now.max(next);
+            if work == Some(next) {
+                let report = report(&self.running.remove(0).1);
+                self.apply(Some(Proposed::Complete(Complete { report, ..Complete::default() })));
+            } else {
+                self.complete(self.completion());
+            }
+        }
+        self.now = at(time);
+    }
+
+    /// No entry is applied until then.
+    pub fn away_until(&mut self, time: &str) {
+        self.now = at(time);
+    }
+
+    /// The dates that ran, written as for [`at`].
+    pub fn ran(&self) -> Vec<&str> {
+        self.runs.iter().map(|work| work.id.trim_start_matches("bosingak.series.{job}.2027-02-")).collect()
+    }
+
+    /// When their work was scheduled.
+    pub fn starts(&self) -> Vec<u64> {
+        self.runs.iter().map(|work| work.created.as_millis()).collect()
+    }
+
+    /// The dates that the series lists with this reason.
+    pub fn not_run(&self, why: Why) -> Vec<String> {
+        let listed = self.series().not_run.into_iter().filter(|one| one.why() == why);
+        listed.map(|one| one.date.name.replace("2027-02-", "")).collect()
+    }
+}

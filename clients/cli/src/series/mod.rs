@@ -1,0 +1,154 @@
+//! `bosingak series`: work that recurs.
+
+mod options;
+mod show;
+
+use clap::Subcommand;
+use prost::Name;
+use proto::series::v1::{
+    BackfillRequest, DeleteSeriesRequest, ExcludeOccurrenceRequest, GetSeriesRequest, ListSeriesRequest,
+    PauseSeriesRequest, ResumeSeriesRequest, Series,
+};
+
+use crate::context::Context;
+use crate::failure::Failure;
+use crate::json;
+use crate::output::remark;
+use crate::table::clean;
+
+/// What can be done with series.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Lists the next dates of a rule or of a stored series. Stores nothing.
+    Preview(Box<options::Preview>),
+    /// Creates or replaces a series. The same again changes nothing, and a pause stays.
+    Put(Box<options::Put>),
+    /// Shows a series, and the newest occurrences that did not run.
+    Get {
+        /// Which.
+        id: String,
+    },
+    /// Lists series in order of partition and id.
+    List {
+        /// At most this many; 0 is all.
+        #[arg(long, default_value_t = 1_000, value_name = "N")]
+        limit: usize,
+    },
+    /// Stops a series until it is resumed. Work that is scheduled goes on.
+    Pause {
+        /// Which.
+        id: String,
+    },
+    /// Continues a series with its next occurrence from now.
+    Resume {
+        /// Which.
+        id: String,
+        /// Continue where it was paused; its policy for missed occurrences decides which of them run.
+        #[arg(long)]
+        catch_up: bool,
+    },
+    /// Leaves out one future occurrence.
+    Exclude {
+        /// Which series.
+        id: String,
+        /// The occurrence as the preview shows it, such as 2027-02-16T00:00.
+        local_time: String,
+        /// Take that back.
+        #[arg(long)]
+        undo: bool,
+    },
+    /// Schedules the work of past occurrences now, oldest first.
+    Backfill {
+        /// Which series.
+        id: String,
+        /// Up to 16 characters of [a-z0-9-]. The same name again schedules only what is missing.
+        #[arg(long)]
+        name: String,
+        /// Inclusive: a local time in the zone of the series, or RFC 3339.
+        #[arg(long, value_name = "TIME")]
+        from: String,
+        /// Exclusive.
+        #[arg(long, value_name = "TIME")]
+        to: String,
+    },
+    /// Removes a series. Work that is scheduled goes on.
+    Delete {
+        /// Which.
+        id: String,
+    },
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let client = context.client.clone();
+    match verb {
+        Verb::Preview(options) => show::preview(&mut context.out, &client.send(options.request()).await?)?,
+        Verb::Put(options) => {
+            let answer = client.send(options.request()?).await?;
+            tell_state(context, answer.series, answer.replayed)?;
+        }
+        Verb::Get { id } => {
+            let answer = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
+            show::detail(&mut context.out, &answer.series.unwrap_or_default())?;
+        }
+        Verb::List { limit } => list(context, if limit == 0 { usize::MAX } else { limit }).await?,
+        Verb::Pause { id } => {
+            let answer = client.send(PauseSeriesRequest { id, ..Default::default() }).await?;
+            tell_state(context, answer.series, answer.replayed)?;
+        }
+        Verb::Resume { id, catch_up } => {
+            let answer = client.send(ResumeSeriesRequest { id, catch_up, ..Default::default() }).await?;
+            tell_state(context, answer.series, answer.replayed)?;
+        }
+        Verb::Exclude { id, local_time, undo } => {
+            let request = ExcludeOccurrenceRequest { id: id.clone(), local_time, undo, ..Default::default() };
+            let answer = client.send(request).await?;
+            let what = if undo { "is no longer excluded" } else { "does not run" };
+            tell(context, &answer, &format!("{id} {what} at {}", answer.local_time))?;
+        }
+        Verb::Backfill { id, name, from: from_time, to: to_time } => {
+            let answer = client.send(BackfillRequest { id, name, from_time, to_time, ..Default::default() }).await?;
+            let noun = if answer.scheduled == 1 { "trigger" } else { "triggers" };
+            tell(context, &answer, &format!("{} {noun} scheduled, {} existed", answer.scheduled, answer.existed))?;
+        }
+        Verb::Delete { id } => {
+            let answer = client.send(DeleteSeriesRequest { id: id.clone(), ..Default::default() }).await?;
+            let text = if answer.deleted { format!("{id} is deleted") } else { format!("there is no series {id}") };
+            tell(context, &answer, &text)?;
+        }
+    }
+    Ok(0)
+}
+
+fn tell(context: &mut Context, message: &impl Name, text: &str) -> Result<(), Failure> {
+    if context.out.is_json() { context.out.message(message) } else { context.out.line(&clean(text)) }
+}
+
+fn tell_state(context: &mut Context, series: Option<Series>, replayed: bool) -> Result<(), Failure> {
+    let (series, again) = (series.unwrap_or_default(), if replayed { " (unchanged)" } else { "" });
+    tell(context, &series, &format!("{}{again}", show::sentence(&series)))
+}
+
+async fn list(context: &mut Context, limit: usize) -> Result<(), Failure> {
+    let (mut all, mut page_token) = (Vec::new(), String::new());
+    loop {
+        // One more than the limit tells whether there are more.
+        let page_size = (limit - all.len()).saturating_add(1).min(1_000) as u32;
+        let page = context.client.send(ListSeriesRequest { page_size, page_token, ..Default::default() }).await?;
+        all.extend(page.series);
+        page_token = page.next_page_token;
+        if page_token.is_empty() || all.len() > limit {
+            break;
+        }
+    }
+    let has_more = all.len() > limit;
+    all.truncate(limit);
+    if context.out.is_json() {
+        context.out.list("series", all.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
+    } else {
+        context.out.table(&show::table(&all))?;
+    }
+    if has_more {
+        remark(context.out.format, "there are more: --limit 0 for all");
+    }
+    Ok(())
+}

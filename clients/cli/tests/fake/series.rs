@@ -1,0 +1,64 @@
+//! One series. A put is answered with what it said.
+
+use proto::series::v1::series_service_server::SeriesService;
+use proto::series::v1::*;
+use tonic::Request;
+
+use super::{Answer, Fake, ok};
+
+fn dates() -> Vec<Occurrence> {
+    let not_run = NotRunReason::Excluded.into();
+    vec![Occurrence { local_time: "2027-02-16T00:00".into(), not_run, ..Occurrence::default() }]
+}
+
+fn nightly() -> Option<Series> {
+    let trigger = Some(Template { payload: "close\u{1b}[31m".into(), ..Template::default() });
+    let status = Some(SeriesStatus { version: 1, not_run: dates(), ..SeriesStatus::default() });
+    Some(Series { id: "nightly".into(), trigger, status, ..Series::default() })
+}
+
+#[tonic::async_trait]
+impl SeriesService for Fake {
+    async fn put_series(&self, request: Request<PutSeriesRequest>) -> Answer<PutSeriesResponse> {
+        ok(PutSeriesResponse { series: request.into_inner().series, replayed: false })
+    }
+
+    async fn get_series(&self, _: Request<GetSeriesRequest>) -> Answer<GetSeriesResponse> {
+        ok(GetSeriesResponse { series: nightly() })
+    }
+
+    async fn list_series(&self, _: Request<ListSeriesRequest>) -> Answer<ListSeriesResponse> {
+        ok(ListSeriesResponse { series: nightly().into_iter().collect(), next_page_token: String::new() })
+    }
+
+    async fn delete_series(&self, _: Request<DeleteSeriesRequest>) -> Answer<DeleteSeriesResponse> {
+        ok(DeleteSeriesResponse { deleted: true })
+    }
+
+    async fn pause_series(&self, _: Request<PauseSeriesRequest>) -> Answer<PauseSeriesResponse> {
+        ok(PauseSeriesResponse { series: nightly(), replayed: false })
+    }
+
+    async fn resume_series(&self, _: Request<ResumeSeriesRequest>) -> Answer<ResumeSeriesResponse> {
+        ok(ResumeSeriesResponse { series: nightly(), replayed: true })
+    }
+
+    async fn exclude_occurrence(
+        &self,
+        request: Request<ExcludeOccurrenceRequest>,
+    ) -> Answer<ExcludeOccurrenceResponse> {
+        ok(ExcludeOccurrenceResponse {
+            series: nightly(),
+            local_time: request.into_inner().local_time,
+            replayed: false,
+        })
+    }
+
+    async fn backfill(&self, _: Request<BackfillRequest>) -> Answer<BackfillResponse> {
+        ok(BackfillResponse { scheduled: 3, existed: 0 })
+    }
+
+    async fn preview_series(&self, _: Request<PreviewSeriesRequest>) -> Answer<PreviewSeriesResponse> {
+        ok(PreviewSeriesResponse { occurrences: dates(), ..Default::default() })
+    }
+}

@@ -1,0 +1,84 @@
+//! Many daily series with the same moment: how long until the work of the last one is completed.
+
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use futures::StreamExt;
+use proto::series::v1::series::Rule;
+use proto::series::v1::{PutSeriesRequest, Series, Template};
+
+use super::burst::PATIENCE;
+use super::sale::send;
+use super::{Run, drained, take, until_ms};
+use crate::executors::{Executors, lock};
+use crate::load::Load;
+use crate::report::{Report, grouped};
+use crate::target::Target;
+
+/// How long a put is repeated before it counts as failed.
+const CALL_WITHIN: Duration = Duration::from_secs(30);
+
+pub async fn run(run: &Run) -> anyhow::Result<Report> {
+    let target = Target::start(&run.arguments).await?;
+    let mut report = target.report("series");
+    let (count, processes) = (run.arguments.count.unwrap_or(100_000), run.arguments.executors.unwrap_or(4));
+    let load = run.load("series", target.router.partitions());
+    let logs = tempfile::tempdir()?;
+    let mut executors = Executors::start(processes, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
+
+    // A guess at a slow machine; --lead for a slower one.
+    let lead_s = run.arguments.lead.unwrap_or(6 + count / 4_000);
+    let due_ms = (harness::clock::now_ms() / 1_000 + 1 + lead_s.cast_signed()) * 1_000;
+    run.progress.say(&format!("storing {} daily series with the same moment", grouped(count)));
+    let stored_s = store(run, &target, &load, count, due_ms).await?;
+    run.progress.say(&format!("stored in {stored_s:.1} s"));
+    ensure!(
+        harness::clock::now_ms() < due_ms,
+        "storing took {stored_s:.1} s, longer than the {lead_s} s until they are due: give a larger --lead"
+    );
+
+    let live = run.progress.live(&load.oracle);
+    until_ms(due_ms).await;
+    drained(&load.oracle, PATIENCE).await;
+    drop(live);
+    executors.none_exited()?;
+    take(&mut report, &load);
+    report.drain_s = (lock(&load.oracle).last_burst_completion_us() - due_ms * 1_000).max(0) as f64 / 1e6;
+    if report.drain_s > 0.0 {
+        report.throughput_per_s = report.ok as f64 / report.drain_s;
+    }
+    report.add("puts_per_s", (count as f64 / stored_s).round());
+    report.add("executors", processes as u64);
+    target.account(&mut report);
+    Ok(report)
+}
+
+/// Puts the series, and answers how many seconds that took.
+async fn store(run: &Run, target: &Target, load: &Load, count: u64, due_ms: i64) -> anyhow::Result<f64> {
+    // A cron rule could only name a whole minute.
+    let start = jiff::tz::offset(9).to_datetime(jiff::Timestamp::from_millisecond(due_ms)?).to_string();
+    let (bar, began) = (run.progress.bar("stored", count), Instant::now());
+    let put = async |number: u64| {
+        let trigger = load.request(number, due_ms);
+        let partition = target.router.partition(&trigger.id);
+        let series = Series {
+            id: trigger.id,
+            rule: Some(Rule::Rrule("FREQ=DAILY".into())),
+            time_zone: "Asia/Seoul".into(),
+            start: start.clone(),
+            trigger: Some(Template { topic: trigger.topic, payload: trigger.payload, ..Template::default() }),
+            ..Series::default()
+        };
+        let request = PutSeriesRequest { series: Some(series), ..Default::default() };
+        load.ask(&[number], |_| due_ms, true);
+        let retried = |reason: &str| lock(&load.oracle).retry(reason);
+        match target.router.call(partition, CALL_WITHIN, retried, |channel| send(channel, request.clone())).await {
+            Ok(_) => lock(&load.oracle).acknowledge(number, 1, due_ms),
+            Err(problem) => lock(&load.oracle).fail(&problem.label()),
+        }
+        bar.inc(1);
+    };
+    futures::stream::iter(0..count).for_each_concurrent(run.arguments.concurrency.unwrap_or(512), &put).await;
+    bar.finish_and_clear();
+    Ok(began.elapsed().as_secs_f64())
+}
