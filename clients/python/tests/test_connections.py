@@ -50,6 +50,11 @@ class Retries(unittest.TestCase):
         with losing(2) as client:
             self.assertEqual(client.cancel(made.id, expected_generation=moved.generation).outcome, "cancelled")
 
+    def test_a_debounced_call_whose_answer_is_lost_counts_once(self):
+        with losing(2) as client:
+            merged = client.debounce("index", id="lost", quiet="1m", max_wait="3m")
+        self.assertEqual((merged.calls, (merged.deadline - merged.due).total_seconds()), (1, 120))
+
     def test_an_unknown_outcome_can_be_repeated_later(self):
         with losing(1000, timeout=0.5) as client, self.assertRaises(UnavailableError) as raised:
             client.schedule("unknown", after="1h")

@@ -15,8 +15,9 @@ from ._errors import (
     UnavailableError,
     VersionMismatchError,
 )
-from ._models import Event, FencingToken, Receipt, Scheduled, State, Trigger
+from ._models import Debounced, Event, FencingToken, Receipt, Scheduled, State, Trigger
 from ._requests import Content, Filter, LocalTime, RetryPolicy
+from ._series import Occurrence, Rule, Series
 from ._work import Delivery, GiveUp, LeaseLost, Retry
 from ._worker import Worker
 
@@ -29,6 +30,7 @@ __all__ = [
     "ConfigurationError",
     "ConflictError",
     "Content",
+    "Debounced",
     "Delivery",
     "Event",
     "FencingToken",
@@ -38,11 +40,14 @@ __all__ = [
     "LeaseLost",
     "LocalTime",
     "NotFoundError",
+    "Occurrence",
     "PermissionDeniedError",
     "Receipt",
     "Retry",
     "RetryPolicy",
+    "Rule",
     "Scheduled",
+    "Series",
     "State",
     "Trigger",
     "UnauthenticatedError",

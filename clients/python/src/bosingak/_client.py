@@ -12,8 +12,9 @@ from typing import Self, Unpack
 
 from . import _access, _requests
 from ._errors import ConfigurationError, UnavailableError, of_problem
-from ._models import Event, Json, Receipt, Scheduled, Trigger
+from ._models import Debounced, Event, Json, Receipt, Scheduled, Trigger
 from ._requests import Content, Duration, Filter, LocalTime, segment
+from ._series import SeriesCalls
 from ._transport import Transport
 
 _REWATCH_PAUSE_S = 0.1
@@ -49,6 +50,7 @@ class Client:
             raise ConfigurationError(f"timeout: expected seconds above 0, got {timeout!r}")
         self.namespace = namespace or os.environ.get("BOSINGAK_NAMESPACE") or "default"
         self._transport = Transport(_access.resolve(addresses, access, api_key, tls), self.namespace, timeout)
+        self.series = SeriesCalls(self._transport)
 
     def __enter__(self) -> Self:
         return self
@@ -82,6 +84,29 @@ class Client:
         except UnavailableError as error:
             error.request_id = id
             raise
+
+    def debounce(
+        self,
+        topic: str,
+        *,
+        id: str,
+        quiet: Duration,
+        max_wait: Duration | None = None,
+        request_id: str | None = None,
+        **content: Unpack[Content],
+    ) -> Debounced:
+        """Merges calls with the same id into one trigger, which has the content of the newest call.
+
+        It is due `quiet` after the newest call, and at most `max_wait` after the first: by default ten times `quiet`.
+        """
+        body = {
+            "topic": topic,
+            "quiet": _requests.duration("quiet", quiet),
+            "maxWait": _requests.duration("max_wait", max_wait),
+            **_requests.content(content),
+        }
+        path = f"debounce/{segment('id', id)}"
+        return Debounced._read(self._transport.call("POST", path, body, request_id=_or_drawn(request_id)))
 
     def get(self, id: str) -> Trigger:
         """The trigger as it is now. Raises `NotFoundError` if there is none, or its retention is over."""

@@ -79,6 +79,25 @@ class Scheduled:
 
 
 @dataclass(frozen=True, kw_only=True)
+class Debounced:
+    """A round of debounced calls. Its trigger is `due` unless another call comes, and by the `deadline` at most."""
+
+    trigger_id: str
+    due: datetime
+    deadline: datetime
+    calls: int
+
+    @classmethod
+    def _read(cls, answer: Json) -> Self:
+        return cls(
+            trigger_id=answer["triggerId"],
+            due=datetime.fromisoformat(answer["due"]),
+            deadline=datetime.fromisoformat(answer["deadline"]),
+            calls=answer["calls"],
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
 class Work:
     """What a trigger and its deliveries have in common."""
 

@@ -45,7 +45,7 @@ class RetryPolicy:
     jitter_percent: int | None = None
 
 
-class Content(TypedDict, total=False):
+class Template(TypedDict, total=False):
     """Keyword arguments that say what a trigger holds. Its payload is `payload` or `json`, at most 64 KiB."""
 
     payload: bytes | str
@@ -54,6 +54,11 @@ class Content(TypedDict, total=False):
     shard_key: str
     priority: Priority
     retry: RetryPolicy
+
+
+class Content(Template, total=False):
+    """What a trigger holds, and how late it may start."""
+
     skip_when_later_than: Duration
 
 
@@ -108,8 +113,8 @@ def when(at: datetime | LocalTime | None, after: Duration | None) -> Json:
     return {"at": moment("at", at)}
 
 
-def content(given: Content) -> Json:
-    _refuse_unknown(given, Content.__annotations__)
+def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotations__) -> Json:
+    refuse_unknown(given, known)
     body: Json = {
         "payload": base64.b64encode(_payload(given)).decode(),
         "labels": dict(given.get("labels") or {}),
@@ -130,7 +135,7 @@ def content(given: Content) -> Json:
 
 
 def query(given: Filter) -> Json:
-    _refuse_unknown(given, Filter.__annotations__)
+    refuse_unknown(given, Filter.__annotations__)
     state, start, end = given.get("state") or [], given.get("due_from"), given.get("due_to")
     return {
         "topic": given.get("topic"),
@@ -141,7 +146,7 @@ def query(given: Filter) -> Json:
     }
 
 
-def _payload(given: Content) -> bytes:
+def _payload(given: Mapping[str, Any]) -> bytes:
     if "json" in given:
         if "payload" in given:
             raise invalid("payload", "expected one of payload and json, got both")
@@ -154,10 +159,10 @@ def _payload(given: Content) -> bytes:
     payload = given.get("payload", b"")
     if not isinstance(payload, str | bytes | bytearray | memoryview):
         raise invalid("payload", f"expected bytes or text, got {type(payload).__name__}; json= takes other values")
-    return payload.encode() if isinstance(payload, str) else payload
+    return payload.encode() if isinstance(payload, str) else bytes(payload)
 
 
-def _refuse_unknown(given: Mapping[str, object], known: Collection[str]) -> None:
+def refuse_unknown(given: Mapping[str, object], known: Collection[str]) -> None:
     for name in given:
         if name not in known:
             raise TypeError(f"unexpected keyword argument {name!r}")

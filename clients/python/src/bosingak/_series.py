@@ -1,0 +1,199 @@
+"""Series: work that recurs."""
+
+import base64
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Literal, Self, TypedDict, Unpack
+
+from . import _requests
+from ._errors import invalid
+from ._models import Json, seconds, short
+from ._requests import ClockChange, Duration, Template, segment
+from ._transport import Transport
+
+
+class Rule(TypedDict, total=False):
+    """Keyword arguments that say when a series runs: one of `cron`, `every` and `rrule`.
+
+    `cron` needs `time_zone`. `rrule` also needs `start`, a local time such as `2030-01-01T18:00`.
+    """
+
+    cron: str
+    every: Duration
+    rrule: str
+    time_zone: str
+    start: str
+    clock_change: ClockChange
+
+
+class RuleAndTemplate(Rule, Template, total=False):
+    """When a series runs, and what its triggers hold."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Occurrence:
+    """A date that a rule names. `not_run` is the reason if it does not run, and `note` tells of a clock change."""
+
+    local_time: str
+    due: datetime
+    not_run: Literal["missed", "overlap", "excluded", "clock_change", "refused"] | None
+    note: str
+
+    @classmethod
+    def _read(cls, answer: Json) -> Self:
+        reason = short(answer["notRun"], "NOT_RUN_REASON_")
+        return cls(
+            local_time=answer["localTime"],
+            due=datetime.fromisoformat(answer["due"]),
+            not_run=None if reason == "unspecified" else reason,
+            note=answer["note"],
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class Series:
+    """A series and where it stands. `every` is in seconds. `not_run` has the last 32 occurrences that did not run."""
+
+    id: str
+    cron: str | None
+    every: float | None
+    rrule: str | None
+    time_zone: str
+    topic: str
+    payload: bytes
+    labels: dict[str, str]
+    version: int
+    state: Literal["active", "paused", "ended"]
+    next: Occurrence | None
+    last_trigger_id: str
+    runs: int
+    not_run: list[Occurrence]
+    excluded: list[str]
+
+    @classmethod
+    def _read(cls, answer: Json) -> Self:
+        status, template = answer["status"], answer["trigger"]
+        return cls(
+            id=answer["id"],
+            cron=answer.get("cron"),
+            every=seconds(answer["every"]) if "every" in answer else None,
+            rrule=answer.get("rrule"),
+            time_zone=answer["timeZone"],
+            topic=template["topic"],
+            payload=base64.b64decode(template["payload"]),
+            labels=template["labels"],
+            version=int(status["version"]),
+            state=short(status["state"], "SERIES_STATE_"),
+            next=Occurrence._read(status["next"]) if status.get("next") else None,
+            last_trigger_id=status["lastTriggerId"],
+            runs=int(status.get("counts", {}).get("ran", 0)),
+            not_run=[Occurrence._read(one) for one in status["notRun"]],
+            excluded=status["excluded"],
+        )
+
+
+class SeriesCalls:
+    """`Client.series`. Work that is already scheduled goes on after each of these calls."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    def preview(
+        self,
+        id: str | None = None,
+        *,
+        since: datetime | str | None = None,
+        count: int = 10,
+        **rule: Unpack[Rule],
+    ) -> list[Occurrence]:
+        """The next dates of a rule, or of the series `id`, from now or `since` a time. Nothing is stored."""
+        _requests.refuse_unknown(rule, Rule.__annotations__)
+        body = {
+            "id": id,
+            "series": _rule(rule) if rule or id is None else None,
+            "fromTime": since and _requests.moment("since", since),
+            "count": count,
+        }
+        return [Occurrence._read(one) for one in self._transport.call("POST", "series/preview", body)["occurrences"]]
+
+    def put(
+        self,
+        id: str,
+        topic: str,
+        *,
+        missed: Literal["latest", "none", "all"] = "latest",
+        overlap: Literal["skip", "buffer_one", "allow"] = "skip",
+        expected_version: int | None = None,
+        **settings: Unpack[RuleAndTemplate],
+    ) -> Series:
+        """Creates or changes a series. The same content again changes nothing, so it can run at every deployment.
+
+        `missed` decides about occurrences that are over a minute late, and `overlap` about those that are due while the
+        work before them has not ended.
+        """
+        template = {name: value for name, value in settings.items() if name not in Rule.__annotations__}
+        body = {
+            **_rule(settings),
+            "missed": missed,
+            "overlap": overlap,
+            "trigger": {"topic": topic, **_requests.content(template, Template.__annotations__)},
+            "expectedVersion": expected_version,
+        }
+        return Series._read(self._transport.call("PUT", _path(id), body))
+
+    def get(self, id: str) -> Series:
+        """The series as it is now. Raises `NotFoundError` if there is none."""
+        return Series._read(self._transport.call("GET", _path(id)))
+
+    def list(self, *, page_size: int = 100) -> Iterator[Series]:
+        """All series of the namespace. Pages are read as needed."""
+        return map(Series._read, self._transport.pages("series", {"pageSize": page_size}, "series"))
+
+    def delete(self, id: str) -> None:
+        """Removes the series, if there is one."""
+        self._transport.call("DELETE", _path(id))
+
+    def pause(self, id: str) -> Series:
+        """Stops the series until it is resumed."""
+        return self._change(id, "pause", {})
+
+    def resume(self, id: str, *, catch_up: bool = False) -> Series:
+        """Continues from now. With `catch_up` it continues where it was paused, and `missed` decides."""
+        return self._change(id, "resume", {"catchUp": catch_up})
+
+    def exclude(self, id: str, occurrence: datetime | str, *, undo: bool = False) -> Series:
+        """Leaves out one future occurrence, named by its local time or its moment. `undo` takes that back."""
+        return self._change(id, "exclude", {"localTime": _requests.moment("occurrence", occurrence), "undo": undo})
+
+    def backfill(self, id: str, name: str, *, since: datetime | str, before: datetime | str) -> int:
+        """Schedules the work of past occurrences now, and returns how many there are. A `name` counts once."""
+        body = {
+            "name": name,
+            "fromTime": _requests.moment("since", since),
+            "toTime": _requests.moment("before", before),
+        }
+        answer = self._transport.call("POST", f"{_path(id)}/backfill", body)
+        return int(answer["scheduled"] + answer["existed"])
+
+    def _change(self, id: str, verb: str, body: Json) -> Series:
+        return Series._read(self._transport.call("POST", f"{_path(id)}/{verb}", body)["series"])
+
+
+def _path(id: str) -> str:
+    if id == "preview":
+        raise invalid("id", 'expected another id than "preview"')
+    return f"series/{segment('id', id)}"
+
+
+def _rule(given: Mapping[str, Any]) -> Json:
+    if sum(given.get(name) is not None for name in ("cron", "every", "rrule")) != 1:
+        raise invalid("rule", "expected one of cron, every and rrule")
+    return {
+        "cron": given.get("cron"),
+        "every": _requests.duration("every", given.get("every")),
+        "rrule": given.get("rrule"),
+        "timeZone": given.get("time_zone"),
+        "start": given.get("start"),
+        "clockChange": given.get("clock_change"),
+    }

@@ -1,0 +1,56 @@
+"""Calls about series."""
+
+import unittest
+from datetime import UTC, datetime
+
+from bosingak import Client, InvalidError, NotFoundError, VersionMismatchError, Worker
+from support import until
+
+client = Client()
+
+
+class Series(unittest.TestCase):
+    def test_a_worker_gets_the_work_of_a_series(self):
+        worker, deliveries = Worker(client), []
+        worker.handler("tick")(deliveries.append)
+        with worker:
+            client.series.put("ticks", "tick", every=1, overlap="allow", json=[1], labels={"a": "b"})
+            until(lambda: len(deliveries) >= 2)
+            paused = client.series.pause("ticks")
+        self.assertEqual((deliveries[0].json(), deliveries[0].labels), ([1], {"a": "b", "series": "ticks"}))
+        self.assertEqual((paused.state, paused.every, paused.next), ("paused", 1, None))
+        self.assertGreaterEqual(paused.runs, 2)
+        self.assertEqual(client.series.resume("ticks").state, "active")
+        client.series.delete("ticks")
+        self.assertRaises(NotFoundError, client.series.get, "ticks")
+
+    def test_versions_and_lists(self):
+        series = Client(namespace="versions").series
+
+        def put(id, hour, **more):
+            return series.put(id, "t", cron=f"0 {hour} * * *", time_zone="UTC", **more).version
+
+        self.assertEqual([put("a", 1), put("a", 1), put("a", 2, expected_version=1)], [1, 1, 2])
+        self.assertRaises(VersionMismatchError, put, "a", 3, expected_version=1)
+        self.assertRaises(TypeError, put, "a", 3, skip_when_later_than=1)
+        for id in "bc":
+            put(id, 4)
+        found = sorted((one.id, one.cron) for one in series.list(page_size=1))
+        self.assertEqual(found, [("a", "0 2 * * *"), ("b", "0 4 * * *"), ("c", "0 4 * * *")])
+
+    def test_exclusions_and_backfills(self):
+        client.series.put("yearly", "yearly", cron="0 0 1 1 *", time_zone="UTC")
+        second = client.series.preview("yearly")[1]
+        self.assertEqual(client.series.exclude("yearly", second.due).excluded, [second.local_time])
+        self.assertEqual([one.not_run for one in client.series.preview("yearly", count=2)], [None, "excluded"])
+        self.assertEqual(client.series.exclude("yearly", second.local_time, undo=True).excluded, [])
+        for _ in range(2):
+            span = {"since": "2020-01-01T00:00", "before": datetime(2023, 1, 1, tzinfo=UTC)}
+            self.assertEqual(client.series.backfill("yearly", "repair", **span), 3)
+        self.assertEqual(sum(one.id.endswith("+repair") for one in client.list(topic="yearly")), 3)
+
+    def test_mistakes_name_their_field(self):
+        for field, rule in [("rule", {}), ("cron", {"cron": "0 0 30 2 *", "time_zone": "UTC"})]:
+            with self.assertRaises(InvalidError) as raised:
+                client.series.put("wrong", "t", **rule)
+            self.assertEqual(list(raised.exception.fields), [field])
