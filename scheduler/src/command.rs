@@ -79,7 +79,7 @@ pub enum Kind {
     /// Removes rows that have ended above a lane's floor. From [`LEVEL_CORRECTED`](crate::upgrade::LEVEL_CORRECTED) on.
     #[prost(message, tag = "16")]
     Clear(Clear),
-    /// Pauses or resumes a namespace, or all of them. Since feature level 2.
+    /// Sets the pause, the quotas and the sealing of a namespace. Since feature level 2.
     #[prost(message, tag = "17")]
     SetNamespace(SetNamespace),
     /// An operator makes a dead letter of what waits in a paused topic. Since feature level 2.
@@ -602,6 +602,23 @@ pub struct SetNamespace {
     /// Set while it is paused.
     #[prost(message, optional, tag = "3")]
     pub pause: Option<Pause>,
+    /// Absent while it has no quota and is not sealed.
+    #[prost(message, optional, tag = "4")]
+    pub settings: Option<NamespaceSettings>,
+}
+
+/// What leaders do with new triggers of a namespace before they propose them. Apply only stores this.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct NamespaceSettings {
+    /// Triggers that may be pending in all partitions together; 0: unlimited.
+    #[prost(uint64, tag = "1")]
+    pub pending_max: u64,
+    /// New triggers per second in all partitions together; 0: unlimited.
+    #[prost(uint32, tag = "2")]
+    pub schedules_per_second: u32,
+    /// A hash of the key that new payloads are sealed with; empty: they are stored as they are.
+    #[prost(bytes = "vec", tag = "3")]
+    pub key_hash: Vec<u8>,
 }
 
 /// Makes a dead letter of a trigger that is due in a paused topic.

@@ -334,14 +334,14 @@ fn pauses(golden: &mut Golden) {
     use crate::command::{Pause, SetNamespace, Skip};
     use crate::record::Namespace;
     let pause = Some(Pause { reason: "wrong product".into(), since: 5_000, key: "kim".into() });
-    let row = Namespace { namespace: "shop".into(), version: 3, pause: pause.clone() };
+    let row = Namespace { namespace: "shop".into(), version: 3, pause: pause.clone(), settings: None };
     golden.value("namespace", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
     let settings = TopicSettings { pause: pause.clone(), target_ms: 60_000, ..settings() };
     let (id, namespace, name, lanes) = (TopicId(7), "shop".into(), "mail".into(), Default::default());
     let topic = Topic { id, namespace, name, settings, version: 4, idle: false, namespace_paused: true, lanes };
     golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
     let kinds = [
-        Kind::SetNamespace(SetNamespace { namespace: "*".into(), version: 3, pause }),
+        Kind::SetNamespace(SetNamespace { namespace: "*".into(), version: 3, pause, settings: None }),
         Kind::Skip(Skip { namespace: "shop".into(), id: "a".into(), generation: 4_097 }),
     ];
     let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 2 };
@@ -387,6 +387,18 @@ fn conditions(golden: &mut Golden) {
     golden.value("id-replaced", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }
 
+fn quotas(golden: &mut Golden) {
+    use crate::command::NamespaceSettings;
+    use crate::record::Namespace;
+    let settings =
+        Some(NamespaceSettings { pending_max: 5_000_000, schedules_per_second: 2_000, key_hash: vec![7; 16] });
+    let row = Namespace { namespace: "shop".into(), version: 4, pause: None, settings };
+    let commands = vec![Command { kind: Some(Kind::SetNamespace(row.clone().into())) }];
+    golden.value("namespace-quotas", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
+    let entry = Entry { time: 5_000, commands, level: 2 };
+    golden.value("entry-quotas", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
+}
+
 /// Red when any field of any record, key or command changes its place, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
@@ -396,5 +408,6 @@ fn what_was_written_is_read_and_written_the_same() {
     commands_of_every_kind(&mut golden);
     pauses(&mut golden);
     conditions(&mut golden);
+    quotas(&mut golden);
     golden.done();
 }

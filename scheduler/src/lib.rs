@@ -28,6 +28,7 @@ pub mod reply;
 pub mod retention;
 pub mod retry;
 pub mod run_codec;
+pub mod sealed;
 mod sparse;
 mod standing;
 pub mod store;

@@ -208,6 +208,8 @@ pub enum Effect {
         /// Lane.
         lane: LaneId,
     },
+    /// A namespace has this row now.
+    NamespaceChanged(Box<crate::record::Namespace>),
     /// The visible state of a trigger changed by command (not by the watermark alone).
     Changed {
         /// Tenant.

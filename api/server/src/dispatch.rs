@@ -5,6 +5,7 @@
 
 mod inputs;
 mod outbox;
+mod unseal;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ use crate::leader_clock::LeaderClock;
 use crate::machine::{Adapter, Rows};
 use crate::proposer::Proposer;
 use crate::rows::Source;
+use crate::sealing::Keyring;
 use crate::work::target::Targets;
 use inputs::{Decided, Deciding, Inputs};
 pub use outbox::{Outbox, Unread, outbox};
@@ -178,6 +180,8 @@ pub struct Context {
     pub late_bound: Duration,
     /// and who remembers it.
     pub late: LateTriggers,
+    /// Opens sealed payloads.
+    pub keyring: Keyring,
 }
 
 /// A running dispatcher. Dropping it stops it.
@@ -307,7 +311,8 @@ impl Runner {
                     Ok(more) => again = more,
                     Err(error) => return self.unreadable(error).await,
                 }
-                for action in std::mem::take(&mut self.actions) {
+                for mut action in std::mem::take(&mut self.actions) {
+                    again |= self.unseal(&mut action);
                     self.perform(action, &mut inputs.decisions);
                 }
                 if let Some(noted) = self.dispatcher.take_noted() {
@@ -398,6 +403,8 @@ impl Runner {
 
     fn perform(&mut self, action: Action, decisions: &mut FuturesUnordered<Deciding>) {
         match action {
+            // None of its payloads could be opened.
+            Action::Deliver { deliveries, .. } if deliveries.is_empty() => {}
             Action::Deliver { session, deliveries } => {
                 let now = self.context.clock.now();
                 if self.canary == Some(session) {

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use scheduler::reply::Refusal;
 
+use crate::quota::Exceeded;
+use crate::sealing::NoKey;
+
 /// What a domain found wrong with a field of a request, before anything was proposed.
 pub(crate) fn invalid(refusal: domain::Refusal) -> Error {
     Error::invalid(refusal.field, format!("expected {}", refusal.expected))
@@ -77,6 +80,22 @@ pub enum Error {
     NotConfigured {
         /// Which.
         what: &'static str,
+    },
+    /// The namespace is sealed, or is to be, and this node lacks its key. Nothing was tried.
+    #[error("node {node} cannot seal payloads: {why}")]
+    NoPayloadKey {
+        /// This node.
+        node: u64,
+        /// What is wrong with the key.
+        why: NoKey,
+    },
+    /// A quota of the namespace is used up. Nothing was tried.
+    #[error("namespace {namespace} is at its quota: {exceeded}")]
+    QuotaExceeded {
+        /// Which.
+        namespace: String,
+        /// Which quota, and its use.
+        exceeded: Exceeded,
     },
     /// There is no such topic.
     #[error("topic {topic:?} does not exist in namespace {namespace:?}")]
@@ -203,6 +222,7 @@ impl Error {
             Error::Domain { refusal, .. } => {
                 matches!(refusal.reason(), domain::Reason::NoRoom | domain::Reason::Locked)
             }
+            Error::QuotaExceeded { exceeded, .. } => matches!(exceeded, Exceeded::Rate { .. }),
             Error::Passed(status) => status.code() == tonic::Code::Unavailable,
             Error::Invalid(_)
             | Error::Refused { .. }
@@ -210,6 +230,7 @@ impl Error {
             | Error::Denied { .. }
             | Error::Forbidden { .. }
             | Error::NotConfigured { .. }
+            | Error::NoPayloadKey { .. }
             | Error::WaitsForAccount
             | Error::NotPaused { .. }
             | Error::NoSuchTopic { .. }

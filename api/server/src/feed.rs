@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, watch};
 use crate::canary;
 use crate::changes::{Change, Changed, Changes, Hold};
 use crate::machine::Rows;
+use crate::namespaces::Namespaces;
 use crate::records::Records;
 use crate::recount::{Recount, Recounter};
 
@@ -53,6 +54,7 @@ pub struct Feed {
     inner: Mutex<Inner>,
     progress: watch::Sender<Progress>,
     records: Records,
+    namespaces: Namespaces,
     recounter: Recounter,
 }
 
@@ -95,6 +97,7 @@ impl Feed {
             }),
             progress: watch::Sender::default(),
             records: Records::default(),
+            namespaces: Namespaces::default(),
             recounter,
         })
     }
@@ -117,6 +120,11 @@ impl Feed {
     /// Who waits for records of the business domains.
     pub fn records(&self) -> &Records {
         &self.records
+    }
+
+    /// Settings and counts of namespaces.
+    pub fn namespaces(&self) -> &Namespaces {
+        &self.namespaces
     }
 
     /// Entries are being applied: the store may be ahead of what was published.
@@ -151,6 +159,7 @@ impl Feed {
             released = released_since(&inner.topics, &topics, before);
             inner.topics = Arc::new(topics);
         }
+        self.namespaces.follow(applied, &inner.topics);
         for one in applied.iter() {
             for effect in &one.effects {
                 if let Effect::Changed { namespace, id } = effect
@@ -185,6 +194,8 @@ impl Feed {
         for row in read::minute_counts(&Rows(store))? {
             wheel.load_minute(row.lane, row.minute, i64::try_from(row.count).unwrap_or(i64::MAX));
         }
+        let topics = Arc::new(machine.topics().iter().cloned().collect());
+        self.namespaces.load(&Rows(store), &topics)?;
         let mut inner = self.lock();
         inner.wheel = wheel;
         inner.wheels += 1;
@@ -193,7 +204,7 @@ impl Feed {
         // Whoever followed the store before cannot go on: a dispatcher ends with its term, watches begin anew.
         inner.dispatcher = None;
         inner.changes.restart(progress.index);
-        inner.topics = Arc::new(machine.topics().iter().cloned().collect());
+        inner.topics = topics;
         self.begin_splits(&mut inner, store);
         self.progress.send_replace(progress);
         Ok(())

@@ -24,7 +24,9 @@ use crate::local_time::Zones;
 use crate::machine::Adapter;
 use crate::partition::Partition;
 use crate::peers::Drained;
+use crate::quota::{self, Quotas};
 use crate::recount::Recounter;
+use crate::sealing::Keyring;
 use crate::secure::Tls;
 use crate::vault::Vault;
 use crate::warnings::{self, Reports};
@@ -97,6 +99,7 @@ struct Shared {
     partitions: Vec<Partition>,
     tls: Arc<Tls>,
     reports: Reports,
+    quotas: Quotas,
     forwarder: Forwarder,
     keys: Keys,
     disk: DiskGuard,
@@ -161,6 +164,11 @@ impl Node {
     /// What the nodes report about their files.
     pub fn reports(&self) -> &Reports {
         &self.0.reports
+    }
+
+    /// What namespaces use of their quotas.
+    pub fn quotas(&self) -> &Quotas {
+        &self.0.quotas
     }
 
     /// Connections to other nodes.
@@ -299,6 +307,7 @@ impl Server {
         };
         let (tls, reports) = (Tls::open(&config)?, Reports::default());
         let zones = Zones::open(config.time_zone_database.as_deref())?;
+        let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
         let recounter = Recounter::start()?;
         let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
         let raft = raft::Node::open(raft_config(&config, me.clone(), tls.clone()), listeners.peers, {
@@ -315,7 +324,7 @@ impl Server {
             .zip(feeds)
             .map(|(group, feed)| {
                 let (disk, late, clock) = (disk.clone(), late.clone(), clock.clone());
-                Partition::new(me.node, group.clone(), feed, &config, disk, late, clock)
+                Partition::new(me.node, group.clone(), feed, &config, disk, late, clock, keyring.clone())
             })
             .collect();
         let drained = Drained::default();
@@ -325,6 +334,7 @@ impl Server {
             partitions.clone(),
             drained.clone(),
             reports.clone(),
+            quotas.clone(),
         ));
         let keys = Keys::open(config.api_keys_file.as_deref())?;
         let gifts = match &config.gift_key_file {
@@ -340,6 +350,7 @@ impl Server {
             forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
             tls,
             reports,
+            quotas,
             keys,
             drained,
             leaving: CancellationToken::new(),
@@ -380,6 +391,8 @@ impl Server {
         until_closing(Box::pin(levels::ask(raft, levels, node.partitions().to_vec())));
         until_closing(Box::pin(node.tls().clone().keep_reading()));
         until_closing(Box::pin(warnings::exchange(node.clone())));
+        until_closing(Box::pin(quota::report(node.clone())));
+        until_closing(Box::pin(keyring.keep_reading()));
         until_closing(Box::pin(figures(node.clone())));
         until_closing(Box::pin(guard_disk(node.clone())));
         until_closing(Box::pin(crate::settings::reconcile(node.clone())));

@@ -29,6 +29,7 @@ use crate::leader_clock::LeaderClock;
 use crate::levels::CommonLevel;
 use crate::machine::{Adapter, Rows};
 use crate::proposer::{Proposer, Term};
+use crate::sealing::Keyring;
 use crate::time_rules::Sample;
 
 /// How long sessions of a lost term wait to be told who leads.
@@ -55,6 +56,9 @@ struct Shared {
     leadership: watch::Sender<raft::Leadership>,
     /// Present while this node leads and is ready.
     dispatcher: watch::Sender<Option<dispatch::Handle>>,
+    /// This node leads, and has applied what earlier terms left.
+    caught_up: watch::Sender<bool>,
+    keyring: Keyring,
     leader_clock: Mutex<Option<Arc<LeaderClock>>>,
     canary: Canary,
     /// Partitions of the cluster.
@@ -69,6 +73,7 @@ struct Shared {
 
 impl Partition {
     /// Of this group on this node, which tells what it applied to `feed` and what was late to `late`.
+    #[expect(clippy::too_many_arguments, reason = "each is a part of the node that all partitions share")]
     pub fn new(
         node: u64,
         group: raft::Group<Adapter>,
@@ -77,6 +82,7 @@ impl Partition {
         disk: DiskGuard,
         late: LateTriggers,
         clock: Clock,
+        keyring: Keyring,
     ) -> Partition {
         let number = group.partition();
         Partition(Arc::new(Shared {
@@ -92,6 +98,8 @@ impl Partition {
             clock,
             leadership: watch::Sender::default(),
             dispatcher: watch::Sender::new(None),
+            caught_up: watch::Sender::new(false),
+            keyring,
             leader_clock: Mutex::new(None),
             samples: Mutex::default(),
             common_level: CommonLevel::default(),
@@ -116,6 +124,31 @@ impl Partition {
     /// Its queue.
     pub fn proposer(&self) -> &Proposer {
         &self.0.proposer
+    }
+
+    /// This node's keys of sealed payloads.
+    pub fn keyring(&self) -> &Keyring {
+        &self.0.keyring
+    }
+
+    /// Whether this node leads and has applied what earlier terms left. Its queue takes commands a moment before that.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        *self.0.caught_up.borrow()
+    }
+
+    /// Waits until [`has_caught_up`](Self::has_caught_up). Fails if this node does not lead.
+    pub(crate) async fn catch_up(&self) -> Result<(), Error> {
+        if self.has_caught_up() {
+            return Ok(());
+        }
+        let mut caught_up = self.0.caught_up.subscribe();
+        while !self.has_caught_up() {
+            if !self.leads() {
+                return Err(self.not_leader());
+            }
+            let _ = caught_up.changed().await;
+        }
+        Ok(())
     }
 
     /// Client address of the node that leads, when another one does.
@@ -337,7 +370,7 @@ impl Partition {
             views.iter().filter(|view| may_be_held(view)).map(|view| (view.lane, view.position)).collect();
         let fired: Vec<bool> = views.iter().map(may_be_held).collect();
         let mut held = self.held(rows).await.into_iter();
-        let triggers = views.into_iter().map(|view| convert::trigger(self.0.number, view));
+        let triggers = views.into_iter().map(|view| convert::trigger(self, view));
         triggers
             .zip(fired)
             .map(|(trigger, fired)| v1::Trigger { delivered: fired && held.next().unwrap_or(false), ..trigger })
@@ -415,6 +448,7 @@ impl Partition {
                 self.0.dispatcher.send_replace(None);
                 *self.leader_clock_slot() = None;
                 self.0.proposer.follow(self.leader_endpoint());
+                self.0.caught_up.send_replace(false);
                 self.0.leadership.send_replace(raft::Leadership::default());
                 if let Some(running) = running {
                     tokio::spawn(self.clone().part(running));
@@ -451,6 +485,7 @@ impl Partition {
                 }
             }
         };
+        self.0.caught_up.send_replace(true);
         let status = match self.read_local(|rows| read::status(rows)) {
             Ok(status) => status,
             Err(error) => {
@@ -492,6 +527,7 @@ impl Partition {
                 proposer: self.0.proposer.clone(),
                 late_bound: self.0.late_bound,
                 late: self.0.late.clone(),
+                keyring: self.0.keyring.clone(),
             };
             match dispatch::Running::start(context) {
                 Ok(started) => {

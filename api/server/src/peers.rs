@@ -14,6 +14,7 @@ use scheduler::time::{Delay, Timestamp};
 use crate::clock::Clock;
 use crate::machine::Adapter;
 use crate::partition::Partition;
+use crate::quota::Quotas;
 use crate::settings::Change;
 use crate::time_rules::Sample;
 use crate::warnings::Reports;
@@ -40,6 +41,8 @@ pub(crate) const ASK_LEVEL: u8 = b'l';
 const ASK_SET_TOPIC: u8 = b't';
 /// The same for a namespace.
 const ASK_SET_NAMESPACE: u8 = b'n';
+/// Then how many schedules the node admitted in namespaces with a rate. The answer is empty.
+pub(crate) const TELL_SCHEDULED: u8 = b'q';
 
 /// The nodes off which an operator took leadership, as this one did or was told; clones share it.
 #[derive(Clone, Debug, Default)]
@@ -72,6 +75,7 @@ pub struct Answerer {
     partitions: Vec<Partition>,
     drained: Drained,
     reports: Reports,
+    quotas: Quotas,
 }
 
 impl Answerer {
@@ -82,8 +86,9 @@ impl Answerer {
         partitions: Vec<Partition>,
         drained: Drained,
         reports: Reports,
+        quotas: Quotas,
     ) -> Arc<Answerer> {
-        Arc::new(Answerer { node, clock, partitions, drained, reports })
+        Arc::new(Answerer { node, clock, partitions, drained, reports, quotas })
     }
 
     fn standing(&self) -> Bytes {
@@ -131,6 +136,7 @@ impl raft::CallHandler for Answerer {
             Some((&ASK_LEVEL, _)) => Ok(FEATURE_LEVEL.to_be_bytes().to_vec().into()),
             Some((&ASK_SET_TOPIC, rest)) => self.set(rest, Change::Topic).map(|()| Bytes::new()),
             Some((&ASK_SET_NAMESPACE, rest)) => self.set(rest, Change::Namespace).map(|()| Bytes::new()),
+            Some((&TELL_SCHEDULED, rest)) => self.quotas.hear(rest, self.clock.mono()).map(|()| Bytes::new()),
             _ => Err(format!("unknown question of {} bytes", request.len())),
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::config::{Config, Error};
 use crate::keys::Keys;
+use crate::sealing::Keyring;
 use crate::secure::Tls;
 use crate::vault::Vault;
 
@@ -14,6 +15,7 @@ pub fn files(config: &Config) -> Result<(), Error> {
     let unusable = |error: anyhow::Error| Error::Unusable(format!("{error:#}"));
     Tls::open(config)?;
     Keys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
+    Keyring::of(config.payload_key_directory.as_deref()).map_err(unusable)?;
     if let Some(path) = &config.gift_key_file {
         let will_be_created = config.members.len() <= 1 && matches!(path.try_exists(), Ok(false));
         if !will_be_created {

@@ -27,8 +27,8 @@ pub(crate) enum Change {
 }
 
 impl From<Namespace> for Change {
-    fn from(Namespace { namespace, version, pause }: Namespace) -> Change {
-        Change::Namespace(SetNamespace { namespace, version, pause })
+    fn from(row: Namespace) -> Change {
+        Change::Namespace(row.into())
     }
 }
 

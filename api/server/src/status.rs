@@ -15,6 +15,7 @@ use tonic_types::pb;
 
 use crate::convert;
 use crate::error::{Error, Violation};
+use crate::quota::Exceeded;
 
 /// The domain of every reason.
 pub const DOMAIN: &str = "bosingak";
@@ -123,6 +124,8 @@ reasons! {
     SeatTaken = "SEAT_TAKEN", FailedPrecondition;
     /// The gift card has less than was asked for; balanceWon says how much.
     InsufficientBalance = "INSUFFICIENT_BALANCE", FailedPrecondition;
+    /// A quota of the namespace is used up; quota, limit and used say which and how. For the rate, RetryInfo says when there is room.
+    QuotaExceeded = "QUOTA_EXCEEDED", ResourceExhausted;
 }
 
 impl Reason {
@@ -193,6 +196,11 @@ pub fn rpc_status(error: Error) -> pb::Status {
             Reason::TooManyTries
         }
         Error::NotConfigured { .. } => Reason::NotConfigured,
+        Error::NoPayloadKey { node, .. } => {
+            details.metadata("node", node);
+            Reason::NotConfigured
+        }
+        Error::QuotaExceeded { exceeded, .. } => quota_exceeded(exceeded, &mut details),
         Error::WaitsForAccount | Error::NotPaused { .. } => Reason::WrongState,
         Error::NotLeader { partition, leader } => {
             details.metadata("partition", partition);
@@ -251,6 +259,20 @@ pub fn rpc_status(error: Error) -> pb::Status {
         }
     };
     details.status(reason, message)
+}
+
+fn quota_exceeded(exceeded: Exceeded, details: &mut Details) -> Reason {
+    let (quota, limit, used) = match exceeded {
+        Exceeded::Pending { limit, used } | Exceeded::Undecided { limit, used } => ("pending_max", limit, used),
+        Exceeded::Rate { limit, used, retry_after } => {
+            details.retry_after(retry_after);
+            ("schedules_per_second", limit, used)
+        }
+    };
+    details.metadata("quota", quota);
+    details.metadata("limit", limit);
+    details.metadata("used", used);
+    Reason::QuotaExceeded
 }
 
 /// Another node's error as the result of a single item.
@@ -542,6 +564,7 @@ mod tests {
                 "LINE_FULL",
                 "SEAT_TAKEN",
                 "INSUFFICIENT_BALANCE",
+                "QUOTA_EXCEEDED",
             ]
         );
         for (reason, text, code, meaning) in REASONS {

@@ -190,6 +190,9 @@ impl Violations {
         self.require(payload.len() <= PAYLOAD_BYTES_MAX, field, || {
             format!("expected at most {PAYLOAD_BYTES_MAX} bytes, got {}", payload.len())
         });
+        self.require(!scheduler::sealed::is_sealed(payload), field, || {
+            "expected a plain payload, got one that begins like those that the server has sealed".into()
+        });
     }
 
     /// Checks labels.

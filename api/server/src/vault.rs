@@ -82,7 +82,8 @@ impl Vault {
         Ok(Vault::new(key))
     }
 
-    fn new(key: [u8; KEY_BYTES]) -> Vault {
+    /// With this key.
+    pub(crate) fn new(key: [u8; KEY_BYTES]) -> Vault {
         let key = keyed(&key);
         let derived = |name: &str| -> [u8; KEY_BYTES] { mac(&key, &[b"bosingak", name.as_bytes()]) };
         Vault(Arc::new(Keys {
@@ -95,9 +96,19 @@ impl Vault {
 
     /// Seals a text under the names of its record.
     pub fn seal(&self, names: &[&str], text: &str) -> Bytes {
-        let nonce = rand::random::<[u8; NONCE_BYTES]>();
+        self.seal_with(rand::random(), names, text.as_bytes())
+    }
+
+    /// Seals bytes so that the same names, id and bytes give the same result: the nonce is a keyed hash of them. The id is not needed to open
+    /// them; it hides that two records have the same content.
+    pub(crate) fn seal_repeatably(&self, names: &[&str], id: &str, bytes: &[u8]) -> Bytes {
+        let hash = mac(&self.0.draw, &[b"repeatable nonce", &joined(names), id.as_bytes(), bytes]);
+        self.seal_with(*hash.first_chunk().expect("24 of 32 bytes"), names, bytes)
+    }
+
+    fn seal_with(&self, nonce: [u8; NONCE_BYTES], names: &[&str], bytes: &[u8]) -> Bytes {
         let aad = joined(names);
-        let payload = Payload { msg: text.as_bytes(), aad: &aad };
+        let payload = Payload { msg: bytes, aad: &aad };
         // Fails for texts of 256 GiB only.
         let sealed = self.0.seal.encrypt(&XNonce::from(nonce), payload).unwrap_or_default();
         [&[FORMAT][..], &nonce, &sealed].concat().into()
@@ -109,15 +120,18 @@ impl Vault {
     ///
     /// It was not, or not with this key.
     pub fn open_sealed(&self, names: &[&str], sealed: &[u8]) -> Result<String, Unreadable> {
+        String::from_utf8(self.open_bytes(names, sealed)?).map_err(|_| Unreadable)
+    }
+
+    /// The bytes that were sealed under these names.
+    pub(crate) fn open_bytes(&self, names: &[&str], sealed: &[u8]) -> Result<Vec<u8>, Unreadable> {
         let (format, rest) = sealed.split_first().ok_or(Unreadable)?;
         let (nonce, rest) = rest.split_first_chunk::<NONCE_BYTES>().ok_or(Unreadable)?;
         if *format != FORMAT {
             return Err(Unreadable);
         }
         let aad = joined(names);
-        let text =
-            self.0.seal.decrypt(&XNonce::from(*nonce), Payload { msg: rest, aad: &aad }).map_err(|_| Unreadable)?;
-        String::from_utf8(text).map_err(|_| Unreadable)
+        self.0.seal.decrypt(&XNonce::from(*nonce), Payload { msg: rest, aad: &aad }).map_err(|_| Unreadable)
     }
 
     /// Secret bytes that depend only on the key and these names.

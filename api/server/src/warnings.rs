@@ -192,6 +192,7 @@ fn keys_hash(path: &Path) -> Option<Bytes> {
 fn local(node: &Node) -> Vec<String> {
     let mut warnings = of_config(node.config());
     warnings.extend(node.tls().warnings());
+    warnings.extend(crate::sealing::warnings(node));
     // Linux adds this to the path of a running program whose file was replaced.
     if std::env::current_exe().is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {
         warnings.push("bosingakd was replaced on disk; restart the node to run the new build".into());

@@ -5,6 +5,7 @@ mod gift;
 mod golden;
 mod grpc;
 mod http;
+mod namespaces;
 mod retention_on_disk;
 mod sale;
 mod secure;

@@ -218,6 +218,7 @@ fn hint(error: &Error) -> Option<&'static str> {
         }
         Reason::Unauthenticated => Some("--api-key-file FILE, or BOSINGAK_API_KEY_FILE; with TLS --access FILE"),
         Reason::PermissionDenied => Some("a key with another role, or for this namespace and topic"),
+        Reason::Other(text) if text == "QUOTA_EXCEEDED" => Some("`bosingak namespace list` shows quotas and their use"),
         // The message says what there is to say.
         _ => None,
     }

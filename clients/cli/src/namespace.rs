@@ -1,7 +1,9 @@
-//! `bosingak namespace`: pauses all work of a tenant, or of all tenants.
+//! `bosingak namespace`: quotas and sealing of a tenant, and pauses of all its work.
 
 use clap::Subcommand;
-use proto::v1::{ListNamespacesRequest, Namespace, Pause, PauseNamespaceRequest, ResumeNamespaceRequest};
+use proto::v1::{
+    ListNamespacesRequest, Namespace, Pause, PauseNamespaceRequest, ResumeNamespaceRequest, UpdateNamespaceRequest,
+};
 
 use crate::context::Context;
 use crate::failure::Failure;
@@ -13,8 +15,10 @@ use crate::table::{Table, clean};
 /// What can be done with namespaces.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Lists the namespaces that have topics or are paused.
+    /// Lists the namespaces with their quotas and what they use of them.
     List,
+    /// Changes its quotas, or whether its payloads are sealed; what is left out keeps its value.
+    Update(Update),
     /// Stops handing out work in all its topics. Payments are not confirmed meanwhile.
     Pause {
         /// Which, or '*' for all.
@@ -29,9 +33,34 @@ pub enum Verb {
     },
 }
 
+/// New settings of a namespace.
+#[derive(clap::Args)]
+pub struct Update {
+    /// Which.
+    name: String,
+    /// Refuse new triggers while this many have not ended; 0 is unlimited.
+    #[arg(long, value_name = "N", value_parser = count::<u64>)]
+    pending_max: Option<u64>,
+    /// New triggers per second, at most 1,000,000; 0 is unlimited.
+    #[arg(long, value_name = "N", value_parser = count::<u32>)]
+    schedules_per_second: Option<u32>,
+    /// Encrypt new payloads with the file NAME.key in payload.key_directory of the nodes.
+    #[arg(long, conflicts_with = "not_sealed")]
+    sealed: bool,
+    /// Store new payloads as they are. Sealed ones stay sealed.
+    #[arg(long)]
+    not_sealed: bool,
+}
+
+fn count<T: TryFrom<u64>>(text: &str) -> Result<T, &'static str> {
+    let number = input::number::whole(text).ok_or("expected a whole number such as 2000, or 0 for unlimited")?;
+    T::try_from(number).map_err(|_| "expected a smaller number")
+}
+
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     match verb {
         Verb::List => list(context).await?,
+        Verb::Update(wanted) => update(context, wanted).await?,
         Verb::Pause { name, options } => {
             let answer =
                 context.client.send(PauseNamespaceRequest { namespace: name.clone(), reason: options.reason }).await?;
@@ -53,6 +82,34 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     Ok(0)
 }
 
+async fn update(context: &mut Context, wanted: Update) -> Result<(), Failure> {
+    let request = UpdateNamespaceRequest {
+        namespace: wanted.name,
+        pending_max: wanted.pending_max,
+        schedules_per_second: wanted.schedules_per_second,
+        sealed: (wanted.sealed || wanted.not_sealed).then_some(wanted.sealed),
+    };
+    let namespace = context.client.send(request).await?.namespace.unwrap_or_default();
+    if context.out.is_json() {
+        return context.out.message(&namespace);
+    }
+    let mut line = format!("{}: {} pending", clean(&namespace.name), pending(&namespace));
+    if namespace.schedules_per_second > 0 {
+        line += &format!(", at most {} schedules per second", namespace.schedules_per_second);
+    }
+    if namespace.sealed {
+        line += ", new payloads are sealed";
+    }
+    context.out.line(&line)
+}
+
+fn pending(namespace: &Namespace) -> String {
+    match namespace.pending_max {
+        0 => namespace.pending.to_string(),
+        max => format!("{} of {max}", namespace.pending),
+    }
+}
+
 fn show(context: &mut Context, namespace: &Namespace) -> Result<(), Failure> {
     if context.out.is_json() {
         return context.out.message(namespace);
@@ -68,9 +125,21 @@ async fn list(context: &mut Context) -> Result<(), Failure> {
     if context.out.is_json() {
         return context.out.list("namespaces", namespaces.iter().map(json::value).collect::<Result<_, _>>()?, None);
     }
-    let mut table = Table::new(&["NAME", "TOPICS", "STATE"]);
+    let mut table = Table::new(&["NAME", "TOPICS", "PENDING", "PER SECOND", "SEALED", "STATE"]);
     for namespace in &namespaces {
-        table.row([namespace.name.clone(), namespace.topics.to_string(), state(namespace)]);
+        let rate = match namespace.schedules_per_second {
+            0 => "unlimited".to_owned(),
+            max => format!("{} of {max}", namespace.schedules_per_second_used),
+        };
+        let sealed = if namespace.sealed { "yes" } else { "no" }.to_owned();
+        table.row([
+            namespace.name.clone(),
+            namespace.topics.to_string(),
+            pending(namespace),
+            rate,
+            sealed,
+            state(namespace),
+        ]);
     }
     context.out.table(&table)
 }

@@ -107,6 +107,7 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("topic pause", &["leaderless", "--wait"], 5, "/unconfirmed/0"),
     ("namespace list", &[], 0, "/namespaces/0/pause/reason"),
     ("namespace pause", &["*", "--reason", "provider down", "--wait"], 0, "/outstanding"),
+    ("namespace update", &["shop", "--pending-max", "5,000", "--sealed"], 0, "/pendingMax"),
     ("namespace resume", &["shop"], 0, "/name"),
     ("bulk cancel", &["--topic", "gift", "--dry-run"], 0, "/token"),
     ("bulk shift", &["-30m", "--due-to", "2027-02-14", "--yes"], 0, "/changed"),

@@ -320,6 +320,8 @@ impl Refusal {
             | Reason::Unauthenticated
             | Reason::PermissionDenied
             | Reason::NotConfigured => Repeat::Never,
+            // Only the quota of the rate has room again at a known time.
+            Reason::Other(text) if text == "QUOTA_EXCEEDED" && self.retry_after.is_none() => Repeat::Never,
             Reason::Other(_) => match self.code {
                 Code::Unavailable | Code::DeadlineExceeded => Repeat::MaybeExecuted,
                 Code::ResourceExhausted => Repeat::NotExecuted,
@@ -419,6 +421,7 @@ mod tests {
         let cases = [
             (Code::Unavailable, "NOT_LEADER", Repeat::NotExecuted),
             (Code::ResourceExhausted, "OVERLOADED", Repeat::NotExecuted),
+            (Code::ResourceExhausted, "QUOTA_EXCEEDED", Repeat::Never),
             (Code::Unavailable, "OUTCOME_UNKNOWN", Repeat::MaybeExecuted),
             (Code::Unavailable, "NO_QUORUM", Repeat::MaybeExecuted),
             (Code::Aborted, "VERSION_MISMATCH", Repeat::Never),

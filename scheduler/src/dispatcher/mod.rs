@@ -346,6 +346,7 @@ impl Dispatcher {
                 Effect::Inserted { .. }
                 | Effect::Removed { .. }
                 | Effect::LaneChanged { .. }
+                | Effect::NamespaceChanged(_)
                 | Effect::Changed { .. } => {}
             }
         }

@@ -3,6 +3,8 @@
 use crate::command::{Label, LocalTime, Report, RetryPolicy, Schedule, TopicSettings, When};
 use crate::lane::Class;
 use crate::reply::Refusal;
+use crate::sealed;
+use crate::upgrade::LEVEL_CORRECTED;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -19,7 +21,7 @@ fn chars_within(text: &str, max: usize) -> bool {
 }
 
 /// A schedule command, with its class and moment.
-pub(super) fn schedule(command: &Schedule) -> Result<(Class, When), Refusal> {
+pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), Refusal> {
     namespace(&command.namespace)?;
     let printable = command.id.bytes().all(|byte| byte.is_ascii_graphic());
     require(
@@ -29,7 +31,8 @@ pub(super) fn schedule(command: &Schedule) -> Result<(Class, When), Refusal> {
     )?;
     topic_name(&command.topic)?;
     require(command.shard_key.len() <= 128, "shard_key", "at most 128 bytes")?;
-    require(command.payload.len() <= 64 << 10, "payload", "at most 64 KiB")?;
+    let payload = if level < LEVEL_CORRECTED { command.payload.len() } else { sealed::plain_len(&command.payload) };
+    require(payload <= 64 << 10, "payload", "at most 64 KiB")?;
     labels(&command.labels)?;
     let class = Class::first_attempt(command.priority)
         .ok_or(Refusal::Invalid { field: "priority", expected: "high, normal or low" })?;

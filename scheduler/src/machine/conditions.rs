@@ -33,7 +33,7 @@ impl Step<'_, '_> {
     }
 
     fn keep(&self, found: &Found, command: &Schedule) -> Result<Reply, Stop> {
-        check::schedule(command)?;
+        check::schedule(command, self.level)?;
         let local = match found.standing {
             Standing::Completed(_) | Standing::Ended => None,
             _ => self.row(&found.record)?.1.local,
@@ -58,7 +58,7 @@ impl Step<'_, '_> {
 
     /// The id keeps the fingerprint and the answer of its first request, which may still be repeated.
     fn replace_found(&mut self, found: Found, mut command: Schedule) -> Result<Reply, Stop> {
-        let (class, when) = check::schedule(&command)?;
+        let (class, when) = check::schedule(&command, self.level)?;
         let Found { hash, mut record, .. } = self.waiting(found)?;
         let due = self.resolve(when)?;
         let lane = LaneId::new(self.topic_named(&command.namespace, &command.topic, false)?, class);

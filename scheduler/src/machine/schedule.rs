@@ -47,7 +47,7 @@ impl Step<'_, '_> {
         hash: IdHash,
         of_domain: bool,
     ) -> Result<Reply, Stop> {
-        let (class, when) = check::schedule(&command)?;
+        let (class, when) = check::schedule(&command, self.level)?;
         if let Some(found) = found {
             if found.record.fingerprint != command.fingerprint {
                 return match &found.record.tail.replacement {

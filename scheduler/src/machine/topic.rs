@@ -5,7 +5,7 @@ use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::read;
 use crate::record::{EVERY_NAMESPACE, Lane, Namespace};
-use crate::reply::{Refusal, Reply};
+use crate::reply::{Effect, Refusal, Reply};
 use crate::upgrade::LEVEL_CORRECTED;
 
 use super::{Step, Stop, check};
@@ -49,14 +49,16 @@ impl Step<'_, '_> {
 
     /// Replaces the settings of a namespace, and holds or frees its topics.
     pub(super) fn set_namespace(&mut self, command: SetNamespace) -> Result<Reply, Stop> {
-        let SetNamespace { namespace, version, pause } = command;
+        let SetNamespace { namespace, version, pause, settings } = command;
         if namespace != EVERY_NAMESPACE {
             check::namespace(&namespace)?;
         }
         if version <= read::namespace(self.overlay, &namespace)?.version {
             return Ok(Reply::Done);
         }
-        self.overlay.put(&keys::namespace(&namespace), Namespace { namespace, version, pause }.to_value());
+        let row = Namespace { namespace, version, pause, settings };
+        self.overlay.put(&keys::namespace(&row.namespace), row.to_value());
+        self.effect(Effect::NamespaceChanged(Box::new(row)));
         let mut changed = Vec::new();
         for topic in self.topics.iter() {
             let paused = read::paused_namespace(self.overlay, &topic.namespace, &topic.name)?.is_some();

@@ -29,7 +29,7 @@ pub use held::held_rows;
 pub use list::{Cursor, DeadPage, ListQuery, Page, dead_letters, list};
 pub use local::{LocalTrigger, local_triggers};
 pub use namespace::{namespace, namespaces, paused_namespace};
-pub use view::{TriggerView, first_reply, get, get_at};
+pub use view::{TriggerView, first_reply, get, get_at, has_fingerprint};
 
 /// Watermark, applied index and the like.
 pub fn status(store: &dyn Read) -> Result<Meta, StoreError> {

@@ -93,6 +93,21 @@ pub fn first_reply(store: &dyn Read, namespace: &str, id: &str) -> Result<Option
     Ok(Some((record.fingerprint, Reply::Scheduled { receipt, replayed: true, local: record.tail.local })))
 }
 
+/// Whether a trigger that is visible at `present` got its content from a request with this fingerprint, or remembers one.
+pub fn has_fingerprint(
+    store: &dyn Read,
+    namespace: &str,
+    id: &str,
+    fingerprint: u64,
+    present: Timestamp,
+) -> Result<bool, StoreError> {
+    let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(false) };
+    let record = IdRecord::decode(&value)?;
+    let mut later = record.tail.requests.iter().chain(record.tail.replacement.as_deref());
+    let known = record.fingerprint == fingerprint || later.any(|request| request.fingerprint == fingerprint);
+    Ok(known && get_at(store, namespace, id, present)?.is_some())
+}
+
 /// The view of a trigger whose standing is known.
 pub(super) fn view(
     store: &dyn Read,

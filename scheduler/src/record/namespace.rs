@@ -3,7 +3,7 @@
 use prost::Message;
 
 use super::{FORMAT, behind_format, corrupt};
-use crate::command::Pause;
+use crate::command::{NamespaceSettings, Pause, SetNamespace};
 use crate::store::StoreError;
 
 /// The name that stands for all namespaces.
@@ -25,6 +25,15 @@ pub struct Namespace {
     /// Set while it is paused.
     #[prost(message, optional, tag = "3")]
     pub pause: Option<Pause>,
+    /// Absent while it has no quota and is not sealed.
+    #[prost(message, optional, tag = "4")]
+    pub settings: Option<NamespaceSettings>,
+}
+
+impl From<Namespace> for SetNamespace {
+    fn from(Namespace { namespace, version, pause, settings }: Namespace) -> SetNamespace {
+        SetNamespace { namespace, version, pause, settings }
+    }
 }
 
 impl Namespace {

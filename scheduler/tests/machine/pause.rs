@@ -9,7 +9,12 @@ use scheduler::upgrade::LEVEL_FIRST;
 use crate::harness::{NAMESPACE, Replica, entry_at_level, retry, schedule};
 
 fn namespace(name: &str, version: u64, paused: bool) -> Kind {
-    Kind::SetNamespace(SetNamespace { namespace: name.into(), version, pause: paused.then(Pause::default) })
+    Kind::SetNamespace(SetNamespace {
+        namespace: name.into(),
+        version,
+        pause: paused.then(Pause::default),
+        settings: None,
+    })
 }
 
 fn topic(name: &str, version: u64, paused: bool) -> Kind {

@@ -85,7 +85,12 @@ impl Topics {
     fn set_namespace(&mut self, paused: bool) -> Ask {
         self.version += 1;
         let pause = paused.then(Default::default);
-        Ask::Decide(Kind::SetNamespace(SetNamespace { namespace: NAMESPACE.to_owned(), version: self.version, pause }))
+        Ask::Decide(Kind::SetNamespace(SetNamespace {
+            namespace: NAMESPACE.to_owned(),
+            version: self.version,
+            pause,
+            settings: None,
+        }))
     }
 
     fn change_any(&mut self, level: u32) -> Ask {

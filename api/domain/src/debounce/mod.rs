@@ -11,12 +11,16 @@ use prost::Message;
 use scheduler::command::{Schedule, When};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
+use scheduler::read;
 use scheduler::record::StoredReceipt;
+use scheduler::reply::Outcome;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
 
 use crate::business::{Answered, Business, Own};
 use crate::context::Context;
 use crate::refusal::Refusal;
-use crate::{keys, triggers};
+use crate::{keys, stored, triggers};
 
 /// What the ids of the triggers of rounds begin with.
 pub const PREFIX: &str = "bosingak.debounce.";
@@ -66,6 +70,28 @@ pub fn trigger_id(id: &str, round: u64) -> String {
 pub fn is_id(id: &str) -> bool {
     (1..=ID_CHARS_MAX).contains(&id.len())
         && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+}
+
+/// Whether a call at `now` would create a trigger: it is no repeat, and no round is open.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn starts_round(
+    rows: &dyn Read,
+    namespace: &str,
+    id: &str,
+    call: &Call,
+    now: Timestamp,
+) -> Result<bool, StoreError> {
+    let Some(row) = stored::read::<Debounce>(rows, "debounce", &keys::debounce(namespace, id))? else {
+        return Ok(true);
+    };
+    if row.requests.iter().any(|remembered| remembered.request == call.request) {
+        return Ok(false);
+    }
+    let trigger = read::get(rows, namespace, &trigger_id(id, row.round.number))?;
+    Ok(now.as_millis() >= row.round.deadline || trigger.is_none_or(|trigger| trigger.state != Outcome::Scheduled))
 }
 
 fn call(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: Call) -> Result<Answered<Round>, DomainError> {

@@ -137,6 +137,8 @@ pub struct Config {
     pub trial_page: bool,
     /// Whether requests for other hosts than loopback are refused. Only `bosingakd dev` sets it.
     pub loopback_hosts_only: bool,
+    /// `payload.key_directory`; `None`: no sealed payloads here.
+    pub payload_key_directory: Option<PathBuf>,
     /// `gift.key_file`; `None`: no gifts here.
     pub gift_key_file: Option<PathBuf>,
     /// `gift.link_base`.
@@ -303,6 +305,7 @@ impl Config {
             wallet_enabled: values.text("wallet.enabled")? == "true",
             trial_page: false,
             loopback_hosts_only: false,
+            payload_key_directory: values.file("payload.key_directory")?,
             gift_key_file: values.file("gift.key_file")?,
             gift_link_base: link_base(values)?,
             gift_kakao_directory: path(values, "gift.kakao_directory")?,

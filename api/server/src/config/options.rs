@@ -374,6 +374,12 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "payload.key_directory",
+        meaning: "directory with a file NAMESPACE.key of 64 hexadecimal digits for each sealed namespace; empty: no keys",
+        kind: Kind::Text,
+        default: "",
+    },
+    Opt {
         key: "alerts.namespace",
         meaning: "namespace in which errors, alarms and dead letters become triggers of operator.alert; empty: no alerts",
         kind: Kind::Text,

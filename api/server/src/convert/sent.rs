@@ -5,6 +5,7 @@ use proto::v1::when::When;
 use proto::v1::{LocalTimePolicy as Policy, Priority, ScheduleRequest};
 use sha2::{Digest, Sha256};
 
+use crate::sealing::Key;
 use crate::validate::DEFAULT_NAMESPACE;
 
 /// Its bytes. Encoding is canonical: fields in order of number, labels in order of key.
@@ -22,8 +23,9 @@ impl Sent {
         u64::from_le_bytes(Sha256::digest(&self.0)[..8].try_into().expect("8 of 32 bytes"))
     }
 
-    /// Whether the request has this fingerprint when its defaults are said or left out.
-    pub fn may_be(&self, fingerprint: u64) -> bool {
+    /// Whether the request has this fingerprint when its defaults are said or left out. With a key it may be the plain or the keyed one,
+    /// because the namespace may have been sealed between the request and its repeat.
+    pub fn may_be(&self, fingerprint: u64, key: Option<&Key>) -> bool {
         let mut forms: Vec<ScheduleRequest> = ScheduleRequest::decode(&self.0[..]).into_iter().collect();
         let others = [other_namespace, other_priority, other_policy, other_seconds, other_jitter];
         for other in others {
@@ -31,7 +33,8 @@ impl Sent {
                 forms.extend(other(&mut form).map(|()| form));
             }
         }
-        forms.iter().any(|form| Sent::of(form).fingerprint() == fingerprint)
+        let mut plain = forms.iter().map(|form| Sent::of(form).fingerprint());
+        plain.any(|plain| plain == fingerprint || key.is_some_and(|key| key.fingerprint(plain) == fingerprint))
     }
 }
 

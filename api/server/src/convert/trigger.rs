@@ -8,10 +8,12 @@ use scheduler::time::Delay;
 
 use super::scalars::{delay, moment};
 use super::views::{local_time, receipt};
+use crate::partition::Partition;
 
-/// A trigger as it is read. Whether it is handed out is not known to the rows: `delivered` is false.
-pub fn trigger(partition: u32, view: TriggerView) -> v1::Trigger {
+/// A trigger as it is read, with its payload opened. Whether it is handed out is not known to the rows: `delivered` is false.
+pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
     let content = view.content.unwrap_or_default();
+    let payload = partition.keyring().open(&view.namespace, content.payload);
     let retry = content.retry.map(retry_policy);
     let late = some_delay(content.skip_when_later_ms).map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
     let fired = view.receipt.fired.is_some() || !matches!(view.state, Outcome::Scheduled);
@@ -22,7 +24,8 @@ pub fn trigger(partition: u32, view: TriggerView) -> v1::Trigger {
         due: Some(moment(view.due)),
         requested_due: view.requested_due.map(moment),
         shard_key: content.shard_key,
-        payload: content.payload,
+        unreadable: payload.is_err(),
+        payload: payload.unwrap_or_default(),
         labels: content.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         priority: priority(view.class) as i32,
         retry,
@@ -33,7 +36,7 @@ pub fn trigger(partition: u32, view: TriggerView) -> v1::Trigger {
         local_time: content.local.map(local_time),
         delivered: false,
         created: Some(moment(view.created)),
-        receipt: fired.then(|| receipt(partition, &view.receipt)),
+        receipt: fired.then(|| receipt(partition.number(), &view.receipt)),
         last_error: view.last_error,
         retry_at: view.retry_at.map(moment),
         traceparent: content.traceparent,

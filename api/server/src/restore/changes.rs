@@ -26,17 +26,17 @@ pub(super) fn pause(replicas: &mut [Replica], old_cluster: &str, now: Timestamp)
         stored.extend(read::namespaces(&replica.rows())?);
     }
     stored.sort_by_key(|one| one.version);
-    let mut newest: BTreeMap<_, _> = stored.into_iter().map(|one| (one.namespace, (one.version, one.pause))).collect();
-    let (version, pause) = newest.entry(EVERYTHING.to_owned()).or_default();
-    *version += 1;
-    *pause = Some(Pause {
+    let mut newest: BTreeMap<_, _> = stored.into_iter().map(|one| (one.namespace.clone(), one)).collect();
+    let everything = newest.entry(EVERYTHING.to_owned()).or_default();
+    everything.namespace = EVERYTHING.to_owned();
+    everything.version += 1;
+    everything.pause = Some(Pause {
         reason: format!("restored from cluster {old_cluster}"),
         since: now.as_millis(),
         key: String::new(),
     });
     // `*` sorts before every name, so a namespace that is resumed here releases nothing.
-    for (namespace, (version, pause)) in newest {
-        let command = SetNamespace { namespace, version, pause };
+    for command in newest.into_values().map(SetNamespace::from) {
         replicas.iter_mut().try_for_each(|replica| replica.run(Kind::SetNamespace(command.clone())))?;
     }
     Ok(())

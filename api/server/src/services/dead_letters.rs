@@ -87,10 +87,9 @@ impl Services {
         let found = partition
             .read(|rows| read::dead_letters(rows, namespace, topic, page.after, limit, LISTED_BYTES_MAX))
             .await?;
-        let number = partition.number();
         let (mut triggers, mut room) = (Vec::new(), Room::of(limit));
         let count = found.items.len();
-        let items = found.items.into_iter().map(|view| (view.position, convert::trigger(number, view)));
+        let items = found.items.into_iter().map(|view| (view.position, convert::trigger(partition, view)));
         let last = room.fill(&mut triggers, items);
         let next = if triggers.len() < count { last } else { found.next };
         Ok((triggers, page.next(next, partitions, bytes_of)))

@@ -8,12 +8,18 @@ use super::Services;
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
+use crate::intake::Intake;
 
 impl Lead<v1::DebounceRequest> for Services {
     async fn lead(&self, at: At<'_>, mut message: v1::DebounceRequest) -> Result<v1::DebounceResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let id = message.id.clone();
-        let call = convert::debounce(message, self.node.zones())?;
+        let mut call = convert::debounce(message, self.node.zones())?;
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        intake.seal(&id, &mut call.trigger.payload)?;
+        let _admission = intake
+            .admit(|rows| debounce::starts_round(rows, at.namespace, &id, &call, at.partition.present()).map(u64::from))
+            .await?;
         let command = Command { id: id.clone(), kind: Some(Kind::Call(Box::new(call))) };
         let answered = self.own::<Debounces>(at.partition, at.namespace, command).await?;
         let round = answered.answer;

@@ -18,6 +18,7 @@ use super::{Answers, Call, Services};
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
+use crate::intake::Intake;
 use crate::keys::Caller;
 use crate::partition::Partition;
 use crate::proposer::Awaited;
@@ -67,20 +68,28 @@ impl Services {
         partition.proposer().propose(command)?.answer().await?.accepted(partition.number())
     }
 
-    /// Checks and queues a Schedule for a partition that this node leads.
+    /// Schedules in a partition that this node leads.
+    async fn schedule_one(
+        &self,
+        partition: &Partition,
+        message: v1::ScheduleRequest,
+        prefix: &str,
+    ) -> Result<v1::ScheduleResponse, Error> {
+        let mut scheduled = convert::schedule(message, self.node.zones(), prefix)?;
+        let intake = Intake::of(&self.node, partition, &scheduled.command.namespace).await?;
+        intake.seal_schedule(&mut scheduled.command)?;
+        let _admission = intake.admit_schedules(&[&scheduled.command]).await?;
+        Scheduling::begin(partition, scheduled)?.finish().await
+    }
+
+    /// Checks and queues a Schedule for a partition that this node leads, in a namespace that needs no [`Intake`].
     fn begin_schedule(
         &self,
         partition: &Partition,
         message: v1::ScheduleRequest,
         prefix: &str,
     ) -> Result<Scheduling, Error> {
-        let convert::Scheduled { command, sent } = convert::schedule(message, self.node.zones(), prefix)?;
-        if command.if_exists() != IfExists::Same && partition.writes_at() < LEVEL_CORRECTED {
-            return Err(Error::UpgradeUnfinished { partition: partition.number() });
-        }
-        let (namespace, id) = (command.namespace.clone(), command.id.clone());
-        let awaited = partition.proposer().propose(Kind::Schedule(command))?;
-        Ok(Scheduling { partition: partition.clone(), sent, namespace, id, awaited })
+        Scheduling::begin(partition, convert::schedule(message, self.node.zones(), prefix)?)
     }
 
     async fn schedule_batch(
@@ -94,13 +103,20 @@ impl Services {
         let mut results: Vec<Option<Result<v1::ScheduleResponse, Error>>> = Vec::new();
         results.resize_with(message.items.len(), || None);
         let mut here = Vec::with_capacity(message.items.len());
+        let mut checked = Vec::new();
         let mut elsewhere: BTreeMap<String, Vec<(usize, v1::ScheduleRequest)>> = BTreeMap::new();
         for (place, item) in message.items.into_iter().enumerate() {
             let mut item = with_id(item);
             call.fill_traceparent(&mut item.traceparent);
             let namespace = if item.namespace.is_empty() { "default" } else { &item.namespace };
             let partition = self.node.partition_of(namespace, &item.id);
-            if partition.proposer().is_leading() {
+            let leads = partition.proposer().is_leading();
+            if leads && !Intake::is_needless(partition, namespace) {
+                // Side by side, because an item at a quota waits for the answers to those before it.
+                checked.push(Box::pin(async move {
+                    (place, self.schedule_one(partition, item, &format!("items[{place}].")).await)
+                }));
+            } else if leads {
                 // Every item is queued before any is awaited, so that they share entries.
                 match self.begin_schedule(partition, item, &format!("items[{place}].")) {
                     Ok(scheduling) => here.push((place, scheduling)),
@@ -129,8 +145,9 @@ impl Services {
             }
             answered
         };
-        let (passed_on, here) = tokio::join!(futures::future::join_all(passed_on), here);
-        for (place, result) in here {
+        let (passed_on, here, checked) =
+            tokio::join!(futures::future::join_all(passed_on), here, futures::future::join_all(checked));
+        for (place, result) in here.into_iter().chain(checked) {
             results[place] = Some(result);
         }
         let mut statuses: BTreeMap<usize, proto::RpcStatus> = BTreeMap::new();
@@ -265,7 +282,7 @@ impl Services {
 impl Lead<v1::ScheduleRequest> for Services {
     async fn lead(&self, at: At<'_>, mut message: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
-        self.begin_schedule(at.partition, message, "")?.finish().await
+        self.schedule_one(at.partition, message, "").await
     }
 
     fn needs_upgrade(message: &v1::ScheduleRequest) -> bool {
@@ -345,12 +362,21 @@ struct Scheduling {
 }
 
 impl Scheduling {
+    fn begin(partition: &Partition, convert::Scheduled { command, sent }: convert::Scheduled) -> Result<Self, Error> {
+        if command.if_exists() != IfExists::Same && partition.writes_at() < LEVEL_CORRECTED {
+            return Err(Error::UpgradeUnfinished { partition: partition.number() });
+        }
+        let (namespace, id) = (command.namespace.clone(), command.id.clone());
+        let awaited = partition.proposer().propose(Kind::Schedule(command))?;
+        Ok(Scheduling { partition: partition.clone(), sent, namespace, id, awaited })
+    }
+
     async fn finish(self) -> Result<v1::ScheduleResponse, Error> {
         let mut answer = self.awaited.answer().await?.accepted(self.partition.number());
         if matches!(answer, Err(Error::Refused { refusal: Refusal::AlreadyExists(_), .. }))
             && let Some((fingerprint, first)) =
                 self.partition.find_local(|rows| read::first_reply(rows, &self.namespace, &self.id))?
-            && self.sent.may_be(fingerprint)
+            && self.sent.may_be(fingerprint, self.partition.keyring().key(&self.namespace).ok().as_ref())
         {
             answer = Ok(first);
         }

@@ -11,14 +11,24 @@ use super::scheduler::unexpected;
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
+use crate::intake::Intake;
 
 impl Lead<v1::TransactRequest> for Services {
     async fn lead(&self, at: At<'_>, mut message: v1::TransactRequest) -> Result<v1::TransactResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
-        let command = convert::transact(message, self.node.zones())?;
+        let mut command = convert::transact(message, self.node.zones())?;
         if at.partition.writes_at() < LEVEL_CORRECTED {
             return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
         }
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let mut schedules = Vec::new();
+        for operation in &mut command.operations {
+            if let Some(Change::Schedule(schedule)) = &mut operation.change {
+                intake.seal_operation(schedule)?;
+                schedules.push(&*schedule);
+            }
+        }
+        let _admission = intake.admit_schedules(&schedules).await?;
         let asked: Vec<Asked> = command.operations.iter().filter_map(Asked::of).collect();
         match self.decide(at.partition, Kind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {

@@ -171,7 +171,7 @@ impl Watch {
         if let Some(id) = self.id.clone() {
             let found = self.get(&partition, &id)?;
             if let Some(view) = found.filter(|view| self.matches(view)) {
-                self.tell(v1::WatchEventKind::Listed, Some((partition.number(), view))).await?;
+                self.tell(v1::WatchEventKind::Listed, Some((&partition, view))).await?;
             }
             return Ok(());
         }
@@ -179,7 +179,7 @@ impl Watch {
         loop {
             let page = partition.read_local(|rows| read::list(rows, &self.query, after))?;
             for view in page.items {
-                self.tell(v1::WatchEventKind::Listed, Some((partition.number(), view))).await?;
+                self.tell(v1::WatchEventKind::Listed, Some((&partition, view))).await?;
             }
             after = page.next;
             if after.is_none() {
@@ -205,7 +205,7 @@ impl Watch {
         // Events carry the old place, so that each can be resumed after: what is told twice is harmless, what is not told is not.
         for id in ids {
             if let Some(view) = self.get(&partition, &id)?.filter(|view| self.matches(view)) {
-                self.tell(v1::WatchEventKind::Changed, Some((number, view))).await?;
+                self.tell(v1::WatchEventKind::Changed, Some((&partition, view))).await?;
             }
         }
         self.reach(&partition, Place { index: now.index, watermark: now.watermark });
@@ -288,7 +288,7 @@ impl Watch {
         self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
     }
 
-    async fn tell(&self, kind: v1::WatchEventKind, found: Option<(u32, TriggerView)>) -> Result<(), Error> {
+    async fn tell(&self, kind: v1::WatchEventKind, found: Option<(&Partition, TriggerView)>) -> Result<(), Error> {
         let event = v1::WatchResponse {
             kind: kind as i32,
             trigger: found.map(|(partition, view)| convert::trigger(partition, view)),

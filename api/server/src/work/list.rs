@@ -64,7 +64,7 @@ impl Anywhere<v1::ListBacklogRequest> for Services {
 }
 
 impl Services {
-    pub(super) async fn backlog_at_leader(
+    pub(crate) async fn backlog_at_leader(
         &self,
         partition: &Partition,
         namespace: &str,

@@ -50,6 +50,7 @@ const CALLS: &[&str] = &[
     "GET /v1/namespaces/{namespace}/users/{user}",
     "GET /v1/namespaces/{namespace}/wallets/{id}",
     "GET /v1/namespaces/{namespace}/watch",
+    "PATCH /v1/namespaces/{namespace}",
     "PATCH /v1/namespaces/{namespace}/gifts/{id}",
     "PATCH /v1/namespaces/{namespace}/topics/{name}",
     "POST /v1/namespaces/{namespace}/bulk",

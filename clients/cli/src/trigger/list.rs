@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::{Format, remark};
 use crate::table::{Table, cut};
-use crate::trigger::{payload, state};
+use crate::trigger::{payload_of, state};
 use crate::{json, moment, when};
 
 /// Triggers of one call.
@@ -157,7 +157,7 @@ fn table(triggers: &[Trigger]) -> Table {
             moment::show(trigger.due),
             moment::relative(trigger.due),
             trigger.attempt.to_string(),
-            cut(&payload(&trigger.payload), 40),
+            cut(&payload_of(trigger), 40),
         ]);
     }
     table

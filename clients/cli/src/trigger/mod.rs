@@ -132,6 +132,11 @@ pub fn payload(bytes: &[u8]) -> String {
     }
 }
 
+/// The payload of a trigger on one line, or why it has none.
+fn payload_of(trigger: &Trigger) -> String {
+    if trigger.unreadable { "(sealed, and the key is missing)".to_owned() } else { payload(&trigger.payload) }
+}
+
 fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
     let labels: Vec<String> = trigger.labels.iter().map(|(k, v)| clean(&format!("{k}={v}"))).collect();
     let local = trigger
@@ -163,7 +168,7 @@ fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
         ("RETRY AT", moment::both(trigger.retry_at)),
         ("CREATED", moment::show(trigger.created)),
         ("TRACEPARENT", clean(&trigger.traceparent)),
-        ("PAYLOAD", payload(&trigger.payload)),
+        ("PAYLOAD", payload_of(trigger)),
     ];
     if let Some(receipt) = &trigger.receipt {
         let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_").to_owned();

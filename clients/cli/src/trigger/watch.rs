@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::output::{Format, remark};
 use crate::table::{clean, cut};
 use crate::trigger::list::Filter;
-use crate::trigger::{payload, state};
+use crate::trigger::{payload_of, state};
 use crate::{json, moment};
 
 /// What to follow, from where, for how long.
@@ -69,7 +69,7 @@ fn show(context: &mut Context, event: &WatchResponse) -> Result<(), Failure> {
             clean(&trigger.topic),
             clean(&trigger.id),
             moment::show(trigger.due),
-            cut(&payload(&trigger.payload), 40),
+            cut(&payload_of(trigger), 40),
         ),
     };
     context.out.line(line.trim_end())?;

@@ -9,7 +9,7 @@ use super::{Answer, Fake, ok};
 
 fn shop() -> Namespace {
     let pause = Pause { reason: "down\u{1b}[31m".into(), namespace: "shop".into(), ..Pause::default() };
-    Namespace { name: "shop".into(), pause: Some(pause), topics: 1 }
+    Namespace { name: "shop".into(), pause: Some(pause), topics: 1, ..Namespace::default() }
 }
 
 #[tonic::async_trait]
@@ -20,6 +20,11 @@ impl namespace_service_server::NamespaceService for Fake {
 
     async fn resume_namespace(&self, _: Request<ResumeNamespaceRequest>) -> Answer<ResumeNamespaceResponse> {
         ok(ResumeNamespaceResponse { namespace: Some(shop()) })
+    }
+
+    async fn update_namespace(&self, request: Request<UpdateNamespaceRequest>) -> Answer<UpdateNamespaceResponse> {
+        let (pending_max, sealed) = (request.get_ref().pending_max(), request.get_ref().sealed());
+        ok(UpdateNamespaceResponse { namespace: Some(Namespace { pending_max, sealed, ..shop() }) })
     }
 
     async fn list_namespaces(&self, _: Request<ListNamespacesRequest>) -> Answer<ListNamespacesResponse> {

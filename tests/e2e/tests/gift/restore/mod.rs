@@ -2,6 +2,7 @@
 
 mod burst;
 mod majority;
+mod sealed;
 mod under_load;
 
 use std::path::{Path, PathBuf};

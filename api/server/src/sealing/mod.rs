@@ -1,0 +1,65 @@
+//! Sealed payloads: a leader encrypts them before it proposes, and nodes decrypt them for executors and readers.
+//!
+//! Keys are files that the operator places on every node. They are in no log, snapshot or backup, so deleting them destroys the payloads.
+
+mod keyring;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use scheduler::sealed::MARK;
+
+pub use self::keyring::{Keyring, NoKey};
+use crate::node::Node;
+use crate::vault::{Unreadable, Vault};
+
+/// The key of one namespace; cheap to clone.
+#[derive(Clone)]
+pub struct Key {
+    namespace: Arc<str>,
+    vault: Vault,
+    hash: Bytes,
+}
+
+impl Key {
+    fn new(namespace: &str, key: [u8; 32]) -> Key {
+        let vault = Vault::new(key);
+        Key { namespace: namespace.into(), hash: vault.hash(&["payload key", namespace], ""), vault }
+    }
+
+    /// Tells this key from others, and nothing about it.
+    pub fn hash(&self) -> &[u8] {
+        &self.hash
+    }
+
+    /// Seals the payload of the record `id`. It can be opened under any id of the namespace, because apply copies payloads into other
+    /// triggers. The same id and payload give the same bytes, so a repeated request has the same content.
+    pub fn seal(&self, id: &str, payload: &[u8]) -> Bytes {
+        [&MARK[..], &self.vault.seal_repeatably(&["payload", &self.namespace], id, payload)].concat().into()
+    }
+
+    /// The fingerprint that is stored for a request with this plain one.
+    pub fn fingerprint(&self, plain: u64) -> u64 {
+        let hash = self.vault.hash(&["fingerprint", &self.namespace], &plain.to_string());
+        u64::from_le_bytes(*hash.first_chunk().expect("a hash has 16 bytes"))
+    }
+
+    fn open(&self, sealed: &[u8]) -> Result<Bytes, Unreadable> {
+        let sealed = sealed.strip_prefix(&MARK).ok_or(Unreadable)?;
+        self.vault.open_bytes(&["payload", &self.namespace], sealed).map(Bytes::from)
+    }
+}
+
+/// What is wrong with this node's keys of sealed namespaces.
+pub(crate) fn warnings(node: &Node) -> Vec<String> {
+    let Some(first) = node.partitions().first() else { return Vec::new() };
+    let all = first.feed().namespaces().all();
+    let sealed = all.iter().filter(|(_, settings)| !settings.key_hash.is_empty());
+    let warning = |namespace: &str, hash: &[u8]| match first.keyring().key_with_hash(namespace, hash) {
+        Ok(_) => first.keyring().exposed_file(namespace).map(|path| {
+            format!("other users can read the key of namespace {namespace}; run `chmod o= {}`", path.display())
+        }),
+        Err(why) => Some(format!("new payloads of the sealed namespace {namespace} are refused: {why}")),
+    };
+    sealed.filter_map(|(namespace, settings)| warning(namespace, &settings.key_hash)).collect()
+}

@@ -1,0 +1,25 @@
+//! Quotas and sealed payloads.
+
+mod calls;
+mod quotas;
+mod sealed;
+
+use std::time::Duration;
+
+use proto::v1;
+use proto::v1::namespace_service_client::NamespaceServiceClient;
+use tonic::transport::Channel;
+
+use crate::support::within;
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// Changes a namespace, by default `default`.
+async fn update(channel: &Channel, request: v1::UpdateNamespaceRequest) -> v1::Namespace {
+    let mut client = NamespaceServiceClient::new(channel.clone());
+    within(client.update_namespace(request)).await.unwrap().into_inner().namespace.unwrap()
+}
+
+fn pending_max(max: u64) -> v1::UpdateNamespaceRequest {
+    v1::UpdateNamespaceRequest { pending_max: Some(max), ..Default::default() }
+}

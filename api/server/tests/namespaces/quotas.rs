@@ -1,0 +1,181 @@
+//! Limits on pending triggers, on the rate of new ones, and on work in flight.
+
+use std::time::Duration;
+
+use proto::admin::v1 as admin;
+use proto::admin::v1::cluster_service_client::ClusterServiceClient;
+use proto::v1;
+use proto::v1::batch_schedule_result::Result as Item;
+use proto::v1::namespace_service_client::NamespaceServiceClient;
+use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use proto::v1::topic_service_client::TopicServiceClient;
+use serde_json::json;
+use server::clock::Clock;
+use server::config::{Config, Origin, Values};
+use server::dev::{Cluster, Options};
+use tonic::{Code, Status};
+use tonic_types::StatusExt;
+
+use super::{HOUR, pending_max, update};
+use crate::http::support::{Http, TRIGGERS, in_an_hour};
+use crate::support::{One, Work, after, channel, outcome, reason, success, until, within};
+
+fn four_quiet_partitions(config: &mut Config) {
+    config.partitions = 4;
+    config.canary_interval = None;
+}
+
+/// The quota that a call was refused for, its use and its limit.
+fn exceeded<T: std::fmt::Debug>(result: Result<T, Status>) -> String {
+    let status = result.expect_err("refused");
+    let info = status.get_details_error_info().unwrap();
+    assert_eq!((status.code(), info.reason.as_str()), (Code::ResourceExhausted, "QUOTA_EXCEEDED"), "{status:?}");
+    format!("{}: {} of {}", info.metadata["quota"], info.metadata["used"], info.metadata["limit"])
+}
+
+async fn pending(one: &One) -> u64 {
+    update(&one.channel, Default::default()).await.pending
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn quota_to_the_last() {
+    let one = One::start_with(four_quiet_partitions).await;
+    let request = |number: u32| after(&format!("{{tag}}-{number}"), "t", HOUR);
+    let schedule = async |one: &One, request| one.scheduler().schedule(request).await.map(|it| it.into_inner());
+    update(&one.channel, pending_max(100)).await;
+    for number in 1..=100 {
+        schedule(&one, request(number)).await.unwrap();
+    }
+    let index = || one.server.node().partition_of("default", "{tag}").feed().progress().borrow().index;
+    let before = index();
+    assert_eq!(exceeded(schedule(&one, request(101)).await), "pending_max: 100 of 100");
+    assert_eq!(index(), before, "a refusal costs no entry");
+    assert!(schedule(&one, request(100)).await.unwrap().replayed);
+    let other_content = v1::ScheduleRequest { payload: "other".into(), ..request(100) };
+    assert_eq!(reason(schedule(&one, other_content).await).1, "ALREADY_EXISTS");
+    schedule(&one, v1::ScheduleRequest { namespace: "other".into(), ..request(101) }).await.unwrap();
+
+    // A pause and a restart keep the quota and the count, and the quota holds in all partitions.
+    let mut namespaces = NamespaceServiceClient::new(one.channel.clone());
+    namespaces.pause_namespace(v1::PauseNamespaceRequest::default()).await.unwrap();
+    let one = One::open(one.stop().await, Clock::real(), four_quiet_partitions).await;
+    until(async || (server::quota::pending(one.server.node(), "default") == 100).then_some(())).await;
+    for number in 0..8 {
+        let refused = schedule(&one, after(&format!("anywhere-{number}"), "t", HOUR)).await;
+        assert_eq!(exceeded(refused), "pending_max: 100 of 100");
+    }
+    one.scheduler().cancel(v1::CancelRequest { id: request(1).id, ..Default::default() }).await.unwrap();
+    schedule(&one, request(101)).await.unwrap();
+
+    // Repeats in a batch take no room from its new items.
+    assert!(update(&one.channel, pending_max(150)).await.pause.is_some());
+    let new = (0..80).map(|number| after(&format!("batch-{number}"), "t", HOUR));
+    let batch = v1::BatchScheduleRequest { items: (2..=101).map(request).chain(new).collect() };
+    let results = one.scheduler().batch_schedule(batch).await.unwrap().into_inner().results;
+    let count = |replayed| {
+        results.iter().filter(|it| matches!(&it.result, Some(Item::Ok(ok)) if ok.replayed == replayed)).count()
+    };
+    assert_eq!((count(true), count(false), pending(&one).await), (100, 50, 150));
+
+    let http = Http::of(&one).await;
+    assert_eq!(http.post(TRIGGERS, in_an_hour("over-http")).await.reason(), (429, "QUOTA_EXCEEDED"));
+    let too_fast = http.patch("/v1/namespaces/default", json!({"schedulesPerSecond": 1_000_001})).await;
+    assert_eq!(too_fast.fields(), ["schedulesPerSecond"]);
+    for name in ["*", "bosingak"] {
+        assert_eq!(
+            http.patch(&format!("/v1/namespaces/{name}"), json!({"pendingMax": 1})).await.fields(),
+            ["namespace"]
+        );
+    }
+    assert_eq!(http.patch("/v1/namespaces/default", json!({"pendingMax": 0})).await.json["pending"], "150");
+    assert_eq!(http.post(TRIGGERS, in_an_hour("over-http")).await.status, 201);
+    one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn work_is_pending_until_it_ends_or_is_given_up() {
+    use v1::delivery_outcome::Outcome::{Fail, Retry};
+    let one = One::start_with(|config| config.partitions = 1).await;
+    let mut work = Work::open(one.executor(), "e", "t", 0, Vec::new()).await;
+    let later = v1::Failure { retry_after: Some(HOUR.try_into().unwrap()), ..Default::default() };
+    let cases = [("done", None, 0), ("dead", Some(Fail(Default::default())), 0), ("again", Some(Retry(later)), 1)];
+    for (id, failure, left) in cases {
+        one.scheduler().schedule(after(id, "t", Duration::ZERO)).await.unwrap();
+        let delivery = work.deliveries().await.remove(0);
+        assert_eq!(pending(&one).await, 1, "{id}");
+        work.report(vec![failure.map_or_else(|| success(&delivery), |failure| outcome(&delivery, failure))]).await;
+        work.results().await;
+        assert_eq!(pending(&one).await, left, "{id}");
+    }
+    one.stop().await;
+}
+
+/// Red when nodes do not tell each other what they admitted.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_rate_is_one_for_all_leaders() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut values = Values::defaults();
+    values.set("storage.free_space_min", "0B".into(), Origin::Flag);
+    values.set("cluster.partitions", "3".into(), Origin::Flag);
+    let options = Options { nodes: 3, virtual_clock: true, data: dir.path().into(), port: 0 };
+    let cluster = within(Cluster::start(&options, &values)).await.unwrap();
+    within(cluster.ready()).await;
+    let nodes = || cluster.servers().iter().map(|server| server.node());
+    until(async || nodes().flat_map(|node| node.partitions()).all(|it| it.writes_at() >= 2).then_some(())).await;
+    let channel = channel(&cluster.servers()[0].addresses().client.to_string());
+    let schedule =
+        async |id: String| SchedulerServiceClient::new(channel.clone()).schedule(after(&id, "t", HOUR)).await;
+    update(&channel, v1::UpdateNamespaceRequest { schedules_per_second: Some(5), ..Default::default() }).await;
+
+    for number in 0..5 {
+        schedule(format!("{{tag}}-{number}")).await.unwrap();
+    }
+    // Five in four seconds are rounded up to 2, fewer to 1.
+    until(async || nodes().all(|node| node.quotas().schedules_per_second("default") == 2).then_some(())).await;
+    for number in 0..12 {
+        let refused = schedule(format!("anywhere-{number}")).await;
+        let retry = refused.as_ref().unwrap_err().get_details_retry_info().unwrap().retry_delay;
+        assert_eq!(retry, Some(Duration::from_millis(200)));
+        assert_eq!(exceeded(refused), "schedules_per_second: 5 of 5");
+    }
+    assert!(schedule("{tag}-4".into()).await.unwrap().into_inner().replayed);
+
+    let target = Some(admin::advance_clock_request::Target::By(Duration::from_millis(500).try_into().unwrap()));
+    ClusterServiceClient::new(channel.clone()).advance_clock(admin::AdvanceClockRequest { target }).await.unwrap();
+    for number in 5..7 {
+        schedule(format!("{{tag}}-{number}")).await.unwrap();
+    }
+    assert_eq!(exceeded(schedule("{tag}-7".into()).await), "schedules_per_second: 5 of 5");
+    within(cluster.shutdown()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_at_a_time() {
+    let one = One::start_with(four_quiet_partitions).await;
+    let limits = Some(v1::TopicLimits { max_concurrency: Some(1), ..Default::default() });
+    let request = v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() };
+    let topic = TopicServiceClient::new(one.channel.clone()).update_topic(request).await.unwrap().into_inner().topic;
+    assert_eq!(topic.unwrap().max_concurrency_in_force, 4);
+    let items = (0..40).map(|number| after(&format!("{{tag}}-{number}"), "t", Duration::ZERO)).collect();
+    one.scheduler().batch_schedule(v1::BatchScheduleRequest { items }).await.unwrap();
+
+    let partition = one.server.node().partition_of("default", "{tag}").number();
+    let mut work = Work::open(one.executor(), "e", "t", partition, Vec::new()).await;
+    let mut namespaces = NamespaceServiceClient::new(one.channel.clone());
+    let (mut held, mut completed) = (Vec::new(), 0);
+    for reported in 0..40 {
+        // Reported work counts as outstanding until its verdict.
+        while held.is_empty() || completed < reported {
+            match within(work.next()).await {
+                v1::work_response::Message::Deliveries(found) => held.extend(found.deliveries),
+                v1::work_response::Message::Results(found) => completed += found.results.len(),
+                _ => {}
+            }
+        }
+        let backlog = namespaces.list_backlog(v1::ListBacklogRequest::default()).await.unwrap().into_inner();
+        assert!(held.len() == 1 && backlog.topics[0].outstanding <= 1, "{held:?} {backlog:?}");
+        work.report(vec![success(&held.remove(0))]).await;
+    }
+    until(async || (pending(&one).await == 0).then_some(())).await;
+    one.stop().await;
+}

@@ -1,0 +1,177 @@
+//! Sealed payloads on one node: callers and executors see them plain for as long as the key is there.
+
+use std::os::unix::fs::OpenOptionsExt;
+use std::time::Duration;
+
+use bytes::Bytes;
+use proto::v1;
+use proto::v1::dead_letter_service_client::DeadLetterServiceClient;
+use proto::v1::namespace_service_client::NamespaceServiceClient;
+use scheduler::read;
+use scheduler::sealed::{is_sealed, plain_len};
+use server::sealing::Keyring;
+
+use super::{HOUR, update};
+use crate::support::{One, Work, after, reason, until, within};
+
+pub(super) const PHONE: &str = "010-3333-4444";
+
+/// A node with one partition, and the directory of its keys.
+pub(super) struct Site {
+    pub one: One,
+    keys: tempfile::TempDir,
+}
+
+impl Site {
+    pub(super) async fn start() -> Site {
+        let keys = tempfile::tempdir().unwrap();
+        let one = One::start_with(|config| {
+            config.partitions = 1;
+            config.payload_key_directory = Some(keys.path().into());
+        });
+        Site { one: one.await, keys }
+    }
+
+    /// Writes a key of 64 such digits, as an editor on Windows would.
+    pub(super) fn write_key(&self, digit: &str) {
+        let path = self.keys.path().join("default.key");
+        std::fs::OpenOptions::new().create(true).append(true).mode(0o600).open(&path).unwrap();
+        std::fs::write(path, format!("\u{feff}{}\r\n", digit.repeat(64))).unwrap();
+    }
+
+    pub(super) async fn delete_key(&self) {
+        std::fs::remove_file(self.keys.path().join("default.key")).unwrap();
+        until(async || self.one.server.node().partitions()[0].keyring().key("default").err()).await;
+    }
+
+    pub(super) async fn seal(&self, sealed: bool) {
+        assert_eq!(update(&self.one.channel, sealing(sealed)).await.sealed, sealed);
+    }
+
+    async fn schedule(&self, id: &str, payload: impl Into<Bytes>) -> Result<v1::ScheduleResponse, tonic::Status> {
+        let request = v1::ScheduleRequest { payload: payload.into(), shard_key: "kim".into(), ..after(id, "t", HOUR) };
+        self.one.scheduler().schedule(request).await.map(|answer| answer.into_inner())
+    }
+
+    pub(super) async fn get(&self, id: &str) -> v1::Trigger {
+        let request = v1::GetRequest { id: id.into(), ..Default::default() };
+        self.one.scheduler().get(request).await.unwrap().into_inner().trigger.unwrap()
+    }
+
+    /// The payload in the row of a trigger.
+    pub(super) fn stored(&self, id: &str) -> Bytes {
+        let view = self.one.server.node().partitions()[0].read_local(|rows| read::get(rows, "default", id));
+        view.unwrap().expect(id).content.unwrap().payload
+    }
+}
+
+fn sealing(sealed: bool) -> v1::UpdateNamespaceRequest {
+    v1::UpdateNamespaceRequest { sealed: Some(sealed), ..Default::default() }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn callers_and_executors_do_not_notice_sealing() {
+    let site = Site::start().await;
+    let without_key = NamespaceServiceClient::new(site.one.channel.clone()).update_namespace(sealing(true)).await;
+    assert_eq!(reason(without_key).1, "NOT_CONFIGURED");
+    site.schedule("before", PHONE).await.unwrap();
+    site.write_key("a");
+    site.seal(true).await;
+
+    let largest = Bytes::from(vec![7; 64 << 10]);
+    site.schedule("sealed", PHONE).await.unwrap();
+    site.schedule("largest", largest.clone()).await.unwrap();
+    let items = vec![v1::ScheduleRequest { payload: PHONE.into(), ..after("batch", "t", HOUR) }];
+    site.one.scheduler().batch_schedule(v1::BatchScheduleRequest { items }).await.unwrap();
+    assert_eq!(
+        ["before", "sealed", "largest", "batch"].map(|id| is_sealed(&site.stored(id))),
+        [false, true, true, true]
+    );
+    assert_ne!(site.stored("sealed"), site.stored("batch"), "equal payloads cannot be told from others");
+    assert_eq!(reason(site.schedule("copy", site.stored("sealed")).await).1, "INVALID_FIELD");
+
+    let sent = v1::ScheduleRequest { payload: PHONE.into(), ..after("batch", "t", HOUR) };
+    let first = site.one.server.node().partitions()[0].read_local(|rows| read::first_reply(rows, "default", "batch"));
+    assert_ne!(first.unwrap().unwrap().0, server::convert::Sent::of(&sent).fingerprint(), "it would confirm a guess");
+    for sealed in [true, false] {
+        site.seal(sealed).await;
+        for id in ["before", "sealed"] {
+            assert!(site.schedule(id, PHONE).await.unwrap().replayed, "{id}");
+            assert_eq!(reason(site.schedule(id, "other").await).1, "ALREADY_EXISTS");
+        }
+    }
+
+    assert_eq!(site.get("sealed").await.payload, PHONE);
+    let listed = site.one.scheduler().list(v1::ListRequest::default()).await.unwrap().into_inner().triggers;
+    assert!(listed.len() == 4 && listed.iter().all(|it| it.payload == PHONE || it.payload == largest));
+    let mut watch = site.one.scheduler().watch(v1::WatchRequest::default()).await.unwrap().into_inner();
+    assert_eq!(within(watch.message()).await.unwrap().unwrap().trigger.unwrap().payload, listed[0].payload);
+    let mut work = Work::open(site.one.executor(), "e", "t", 0, Vec::new()).await;
+    for (id, payload) in [("batch", PHONE.into()), ("largest", largest)] {
+        site.one.scheduler().run_now(v1::RunNowRequest { id: id.into(), ..Default::default() }).await.unwrap();
+        assert!(work.deliveries().await[0].payload == payload, "{id}");
+    }
+    site.one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn work_without_its_key_waits_among_the_dead_letters() {
+    let site = Site::start().await;
+    site.write_key("a");
+    site.seal(true).await;
+    // More than the executor has credit for.
+    let item =
+        |number| v1::ScheduleRequest { payload: PHONE.into(), ..after(&format!("w-{number}"), "t", Duration::ZERO) };
+    let items = (0..150).map(item).collect();
+    site.one.scheduler().batch_schedule(v1::BatchScheduleRequest { items }).await.unwrap();
+    site.delete_key().await;
+    assert_eq!(reason(site.schedule("new", PHONE).await).1, "NOT_CONFIGURED");
+    let empty = v1::ScheduleRequest { payload: Bytes::new(), ..after("empty", "t", Duration::ZERO) };
+    site.one.scheduler().schedule(empty).await.unwrap();
+
+    let mut work = Work::open(site.one.executor(), "e", "t", 0, Vec::new()).await;
+    assert_eq!(work.deliveries().await.iter().map(|it| it.id.as_str()).collect::<Vec<_>>(), ["empty"]);
+    let mut letters = DeadLetterServiceClient::new(site.one.channel.clone());
+    let all = v1::ListDeadLettersRequest { page_size: 200, ..Default::default() };
+    let dead = until(async || {
+        Some(letters.list_dead_letters(all.clone()).await.unwrap().into_inner().triggers).filter(|it| it.len() == 150)
+    })
+    .await;
+    assert!(dead.iter().all(|it| it.unreadable && it.payload.is_empty() && it.last_error.contains("default.key")));
+
+    site.write_key("b");
+    assert!(site.get("w-0").await.unreadable);
+    assert!(site.schedule("new", PHONE).await.unwrap_err().message().contains("is not the key"));
+    assert!(server::warnings::of(site.one.server.node()).iter().any(|text| text.contains("default.key")));
+
+    site.write_key("a");
+    letters.requeue_dead_letter(v1::RequeueDeadLetterRequest { id: "w-0".into(), ..Default::default() }).await.unwrap();
+    assert_eq!(work.deliveries().await[0].payload, PHONE);
+    assert!(server::warnings::of(site.one.server.node()).iter().all(|text| !text.contains("default.key")));
+
+    // After a key is destroyed the namespace can go on with a new one.
+    site.write_key("b");
+    site.seal(true).await;
+    site.schedule("new", PHONE).await.unwrap();
+    assert_eq!((site.get("new").await.payload, site.get("w-1").await.unreadable), (PHONE.into(), true));
+    site.one.stop().await;
+}
+
+/// Red when the stored form of a sealed payload, a key's hash or a keyed fingerprint changes.
+#[test]
+fn what_was_sealed_stays_readable_in_its_namespace() {
+    let keys = tempfile::tempdir().unwrap();
+    for name in ["shop.key", "mall.key"] {
+        std::fs::write(keys.path().join(name), "0123456789abcdef".repeat(4)).unwrap();
+    }
+    let keyring = Keyring::of(Some(keys.path())).unwrap();
+    let key = keyring.key("shop").unwrap();
+    let mut golden = golden::Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/sealed"));
+    let kept = Bytes::from(golden.bytes("payload", &key.seal("order-1", PHONE.as_bytes())));
+    golden.bytes("key-hash", key.hash());
+    golden.bytes("fingerprint", &key.fingerprint(7).to_be_bytes());
+    golden.done();
+    assert_eq!(plain_len(&kept), PHONE.len());
+    assert_eq!(keyring.open("shop", kept.clone()), Ok(PHONE.into()));
+    assert!(keyring.open("mall", kept).is_err());
+}
