@@ -166,6 +166,11 @@ impl Node {
         &self.0.reports
     }
 
+    /// Its keys of sealed payloads.
+    pub fn keyring(&self) -> &Keyring {
+        self.0.partitions[0].keyring()
+    }
+
     /// What namespaces use of their quotas.
     pub fn quotas(&self) -> &Quotas {
         &self.0.quotas

@@ -190,6 +190,11 @@ impl Violations {
         self.require(payload.len() <= PAYLOAD_BYTES_MAX, field, || {
             format!("expected at most {PAYLOAD_BYTES_MAX} bytes, got {}", payload.len())
         });
+        self.not_sealed(field, payload);
+    }
+
+    /// Refuses a payload that would be taken for a sealed one.
+    pub fn not_sealed(&mut self, field: &str, payload: &[u8]) {
         self.require(!scheduler::sealed::is_sealed(payload), field, || {
             "expected a plain payload, got one that begins like those that the server has sealed".into()
         });

@@ -2,13 +2,15 @@
 
 use domain::series::{self, Date};
 use proto::series::v1;
-use scheduler::command::Kind;
+use scheduler::command::{Kind, Schedule};
 use scheduler::reply::Reply;
+use scheduler::sealed::is_sealed;
 
 use super::calendar::Calendar;
 use super::{manage, plan, times};
 use crate::calls::{At, Lead};
 use crate::error::Error;
+use crate::intake::Intake;
 use crate::services::Services;
 
 const OCCURRENCES_MAX: usize = 1_000;
@@ -21,16 +23,23 @@ impl Lead<v1::BackfillRequest> for Services {
         if !(1..=16).contains(&message.name.len()) || !message.name.bytes().all(allowed) {
             return Err(Error::invalid("name", "expected 1 to 16 characters of [a-z0-9-]"));
         }
-        let series = manage::stored(at, &message.id).await?;
+        let mut series = manage::stored(at, &message.id).await?;
         let calendar = Calendar::of(&series.settings.rule, self.node.zones())?;
         let dates = dates(&calendar, &message, at.partition.present().as_millis())?;
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        // The series may be older than the sealing of its namespace.
+        if !is_sealed(&series.settings.template.payload) {
+            intake.seal(&series.id, &mut series.settings.template.payload)?;
+        }
+        let work_of = |date: &Date| {
+            let work = series::work(at.namespace, &series, date);
+            Schedule { id: format!("{}+{}", work.id, message.name), ..work }
+        };
+        let work: Vec<Schedule> = dates.iter().map(work_of).collect();
+        let _admission = intake.admit_schedules(&work.iter().collect::<Vec<_>>()).await?;
         let mut answer = v1::BackfillResponse::default();
-        for chunk in dates.chunks(CHUNK) {
-            let propose = |date: &Date| {
-                let mut work = series::work(at.namespace, &series, date);
-                work.id = format!("{}+{}", work.id, message.name);
-                at.partition.proposer().propose(Kind::Schedule(work))
-            };
+        for chunk in work.chunks(CHUNK) {
+            let propose = |work: &Schedule| at.partition.proposer().propose(Kind::Schedule(work.clone()));
             let proposed = chunk.iter().map(propose).collect::<Result<Vec<_>, _>>()?;
             for awaited in proposed {
                 match awaited.answer().await?.accepted(at.partition.number())? {

@@ -13,6 +13,7 @@ use super::{plan, times};
 use crate::convert::{class_of, delay, moment, priority, retry_of, retry_policy};
 use crate::error::{Error, invalid};
 use crate::local_time::Zones;
+use crate::node::Node;
 use crate::validate::{LABELS_MAX, Violations};
 
 /// Apply copies the payload and writes the row for every occurrence, so a series is small.
@@ -102,6 +103,10 @@ fn template(given: v1::Template) -> Result<Template, Error> {
     v.topic("topic", &given.topic);
     v.not_reserved("topic", &given.topic);
     v.shard_key("shard_key", &given.shard_key);
+    v.not_sealed("payload", &given.payload);
+    v.require(!given.unreadable, "unreadable", || {
+        "expected false: this series was read without its sealed payload, and putting it would erase that".into()
+    });
     match given.labels.len() {
         count @ LABELS_MAX.. => v.push("labels", format!("expected at most {} labels, got {count}", LABELS_MAX - 1)),
         _ => v.labels("labels", &given.labels),
@@ -121,8 +126,8 @@ fn template(given: v1::Template) -> Result<Template, Error> {
 }
 
 /// A series as callers see it. Put again, it changes nothing.
-pub(super) fn shown(series: Series, zones: &Zones, now: u64) -> v1::Series {
-    let status = status(&series, zones, now);
+pub(super) fn shown(series: Series, node: &Node, namespace: &str, now: u64) -> v1::Series {
+    let status = status(&series, node.zones(), now);
     let missed = match series.settings.missed() {
         Missed::Latest => v1::Missed::Latest,
         Missed::Never => v1::Missed::None,
@@ -147,12 +152,13 @@ pub(super) fn shown(series: Series, zones: &Zones, now: u64) -> v1::Series {
         clock_change: rule.clock_change,
         missed: missed.into(),
         overlap: overlap.into(),
-        trigger: Some(shown_template(template)),
+        trigger: Some(shown_template(template, node, namespace)),
         status: Some(status),
     }
 }
 
-fn shown_template(template: Template) -> v1::Template {
+fn shown_template(template: Template, node: &Node, namespace: &str) -> v1::Template {
+    let payload = node.keyring().open(namespace, template.payload);
     let retry = template.retry.map(|retry| {
         let shown = retry_policy(retry);
         // A 0 would come back as "not set".
@@ -162,7 +168,8 @@ fn shown_template(template: Template) -> v1::Template {
     v1::Template {
         topic: template.topic,
         shard_key: template.shard_key,
-        payload: template.payload,
+        unreadable: payload.is_err(),
+        payload: payload.unwrap_or_default(),
         labels: template.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         priority: priority(Class::first_attempt(template.priority).unwrap_or(Class::Normal)).into(),
         retry,

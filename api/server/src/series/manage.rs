@@ -9,6 +9,7 @@ use super::times::{self, Given, SECOND_PASS};
 use super::{convert, plan};
 use crate::calls::{Anywhere, At, Lead};
 use crate::error::{Error, invalid};
+use crate::intake::Intake;
 use crate::product::not_found;
 use crate::services::{Call, Services};
 
@@ -16,8 +17,13 @@ impl Lead<v1::PutSeriesRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::PutSeriesRequest) -> Result<v1::PutSeriesResponse, Error> {
         let given = message.series.unwrap_or_default();
         let id = given.id.clone();
-        let settings = convert::settings(given, self.node.zones())?;
+        let mut settings = convert::settings(given, self.node.zones())?;
         let calendar = Calendar::of(&settings.rule, self.node.zones())?;
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        intake.seal(&id, &mut settings.template.payload)?;
+        // What counts is the timer, which a series that has ended does not have.
+        let is_new = |found: Option<Series>| found.is_none_or(|series| series.state() == series::State::Ended);
+        let _admission = intake.admit(|rows| Ok(is_new(series::get(rows, at.namespace, &id)?).into())).await?;
         let put = plan::put(settings, message.expected_version, &calendar, at.partition.present().as_millis());
         let (series, replayed) = self.change_series(at, id, Kind::Put(Box::new(put))).await?;
         Ok(v1::PutSeriesResponse { series, replayed })
@@ -27,7 +33,7 @@ impl Lead<v1::PutSeriesRequest> for Services {
 impl Lead<v1::GetSeriesRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::GetSeriesRequest) -> Result<v1::GetSeriesResponse, Error> {
         let series = stored(at, &message.id).await?;
-        let series = convert::shown(series, self.node.zones(), at.partition.present().as_millis());
+        let series = convert::shown(series, &self.node, at.namespace, at.partition.present().as_millis());
         Ok(v1::GetSeriesResponse { series: Some(series) })
     }
 }
@@ -39,10 +45,10 @@ impl Anywhere<v1::ListSeriesRequest> for Services {
         message: v1::ListSeriesRequest,
         _: Call,
     ) -> Result<v1::ListSeriesResponse, Error> {
-        let (zones, now) = (self.node.zones(), self.node.present().as_millis());
+        let now = self.node.present().as_millis();
         let (series, next_page_token) = self.page(message.page_size, &message.page_token, |rows, after, most| {
             let found = series::list(rows, namespace, after, most)?.into_iter();
-            Ok(found.map(|series| (series.id.clone(), convert::shown(series, zones, now))).collect())
+            Ok(found.map(|series| (series.id.clone(), convert::shown(series, &self.node, namespace, now))).collect())
         })?;
         Ok(v1::ListSeriesResponse { series, next_page_token })
     }
@@ -92,7 +98,10 @@ impl Services {
         let answered =
             self.own::<Recurring>(at.partition, at.namespace, Command { series: id, kind: Some(kind) }).await?;
         let now = at.partition.present().as_millis();
-        Ok((answered.answer.series.map(|series| convert::shown(series, self.node.zones(), now)), answered.replayed))
+        Ok((
+            answered.answer.series.map(|series| convert::shown(series, &self.node, at.namespace, now)),
+            answered.replayed,
+        ))
     }
 }
 

@@ -1,13 +1,16 @@
 //! Quotas and sealing hold for the other calls that create triggers.
 
+use std::time::Duration;
+
 use client::Client;
+use proto::series::v1 as series;
 use proto::v1;
 use proto::v1::operation::Operation;
 use scheduler::sealed::is_sealed;
 
 use super::sealed::{PHONE, Site};
 use super::{HOUR, pending_max, update};
-use crate::support::after;
+use crate::support::{Work, after};
 
 async fn start() -> (Site, Client) {
     let site = Site::start().await;
@@ -80,5 +83,63 @@ async fn replacements_transactions_and_debounced_calls() {
     assert_eq!(reason(client.send(replace("r", "fourth", PHONE)).await), "NOT_CONFIGURED");
     assert_eq!(reason(client.send(transact(["a{4}", "b{4}"])).await), "NOT_CONFIGURED");
     assert_eq!(reason(client.send(debounce("d", PHONE)).await), "NOT_CONFIGURED");
+    site.one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn series_and_their_backfills() {
+    let (site, client) = start().await;
+    let put = |id: &str, every: Duration| series::PutSeriesRequest {
+        series: Some(series::Series {
+            id: id.into(),
+            rule: Some(series::series::Rule::Every(every.try_into().unwrap())),
+            trigger: Some(series::Template { topic: id.into(), payload: PHONE.into(), ..Default::default() }),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let backfill = |id: &str, name: &str| series::BackfillRequest {
+        id: id.into(),
+        name: name.into(),
+        from_time: "2020-01-01T00:00".into(),
+        to_time: "2020-01-01T03:00".into(),
+        ..Default::default()
+    };
+    let get = async |id: &str| {
+        client.send(series::GetSeriesRequest { id: id.into(), ..Default::default() }).await.unwrap().series.unwrap()
+    };
+    client.send(put("old", HOUR)).await.unwrap();
+    site.seal(true).await;
+    client.send(put("new", HOUR)).await.unwrap();
+    assert_eq!(get("new").await.trigger.unwrap().payload, PHONE);
+    for id in ["old", "new"] {
+        assert_eq!(client.send(backfill(id, "one")).await.unwrap().scheduled, 3);
+        assert_sealed(&site, &format!("bosingak.series.{{{id}}}.2020-01-01T02:00:00Z+one"), PHONE).await;
+    }
+
+    leave_room(&site, 2).await;
+    assert_eq!(reason(client.send(backfill("new", "two")).await), "QUOTA_EXCEEDED");
+    update(&site.one.channel, pending_max(1)).await;
+    assert_eq!(reason(client.send(put("third", HOUR)).await), "QUOTA_EXCEEDED");
+    assert_eq!(client.send(backfill("new", "one")).await.unwrap().existed, 3);
+    assert!(client.send(put("new", HOUR)).await.unwrap().replayed);
+
+    // Putting a series again seals it, and its occurrences run beyond the quota.
+    client.send(put("old", Duration::from_secs(1))).await.unwrap();
+    let mut work = Work::open(site.one.executor(), "e", "old", 0, Vec::new()).await;
+    let delivery = loop {
+        let of_new_rule = |it: &v1::Delivery| !it.id.ends_with("+one") && is_sealed(&site.stored(&it.id));
+        if let Some(delivery) = work.deliveries().await.into_iter().find(of_new_rule) {
+            break delivery;
+        }
+    };
+    assert_eq!(delivery.payload, PHONE);
+
+    site.delete_key().await;
+    assert_eq!(reason(client.send(put("new", HOUR)).await), "NOT_CONFIGURED");
+    let read = get("new").await;
+    assert!(read.trigger.as_ref().is_some_and(|it| it.unreadable && it.payload.is_empty()));
+    let erasing = series::PutSeriesRequest { series: Some(read), ..Default::default() };
+    assert_eq!(reason(client.send(erasing).await), "INVALID_FIELD");
     site.one.stop().await;
 }

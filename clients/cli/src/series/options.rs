@@ -181,6 +181,7 @@ impl Put {
             labels: self.labels.into_iter().collect(),
             priority: self.priority.map_or(Priority::Unspecified, Priority::from).into(),
             retry: Some(retry).filter(|retry| *retry != RetryPolicy::default()),
+            unreadable: false,
         };
         let mut series = Series { id: self.id, trigger: Some(trigger), ..self.rule.series() };
         series.set_missed(match self.missed {

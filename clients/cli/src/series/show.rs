@@ -50,7 +50,14 @@ pub fn detail(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("OVERLAP", word(series.overlap().as_str_name(), "OVERLAP_")),
         ("TOPIC", trigger.topic),
         ("LABELS", labels.join(" ")),
-        ("PAYLOAD", crate::trigger::payload(&trigger.payload)),
+        (
+            "PAYLOAD",
+            if trigger.unreadable {
+                crate::trigger::UNREADABLE.to_owned()
+            } else {
+                crate::trigger::payload(&trigger.payload)
+            },
+        ),
         ("NEXT", status.next.as_ref().map(date).unwrap_or_default()),
         ("WAITING", status.waiting.as_ref().map(date).unwrap_or_default()),
         ("EXCLUDED", status.excluded.join(" ")),

@@ -132,9 +132,12 @@ pub fn payload(bytes: &[u8]) -> String {
     }
 }
 
+/// What stands for a payload that the server could not open.
+pub const UNREADABLE: &str = "(sealed, and the key is missing)";
+
 /// The payload of a trigger on one line, or why it has none.
 fn payload_of(trigger: &Trigger) -> String {
-    if trigger.unreadable { "(sealed, and the key is missing)".to_owned() } else { payload(&trigger.payload) }
+    if trigger.unreadable { UNREADABLE.to_owned() } else { payload(&trigger.payload) }
 }
 
 fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
