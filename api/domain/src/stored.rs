@@ -62,6 +62,32 @@ pub(crate) fn scan<M: Message + Default>(
     broken.map_or(Ok(found), Err)
 }
 
+/// Records of a table in all namespaces, each with its namespace, and the key at which to go on if there may be more.
+pub type Page<M> = (Vec<(String, M)>, Option<Vec<u8>>);
+
+/// At most `max` records of a table, from a key or from its beginning.
+///
+/// # Errors
+///
+/// As [`read`].
+pub fn page<M: Message + Default>(
+    rows: &dyn Read,
+    row: &'static str,
+    table: u8,
+    from: Option<&[u8]>,
+    max: usize,
+) -> Result<Page<M>, StoreError> {
+    let (mut found, mut end) = (Vec::new(), Ok(None));
+    rows.scan(from.unwrap_or(&[table]), &[table + 1], &mut |key, value| {
+        end = decode(row, value).map(|record| {
+            found.push((crate::keys::namespace_of(key), record));
+            (found.len() >= max).then(|| [key, &[0]].concat())
+        });
+        if matches!(end, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    Ok((found, end?))
+}
+
 /// All counters of a table, with their keys.
 pub(crate) fn counters(rows: &dyn Read, table: u8) -> Result<Vec<(Vec<u8>, i64)>, StoreError> {
     let mut found = Vec::new();

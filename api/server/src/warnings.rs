@@ -109,18 +109,23 @@ pub fn of(node: &Node) -> Vec<String> {
     all
 }
 
-fn zone_difference(node: &Node) -> Option<String> {
+/// The nodes that have each version of the zone data, as far as this one knows.
+pub(crate) fn zone_versions(node: &Node) -> BTreeMap<String, Vec<u64>> {
     let mut by_version = BTreeMap::from([(node.zones().version().to_owned(), vec![node.raft().id()])]);
     let known = node.reports().lock();
     for (id, other) in &known.others {
         by_version.entry(other.zone_data.clone()).or_default().push(*id);
     }
+    by_version
+}
+
+fn zone_difference(node: &Node) -> Option<String> {
     let describe = |(version, mut ids): (String, Vec<u64>)| {
         ids.sort_unstable();
         let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
         format!("{version} on {} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
     };
-    let all: Vec<String> = by_version.into_iter().map(describe).collect();
+    let all: Vec<String> = zone_versions(node).into_iter().map(describe).collect();
     (all.len() > 1).then(|| format!("zone data differs between nodes: {}. Install the newest on all", all.join("; ")))
 }
 

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use domain::gift::{self, LocalGift, Move, Moves};
+use domain::series::Series;
+use domain::{keys, stored};
 use futures::future::try_join_all;
 use scheduler::command::{Kind, LocalTime, Reschedule, When};
 use scheduler::read::{self, LocalTrigger};
@@ -17,6 +19,8 @@ use crate::validate::RESERVED;
 
 /// Rows of one read, and so the most commands that wait for an answer.
 const PAGE_ROWS: usize = 1_000;
+/// Fewer of series: each takes a calculation of dates.
+const SERIES_PAGE_ROWS: usize = 200;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How many of those that cannot be resolved are named in the log, in one pass.
 const NAMED_MAX: u64 = 100;
@@ -77,7 +81,37 @@ impl Pass<'_> {
     async fn all(&mut self) -> Result<(), Error> {
         self.partition.barrier().await?;
         self.gifts().await?;
-        self.triggers().await
+        self.triggers().await?;
+        self.series().await
+    }
+
+    async fn series(&mut self) -> Result<(), Error> {
+        let (services, partition, mut from) = (self.services, self.partition, None::<Vec<u8>>);
+        // A series stores no version, so nothing else keeps older data from moving it back.
+        if crate::warnings::zone_versions(&services.node).keys().any(|other| is_newer(other, self.zones.version())) {
+            return Ok(());
+        }
+        loop {
+            let (page, next) = partition.read_local(|rows| {
+                stored::page::<Series>(rows, "series", keys::SERIES, from.as_deref(), SERIES_PAGE_ROWS)
+            })?;
+            let mut awaited = Vec::new();
+            for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
+                awaited.push(async move {
+                    match services.recalculate_series(partition, &namespace, &series.id).await {
+                        // It was deleted meanwhile, or its zone is not known here, which its timer reports.
+                        Err(Error::Domain { .. } | Error::Invalid(_)) => Ok(0),
+                        moved => moved.map(u64::from),
+                    }
+                });
+            }
+            self.moved += try_join_all(awaited).await?.into_iter().sum::<u64>();
+            from = next;
+            if from.is_none() {
+                return Ok(());
+            }
+            tokio::task::yield_now().await;
+        }
     }
 
     async fn triggers(&mut self) -> Result<(), Error> {

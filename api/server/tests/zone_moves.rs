@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use proto::gift::v1 as gift;
+use proto::series::v1 as series;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::{admin, v1};
 use scheduler::time::Timestamp;
@@ -56,6 +57,13 @@ async fn until_due(channel: &Channel, id: &str, due: &str) -> v1::Trigger {
     until(async || Some(get(channel, id).await).filter(|trigger| text(trigger.due) == due)).await
 }
 
+async fn until_series_is_due(world: &World, due: &str) {
+    let client = crate::sale::client(&world.one).await;
+    let request = series::ListSeriesRequest::default();
+    let next = async || client.send(request.clone()).await.ok()?.series.pop()?.status?.next?.due;
+    until(async || (text(next().await) == due).then_some(())).await;
+}
+
 async fn restarted(world: World, now: &str, version: &str, like: &str) -> World {
     let dir = world.one.stop().await;
     let data = zone_data(dir.path(), version, like);
@@ -81,8 +89,18 @@ async fn what_waits_for_a_local_time_follows_new_zone_data() {
     put(to, "morning", MORNING, VANCOUVER, Compatible).await;
     put(to, "seoul", MORNING, "Asia/Seoul", Compatible).await;
     put(to, "skipped", "2027-03-14T02:30", VANCOUVER, Reject).await;
-    // A pass comes to this one last.
+    // Of the triggers, a pass comes to this one last.
     put(to, "last", "2027-12-01T09:00", VANCOUVER, Compatible).await;
+    let monthly = series::Series {
+        id: "monthly".into(),
+        rule: Some(series::series::Rule::Cron("0 9 20 * *".into())),
+        time_zone: VANCOUVER.into(),
+        trigger: Some(series::Template { topic: "t".into(), ..Default::default() }),
+        ..Default::default()
+    };
+    let request = series::PutSeriesRequest { series: Some(monthly), ..Default::default() };
+    crate::sale::client(&world.one).await.send(request).await.unwrap();
+    until_series_is_due(&world, "2027-01-20T16:00:00Z").await;
     let mut staying = Vec::new();
     for id in ["at", "seoul", "skipped"] {
         staying.push(get(to, id).await);
@@ -101,6 +119,7 @@ async fn what_waits_for_a_local_time_follows_new_zone_data() {
     for trigger in staying {
         assert_eq!(get(to, &trigger.id).await, trigger);
     }
+    until_series_is_due(&world, "2027-01-20T17:00:00Z").await;
     // The request that scheduled it is still known.
     put(to, "morning", MORNING, VANCOUVER, Compatible).await;
 
@@ -112,6 +131,7 @@ async fn what_waits_for_a_local_time_follows_new_zone_data() {
     let world = restarted(world, "2027-01-15T15:20Z", "2999b", "America/Chicago").await;
     let fired = until_due(&world.one.channel, "morning", "2027-01-15T15:20:00Z").await;
     assert_eq!((fired.state(), text(fired.requested_due)), (v1::TriggerState::Fired, "2027-01-15T15:00:00Z".into()));
+    until_series_is_due(&world, "2027-01-20T15:00:00Z").await;
     world.work().await;
     assert_eq!(world.until_state("gift", gift::GiftState::Sent).await.send_at, fired.requested_due);
 }

@@ -1,7 +1,5 @@
 //! A gift follows its local time when new zone data gives that time another moment.
 
-use std::ops::ControlFlow;
-
 use scheduler::command::{LocalTime, Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
@@ -90,20 +88,12 @@ pub fn local_gifts(
     from: Option<&[u8]>,
     rows_max: usize,
 ) -> Result<(Vec<LocalGift>, Option<Vec<u8>>), StoreError> {
-    let (mut found, mut count, mut end) = (Vec::new(), 0, Ok(None));
-    rows.scan(from.unwrap_or(&[keys::GIFT]), &[keys::GIFT + 1], &mut |key, value| {
-        count += 1;
-        end = stored::decode("gift", value).map(|gift: Gift| {
-            if waits(&gift)
-                && let Some(local) = gift.local
-            {
-                found.push(LocalGift { namespace: keys::namespace_of(key), id: gift.id, send_at: gift.send_at, local });
-            }
-            (count >= rows_max).then(|| [key, &[0]].concat())
-        });
-        if matches!(end, Ok(None)) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
-    Ok((found, end?))
+    let (gifts, next) = stored::page::<Gift>(rows, "gift", keys::GIFT, from, rows_max)?;
+    let waiting = gifts.into_iter().filter(|(_, gift)| waits(gift));
+    let local = |(namespace, gift): (String, Gift)| {
+        Some(LocalGift { namespace, id: gift.id, send_at: gift.send_at, local: gift.local? })
+    };
+    Ok((waiting.filter_map(local).collect(), next))
 }
 
 fn waits(gift: &Gift) -> bool {
