@@ -4,6 +4,7 @@ use std::fmt;
 
 use http::HeaderMap;
 
+use crate::error::Error;
 use crate::validate::Violations;
 
 /// The name of the header, over HTTP and gRPC.
@@ -53,6 +54,13 @@ impl Violations {
         });
         found.map(|found| found.to_string()).unwrap_or_default()
     }
+}
+
+/// As [`Violations::traceparent`], for a request whose other fields are checked elsewhere.
+pub(crate) fn checked(text: &str) -> Result<String, Error> {
+    let mut v = Violations::new();
+    let traceparent = v.traceparent(text);
+    v.finish(traceparent)
 }
 
 /// So many bytes in hexadecimal digits.

@@ -54,6 +54,9 @@ pub struct Put {
     /// The first date after it; absent when there is none within ten years.
     #[prost(message, optional, tag = "4")]
     pub next: Option<Date>,
+    /// W3C trace context of the call, or empty. It is no part of the settings: another one alone changes nothing.
+    #[prost(string, tag = "5")]
+    pub traceparent: String,
 }
 
 /// What the leader found when a timer fired. The dates are in order: those that are passed over, `run`, `next`.

@@ -45,6 +45,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, id: &str, put: Put) -> Appli
         begin_rule(cx, &mut series, put.since, next)?;
     }
     series.settings = put.settings;
+    series.traceparent = put.traceparent;
     series.version += 1;
     changed(cx, series)
 }

@@ -60,6 +60,9 @@ pub struct Series {
     /// When it ended, if it has.
     #[prost(uint64, tag = "18")]
     pub ended_at: u64,
+    /// W3C trace context of the last Put that changed it, or empty. Its work carries it.
+    #[prost(string, tag = "19")]
+    pub traceparent: String,
 }
 
 /// Where a series stands.

@@ -25,6 +25,7 @@ pub fn work(namespace: &str, series: &Series, date: &Date) -> Schedule {
         labels,
         priority: template.priority,
         retry: template.retry,
+        traceparent: series.traceparent.clone(),
         ..Schedule::default()
     }
 }

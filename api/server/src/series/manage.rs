@@ -14,7 +14,9 @@ use crate::product::not_found;
 use crate::services::{Call, Services};
 
 impl Lead<v1::PutSeriesRequest> for Services {
-    async fn lead(&self, at: At<'_>, message: v1::PutSeriesRequest) -> Result<v1::PutSeriesResponse, Error> {
+    async fn lead(&self, at: At<'_>, mut message: v1::PutSeriesRequest) -> Result<v1::PutSeriesResponse, Error> {
+        at.call.fill_traceparent(&mut message.traceparent);
+        let traceparent = crate::trace::checked(&message.traceparent)?;
         let given = message.series.unwrap_or_default();
         let id = given.id.clone();
         let mut settings = convert::settings(given, self.node.zones())?;
@@ -24,7 +26,8 @@ impl Lead<v1::PutSeriesRequest> for Services {
         // What counts is the timer, which a series that has ended does not have.
         let is_new = |found: Option<Series>| found.is_none_or(|series| series.state() == series::State::Ended);
         let _admission = intake.admit(|rows| Ok(is_new(series::get(rows, at.namespace, &id)?).into())).await?;
-        let put = plan::put(settings, message.expected_version, &calendar, at.partition.present().as_millis());
+        let mut put = plan::put(settings, message.expected_version, &calendar, at.partition.present().as_millis());
+        put.traceparent = traceparent;
         let (series, replayed) = self.change_series(at, id, Kind::Put(Box::new(put))).await?;
         Ok(v1::PutSeriesResponse { series, replayed })
     }

@@ -20,7 +20,7 @@ pub(super) fn horizon(now: u64) -> u64 {
 /// The command that gives a series these settings. `calendar` is that of their rule.
 pub fn put(settings: Settings, expected_version: u64, calendar: &Calendar, now: u64) -> Put {
     let next = calendar.dates(now, horizon(now)).next().map(|found| found.date);
-    Put { settings, expected_version, since: now, next }
+    Put { settings, expected_version, since: now, next, traceparent: String::new() }
 }
 
 /// The command that completes the timer of a series.

@@ -108,6 +108,9 @@ async fn debounce(node: &Http, client: &Client, id: &str) {
     let trigger = get(client, first.json["triggerId"].as_str().expect("an id")).await;
     assert_eq!((trigger.payload, trigger.traceparent), ("b".into(), trace(4)));
     assert_eq!((trigger.labels["debounce"].as_str(), trigger.shard_key.as_str()), (id, id));
+    // Its id is reserved, and callers may cancel it. That ends the round.
+    client.cancel(v1::CancelRequest { id: trigger.id, ..Default::default() }).await.expect("cancelled");
+    assert_eq!(post(node, &path, &[], body("c")).await.json["calls"], 1);
 }
 
 async fn wrong_requests_name_their_field(node: &Http) {

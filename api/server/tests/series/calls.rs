@@ -65,6 +65,21 @@ async fn every_second_runs_on_the_second_and_goes_on_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn work_has_the_trace_of_the_last_put_that_changed_the_series() {
+    let (one, client, _) = start().await;
+    let trace = |number: usize| format!("00-{number:032x}-{number:016x}-01");
+    // The second is the same content as the first.
+    for (count, missed, expected) in [(1, v1::Missed::All, 1), (2, v1::Missed::All, 1), (3, v1::Missed::Latest, 3)] {
+        let series = v1::Series { overlap: v1::Overlap::Allow.into(), missed: missed.into(), ..job("every 1", "") };
+        client.send(PutSeriesRequest { traceparent: trace(count), ..put(series) }).await.expect("put");
+        advance(&one, 1).await;
+        let newest = until(async || work(&client, "job").await.into_iter().nth(count - 1)).await;
+        assert_eq!(newest.traceparent, trace(expected));
+    }
+    one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_series_lives_over_http() {
     let (one, client, http) = start().await;
     let path = format!("{SERIES}/nightly");

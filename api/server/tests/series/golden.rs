@@ -55,11 +55,16 @@ fn golden_bytes_of_series() {
         counts,
         not_run: not_run.clone(),
         ended_at: date(21).at,
+        traceparent: String::new(),
     };
     golden.value("series", series.clone(), stored::encode, |bytes| stored::decode("series", &bytes).expect("a row"));
+    let traceparent = format!("00-{:032x}-{:016x}-01", 1, 2);
+    golden.bytes("series-traced", &stored::encode(&Series { traceparent: traceparent.clone(), ..Series::default() }));
+    golden.bytes("put-traced", &Put { traceparent, ..Put::default() }.encode_to_vec());
     let answer = Answer { series: Some(series) };
     golden.value("answer", answer, Message::encode_to_vec, |bytes| Answer::decode(bytes).expect("an answer"));
-    let put = Put { settings: settings(), expected_version: 1, since: date(14).at, next: Some(date(15)) };
+    let put =
+        Put { settings: settings(), expected_version: 1, since: date(14).at, next: Some(date(15)), ..Put::default() };
     let (run, next) = (Some(date(14)), Some(date(15)));
     let occur = Occur { timer: timer.clone(), revision: 3, passed: counts, not_run, run, catches_up: true, next };
     for (name, kind) in [

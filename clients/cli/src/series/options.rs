@@ -126,6 +126,9 @@ pub struct Put {
     /// Upper bound of the delay.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
+    /// W3C trace context, which the executor gets with its work.
+    #[arg(long, value_name = "TEXT")]
+    traceparent: Option<String>,
     /// Only if this is still its version.
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
@@ -194,6 +197,12 @@ impl Put {
             Overlap::BufferOne => v1::Overlap::BufferOne,
             Overlap::Allow => v1::Overlap::Allow,
         });
-        Ok(PutSeriesRequest { series: Some(series), expected_version: self.expected, ..Default::default() })
+        let traceparent = self.traceparent.unwrap_or_default();
+        Ok(PutSeriesRequest {
+            series: Some(series),
+            expected_version: self.expected,
+            traceparent,
+            ..Default::default()
+        })
     }
 }
