@@ -68,11 +68,15 @@ class Calls(unittest.TestCase):
         client.schedule("t", id="taken", after="1h")
         client.schedule("nobody", id="fired", after=0)
         in_state(client, "fired", "fired")
+        ask("PATCH", "/v1/namespaces/small", {"pendingMax": 1})
+        small = Client(namespace="small")
+        small.schedule("t", id="{one}-1", after="1h")
         for kind, call in [
             (bosingak.NotFoundError, lambda: client.get("none")),
             (bosingak.AlreadyExistsError, lambda: client.schedule("t", id="taken", after="2h")),
             (bosingak.AlreadyFiredError, lambda: client.reschedule("fired", after="1h")),
             (bosingak.VersionMismatchError, lambda: client.cancel("taken", expected_generation=1)),
+            (bosingak.QuotaExceededError, lambda: small.schedule("t", id="{one}-2", after="1h")),
             (bosingak.InvalidError, lambda: next(client.watch(cursor="none"))),
             (bosingak.UnauthenticatedError, lambda: Client(api_key="orders.wrong").get("taken")),
             (bosingak.PermissionDeniedError, lambda: Client(access="shop/orders.access").get("taken")),

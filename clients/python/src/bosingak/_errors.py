@@ -66,6 +66,10 @@ class VersionMismatchError(ConflictError):
     """Somebody else has changed it since the expected generation or version."""
 
 
+class QuotaExceededError(BosingakError):
+    """The namespace has as many pending triggers as it may. `metadata` has `limit` and `used`."""
+
+
 class UnavailableError(BosingakError):
     """No try succeeded within the client's timeout.
 
@@ -97,6 +101,9 @@ _BY_STATUS: dict[int, type[BosingakError]] = {
 def of_problem(problem: Json) -> BosingakError:
     """The exception for a problem as the server writes it."""
     kind = _BY_REASON.get(problem.get("reason", "")) or _BY_STATUS.get(problem["status"], BosingakError)
+    # Only the quota of the rate says when to try again.
+    if problem.get("reason") == "QUOTA_EXCEEDED" and "retryAfter" not in problem:
+        kind = QuotaExceededError
     error = kind(problem["detail"], problem)
     if isinstance(error, UnavailableError):
         # One without a reason comes from a proxy, which may have passed the request on.

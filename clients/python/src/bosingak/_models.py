@@ -136,10 +136,12 @@ class Trigger(Work):
     """A piece of work with a due time.
 
     `failures` counts the attempts that did not end well. `delivered` says that a worker holds it; watches do not know.
+    `unreadable` says that the payload is sealed with a key that the node lacks, and so is empty here.
     """
 
     state: State
     delivered: bool
+    unreadable: bool
     priority: Priority
     failures: int
     last_error: str
@@ -153,6 +155,7 @@ class Trigger(Work):
             state=short(answer["state"], "TRIGGER_STATE_"),
             priority=short(answer["priority"], "PRIORITY_"),
             delivered=answer["delivered"],
+            unreadable=answer.get("unreadable", False),
             failures=answer["attempt"],
             last_error=answer["lastError"],
             retry_at=moment(answer.get("retryAt")),
