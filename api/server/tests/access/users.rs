@@ -57,9 +57,14 @@ async fn sessions_begin_and_end_on_all_nodes_at_once() {
 }
 
 async fn one_of_twenty_gets_the_login(nodes: &Guarded) {
-    let mut answers =
-        join_all((0..20).map(|number| nodes.call(number % 3, "", "POST users", login("kim@example.com", PASSWORD))))
-            .await;
+    // A slow machine cannot hash them all in time, and tells some to try again.
+    let sign_up = |number: usize| {
+        until(async move || {
+            let answer = nodes.call(number % 3, "", "POST users", login("kim@example.com", PASSWORD)).await;
+            (answer.status != 429).then_some(answer)
+        })
+    };
+    let mut answers = join_all((0..20).map(sign_up)).await;
     answers.sort_by_key(|answer| answer.status);
     let won = answers.remove(0);
     assert_eq!(won.status, 201, "{}", won.json);
