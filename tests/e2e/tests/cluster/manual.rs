@@ -74,6 +74,7 @@ async fn the_manual_works_as_written() {
     let addresses = scene.cluster.endpoints().join(",");
     let terminal = Terminal { directory, addresses };
     first_trigger(&terminal).await;
+    recipes(&terminal).await;
     coupons(&terminal).await;
     concert(&terminal).await;
     terminal.run("bosingak cluster accept-clock 0").await;
@@ -99,6 +100,32 @@ async fn first_trigger(terminal: &Terminal) {
         if trigger["state"] == "TRIGGER_STATE_COMPLETED" { Ok(()) } else { Err(trigger.to_string()) }
     };
     wait::until("completion of hello-1", PATIENCE, is_done).await.unwrap();
+}
+
+async fn recipes(terminal: &Terminal) {
+    // The sample, with dates that stay in the future.
+    let sample = Path::new("docs/samples/campaign.csv");
+    let rows = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(sample)).unwrap();
+    let copy = terminal.directory.path().join(sample);
+    std::fs::create_dir_all(copy.parent().unwrap()).unwrap();
+    std::fs::write(copy, rows.replace("2030", "2090")).unwrap();
+    for line in block("README.md", "A nightly job").iter().filter(|line| !line.starts_with('#')) {
+        terminal.run(line).await;
+    }
+
+    let next = async |id: &str| {
+        let series = terminal.json(&format!("bosingak series get {id}")).await;
+        let due: jiff::Timestamp = series["status"]["next"]["due"].as_str().unwrap().parse().unwrap();
+        due.in_tz("Asia/Seoul").unwrap()
+    };
+    assert_eq!(next("nightly").await.strftime("%T").to_string(), "00:00:00");
+    let reminder = next("timesheet").await;
+    assert_eq!(reminder.strftime("%A %T").to_string(), "Friday 18:00:00");
+    assert!(reminder.day() + 7 > reminder.days_in_month(), "{reminder}");
+    for (label, count) in [("debounce=reindex-42", 1), ("campaign=spring", 3)] {
+        let listed = terminal.run(&format!("bosingak trigger list -l {label} -o jsonl")).await;
+        assert_eq!(listed.lines().count(), count, "{label}: {listed}");
+    }
 }
 
 async fn coupons(terminal: &Terminal) {
