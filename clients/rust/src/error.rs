@@ -421,7 +421,7 @@ mod tests {
         let cases = [
             (Code::Unavailable, "NOT_LEADER", Repeat::NotExecuted),
             (Code::ResourceExhausted, "OVERLOADED", Repeat::NotExecuted),
-            (Code::ResourceExhausted, "QUOTA_EXCEEDED", Repeat::Never),
+            (Code::ResourceExhausted, "QUOTA_EXCEEDED", Repeat::NotExecuted),
             (Code::Unavailable, "OUTCOME_UNKNOWN", Repeat::MaybeExecuted),
             (Code::Unavailable, "NO_QUORUM", Repeat::MaybeExecuted),
             (Code::Aborted, "VERSION_MISMATCH", Repeat::Never),
@@ -432,6 +432,9 @@ mod tests {
         for (code, reason, expected) in cases {
             assert_eq!(error(&status(code, reason, &[])).repeat(), expected, "{code:?} {reason}");
         }
+        // A full namespace names no time to try again.
+        let full = ErrorDetails::with_error_info("QUOTA_EXCEEDED", "bosingak", HashMap::new());
+        assert_eq!(error(&Status::with_error_details(Code::ResourceExhausted, "no", full)).repeat(), Repeat::Never);
     }
 
     #[test]

@@ -108,7 +108,8 @@ async fn recipes(terminal: &Terminal) {
     let rows = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(sample)).unwrap();
     let copy = terminal.directory.path().join(sample);
     std::fs::create_dir_all(copy.parent().unwrap()).unwrap();
-    std::fs::write(copy, rows.replace("2030", "2090")).unwrap();
+    let next_year = jiff::Timestamp::now().in_tz("Asia/Seoul").unwrap().year() + 1;
+    std::fs::write(copy, rows.replace("2030", &next_year.to_string())).unwrap();
     for line in block("README.md", "A nightly job").iter().filter(|line| !line.starts_with('#')) {
         terminal.run(line).await;
     }
