@@ -320,8 +320,9 @@ async fn nothing_is_changed_and_a_directory_in_use_is_refused() {
 fn damage_tables(dir: &Path) {
     for (path, mut bytes) in tree(dir) {
         if path.extension().is_some_and(|extension| extension == "sst") {
-            let middle = bytes.len() / 2;
-            bytes[middle] ^= 1;
+            // In three blocks: one alone may hold only rows that no command reads.
+            let eighth = bytes.len() / 8;
+            (3..=5).for_each(|place| bytes[place * eighth] ^= 1);
             fs::write(path, bytes).unwrap();
         }
     }
@@ -350,7 +351,10 @@ async fn a_damaged_row_is_never_answered() {
     let halted = || matches!(group.status().health, Health::Halted(_));
     let begun = Instant::now();
     let mut compared = false;
-    while !halted() {
+    // A checkpoint or a compaction may meet the damage first: then the whole node is to end.
+    let fatal = node.fatal();
+    let ends = || fatal.borrow().is_some();
+    while !halted() && !ends() {
         assert!(begun.elapsed() < LIMIT, "no command met a damaged row");
         if leads(&node, 0).await.is_none() || group.read_barrier().await.is_err() {
             continue;
@@ -372,7 +376,7 @@ async fn a_damaged_row_is_never_answered() {
             }
         }
     }
-    assert!(group.store().is_none() && group.read_barrier().await.is_err());
+    assert!(ends() || group.store().is_none() && group.read_barrier().await.is_err());
     node.shutdown().await;
     sound.shutdown().await;
 }
