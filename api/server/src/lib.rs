@@ -54,6 +54,7 @@ pub mod preflight;
 pub mod product;
 pub mod proposer;
 pub mod quota;
+mod read_index;
 pub mod records;
 pub mod recount;
 mod remote;

@@ -43,9 +43,9 @@ pub fn next_page(page: &Page) -> String {
 }
 
 impl Services {
-    /// A page of a list that goes from one partition to the next, and the token of the next page. Partitions are read as applied here: a
-    /// change may be a moment late. `read` is asked for at most so many items behind a place of the list, each with its own place.
-    pub(crate) fn page<T: Message>(
+    /// A page of a list that goes from one partition to the next, and the token of the next page. Partitions are read here, once they have
+    /// caught up with their leaders. `read` is asked for at most so many items behind a place of the list, each with its own place.
+    pub(crate) async fn page<T: Message>(
         &self,
         size: u32,
         token: &str,
@@ -54,11 +54,12 @@ impl Services {
         self.filtered_page(None, size, token, |rows, after, most| {
             Ok(read(rows, after, most)?.into_iter().map(|(place, item)| (place, Some(item))).collect())
         })
+        .await
     }
 
-    /// As [`page`](Self::page), of one partition or of all. `read` has `None` for a row that does not match. The page ends early when
-    /// [`SKIPPED_MAX`] rows did not.
-    pub(crate) fn filtered_page<T: Message>(
+    /// As [`page`](Self::page), of all partitions or of one that this node leads. `read` has `None` for a row that does not match. The
+    /// page ends early when [`SKIPPED_MAX`] rows did not.
+    pub(crate) async fn filtered_page<T: Message>(
         &self,
         only: Option<u32>,
         size: u32,
@@ -69,7 +70,13 @@ impl Services {
         let mut room = Room::of(v.page_size("page_size", size));
         let mut at = Page::read(&mut v, "page_token", token, self.node.partitions().len());
         v.finish(())?;
-        at.partition = only.unwrap_or(at.partition);
+        match only {
+            Some(number) => {
+                self.node.partition(number)?.barrier().await?;
+                at.partition = number;
+            }
+            None => crate::read_index::catch_up(&self.node).await,
+        }
         let (mut items, mut skipped) = (Vec::new(), 0);
         while let Some(partition) = self.node.partitions().get(at.partition as usize) {
             // The fewer match, the more are read at a time.

@@ -1,5 +1,5 @@
-//! What nodes ask each other beside raft: what time it is, how their canaries are and whether they are drained, what their build knows, and
-//! to propose settings of a topic or a namespace.
+//! What nodes ask each other beside raft: what time it is, how their canaries are and whether they are drained, what their build knows, how far
+//! they have applied, and to propose settings of a topic or a namespace.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -37,6 +37,8 @@ const DRAINED: u8 = b'd';
 pub(crate) const ASK_REPORT: u8 = b'h';
 /// Answered with the feature level its build knows, in four bytes.
 pub(crate) const ASK_LEVEL: u8 = b'l';
+/// Answered with the last index applied there, in eight bytes for each partition.
+pub(crate) const ASK_APPLIED: u8 = b'a';
 /// Then the partition in four bytes and the command.
 const ASK_SET_TOPIC: u8 = b't';
 /// The same for a namespace.
@@ -134,6 +136,7 @@ impl raft::CallHandler for Answerer {
             Some((&ASK_CLOCK, _)) => Ok(self.standing()),
             Some((&ASK_REPORT, _)) => self.reports.answer(),
             Some((&ASK_LEVEL, _)) => Ok(FEATURE_LEVEL.to_be_bytes().to_vec().into()),
+            Some((&ASK_APPLIED, _)) => Ok(crate::read_index::answer(&self.partitions)),
             Some((&ASK_SET_TOPIC, rest)) => self.set(rest, Change::Topic).map(|()| Bytes::new()),
             Some((&ASK_SET_NAMESPACE, rest)) => self.set(rest, Change::Namespace).map(|()| Bytes::new()),
             Some((&TELL_SCHEDULED, rest)) => self.quotas.hear(rest, self.clock.mono()).map(|()| Bytes::new()),

@@ -45,8 +45,8 @@ impl Anywhere<v1::SearchGiftsRequest> for Services {
         let period = from.unwrap_or(0)..to.unwrap_or(u64::MAX);
         let matches =
             |gift: &Gift| period.contains(&gift.send_at) && (shop.is_empty() || input::text::line(&gift.shop) == shop);
-        let (gifts, next_page_token) =
-            self.filtered_page(None, message.page_size, &message.page_token, |rows, after, most| {
+        let (gifts, next_page_token) = self
+            .filtered_page(None, message.page_size, &message.page_token, |rows, after, most| {
                 let found = match sender.as_str() {
                     "" => gift::list(rows, namespace, after, most)?,
                     sender => gift::list_of_sender(rows, namespace, sender, after.parse().unwrap_or_default(), most)?,
@@ -56,7 +56,8 @@ impl Anywhere<v1::SearchGiftsRequest> for Services {
                     .into_iter()
                     .map(|gift| (place(&gift), Some(gift).filter(matches).map(convert::shown)))
                     .collect())
-            })?;
+            })
+            .await?;
         Ok(v1::SearchGiftsResponse { gifts, next_page_token })
     }
 }

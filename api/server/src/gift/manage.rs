@@ -110,10 +110,12 @@ impl Anywhere<v1::ListAttentionRequest> for Services {
         message: v1::ListAttentionRequest,
         _: Call,
     ) -> Result<v1::ListAttentionResponse, Error> {
-        let (gifts, next_page_token) = self.page(message.page_size, &message.page_token, |rows, after, most| {
-            let found = gift::list_attention(rows, namespace, after, most)?.into_iter();
-            Ok(found.map(|gift| (gift.id.clone(), convert::shown(gift))).collect())
-        })?;
+        let (gifts, next_page_token) = self
+            .page(message.page_size, &message.page_token, |rows, after, most| {
+                let found = gift::list_attention(rows, namespace, after, most)?.into_iter();
+                Ok(found.map(|gift| (gift.id.clone(), convert::shown(gift))).collect())
+            })
+            .await?;
         Ok(v1::ListAttentionResponse { gifts, next_page_token })
     }
 }

@@ -40,6 +40,7 @@ impl Anywhere<v1::ReconcileRequest> for Services {
         let mut v = Violations::new();
         let asked = message.as_of.map(|as_of| moment_of(&mut v, "as_of", &as_of));
         v.finish(())?;
+        crate::read_index::catch_up(&self.node).await;
         let mut reached = Timestamp::MAX;
         for partition in self.node.partitions() {
             reached = reached.min(partition.feed().watermark());

@@ -51,10 +51,12 @@ impl Anywhere<v1::ListProductsRequest> for Services {
         message: v1::ListProductsRequest,
         _: Call,
     ) -> Result<v1::ListProductsResponse, Error> {
-        let (products, next_page_token) = self.page(message.page_size, &message.page_token, |rows, after, most| {
-            let found = product::list(rows, namespace, after, most)?.into_iter();
-            Ok(found.map(|product| (product.id.clone(), shown(product))).collect())
-        })?;
+        let (products, next_page_token) = self
+            .page(message.page_size, &message.page_token, |rows, after, most| {
+                let found = product::list(rows, namespace, after, most)?.into_iter();
+                Ok(found.map(|product| (product.id.clone(), shown(product))).collect())
+            })
+            .await?;
         Ok(v1::ListProductsResponse { products, next_page_token })
     }
 }

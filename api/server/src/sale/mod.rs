@@ -100,10 +100,12 @@ impl Anywhere<v1::ListSalesRequest> for Services {
         _: Call,
     ) -> Result<v1::ListSalesResponse, Error> {
         let now = self.node.present();
-        let (sales, next_page_token) = self.page(message.page_size, &message.page_token, |rows, after, most| {
-            let found = sale::list(rows, namespace, after, most)?.into_iter();
-            Ok(found.map(|sale| (sale.id.clone(), settings::without_items(sale, now))).collect())
-        })?;
+        let (sales, next_page_token) = self
+            .page(message.page_size, &message.page_token, |rows, after, most| {
+                let found = sale::list(rows, namespace, after, most)?.into_iter();
+                Ok(found.map(|sale| (sale.id.clone(), settings::without_items(sale, now))).collect())
+            })
+            .await?;
         Ok(v1::ListSalesResponse { sales, next_page_token })
     }
 }

@@ -98,11 +98,12 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
         let v1::ListOrdersRequest { sale_id, user_id, .. } = &message;
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
             let now = self.node.present();
-            let (orders, next_page_token) =
-                self.page(message.page_size, &message.page_token, |rows, after, most| {
+            let (orders, next_page_token) = self
+                .page(message.page_size, &message.page_token, |rows, after, most| {
                     let found = sale::attention(rows, namespace, after, most)?.into_iter();
                     Ok(found.map(|order| (order.subject(), convert::order_without_codes(order, now))).collect())
-                })?;
+                })
+                .await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
         }
         let mut v = Violations::new();
@@ -111,17 +112,16 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
         });
         v.require(!message.attention, "attention", || "expected neither user_id nor sale_id beside it".into());
         v.finish(())?;
-        // Exports and refunds go by the orders of a sale, so its leader answers: a replica may be behind.
+        // Exports and refunds go by the orders of a sale, so only its leader may answer.
         let of_sale = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
-        if let Some(partition) = of_sale {
-            if let Some(answer) = self.elsewhere(partition, &message, call).await? {
-                return Ok(answer);
-            }
-            partition.barrier().await?;
+        if let Some(partition) = of_sale
+            && let Some(answer) = self.elsewhere(partition, &message, call).await?
+        {
+            return Ok(answer);
         }
         let (now, only) = (self.node.present(), of_sale.map(|partition| partition.number()));
-        let (orders, next_page_token) =
-            self.filtered_page(only, message.page_size, &message.page_token, |rows, after, most| {
+        let (orders, next_page_token) = self
+            .filtered_page(only, message.page_size, &message.page_token, |rows, after, most| {
                 let found = match user_id.as_str() {
                     "" => sale::orders(rows, namespace, sale_id, after, most)?,
                     user => sale::of_user(rows, namespace, user, after.parse().unwrap_or_default(), most)?,
@@ -131,7 +131,8 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
                     (sale_id.is_empty() || order.sale == *sale_id).then(|| convert::order_without_codes(order, now))
                 };
                 Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
-            })?;
+            })
+            .await?;
         Ok(v1::ListOrdersResponse { orders, next_page_token })
     }
 }

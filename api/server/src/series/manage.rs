@@ -49,10 +49,14 @@ impl Anywhere<v1::ListSeriesRequest> for Services {
         _: Call,
     ) -> Result<v1::ListSeriesResponse, Error> {
         let now = self.node.present().as_millis();
-        let (series, next_page_token) = self.page(message.page_size, &message.page_token, |rows, after, most| {
-            let found = series::list(rows, namespace, after, most)?.into_iter();
-            Ok(found.map(|series| (series.id.clone(), convert::shown(series, &self.node, namespace, now))).collect())
-        })?;
+        let (series, next_page_token) = self
+            .page(message.page_size, &message.page_token, |rows, after, most| {
+                let found = series::list(rows, namespace, after, most)?.into_iter();
+                Ok(found
+                    .map(|series| (series.id.clone(), convert::shown(series, &self.node, namespace, now)))
+                    .collect())
+            })
+            .await?;
         Ok(v1::ListSeriesResponse { series, next_page_token })
     }
 }

@@ -25,6 +25,7 @@ const TARGET_MS_MAX: u64 = 86_400_000;
 impl Lead<v1::GetTopicRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::GetTopicRequest) -> Result<v1::GetTopicResponse, Error> {
         check(at.namespace, &message.name)?;
+        crate::read_index::catch_up(&self.node).await;
         Ok(v1::GetTopicResponse { topic: Some(self.topic(at.namespace, &message.name).await?) })
     }
 }
@@ -37,6 +38,7 @@ impl Lead<v1::ListTopicsRequest> for Services {
                 found.insert(topic.name.clone(), Some(topic));
             }
         }
+        crate::read_index::catch_up(&self.node).await;
         for partition in self.node.partitions() {
             for topic in partition.feed().topics().iter().filter(|topic| topic.namespace == at.namespace) {
                 found.entry(topic.name.clone()).or_insert(None);

@@ -55,10 +55,12 @@ impl Anywhere<v1::ListShopsRequest> for Services {
         message: v1::ListShopsRequest,
         _: Call,
     ) -> Result<v1::ListShopsResponse, Error> {
-        let (shops, next_page_token) = self.page(message.page_size, &message.page_token, |rows, after, most| {
-            let found = shop::list(rows, namespace, after, most)?.into_iter();
-            Ok(found.map(|shop| (shop.id.clone(), convert::shop(shop))).collect())
-        })?;
+        let (shops, next_page_token) = self
+            .page(message.page_size, &message.page_token, |rows, after, most| {
+                let found = shop::list(rows, namespace, after, most)?.into_iter();
+                Ok(found.map(|shop| (shop.id.clone(), convert::shop(shop))).collect())
+            })
+            .await?;
         Ok(v1::ListShopsResponse { shops, next_page_token })
     }
 }

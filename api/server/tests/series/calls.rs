@@ -198,3 +198,18 @@ async fn on_three_nodes_previews_write_nothing_and_a_put_counts_once() {
     assert_eq!(applied(), before);
     three.cluster.shutdown().await;
 }
+
+/// Red when a node lists from its replicas without catching up: followers hear of commits in quick succession 20 ms late.
+#[tokio::test(flavor = "multi_thread")]
+async fn every_node_lists_what_was_just_put() {
+    let three = Three::selling(open(1)).await;
+    for turn in 0..20 {
+        for number in 0..4 {
+            let series = v1::Series { id: format!("job-{turn}-{number}"), ..job("0 0 29 2 *", "Asia/Seoul") };
+            until(async || three.at(0).send(put(series.clone())).await.ok()).await;
+        }
+        let listed = three.at(turn).send(v1::ListSeriesRequest::default()).await.expect("a page").series;
+        assert_eq!(listed.len(), 4 * (turn + 1));
+    }
+    three.cluster.shutdown().await;
+}
