@@ -8,7 +8,7 @@ use scheduler::time::{Delay, Timestamp};
 use tokio::sync::watch;
 
 use crate::config::Config;
-use crate::time_rules::Reading;
+use leader::time_rules::Reading;
 
 /// The clocks of a node: the real ones, perhaps running some time behind, or a virtual one that stands still until it is moved.
 /// Clones share it.

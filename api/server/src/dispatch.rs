@@ -12,12 +12,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
-use scheduler::command::Kind;
+use leader::driver::{Driver, LEASE_PAUSE, Proposal};
+use leader::dues::Fed;
+use leader::rows::Source;
 use scheduler::dispatcher::{
-    Action, Config, Decision, Delivery, Dispatcher, Extended, HeldLease, Hello, Marks, Origin, Outcome, OutcomeResult,
-    SessionId, Status, Term, Topic, Welcome,
+    Action, Config, Decision, Delivery, Extended, HeldLease, Hello, Origin, Outcome, OutcomeResult, SessionId, Status,
+    Term, Welcome,
 };
-use scheduler::lane::{Class, LaneId, Position, TopicId};
+use scheduler::lane::{Class, LaneId, Position};
 use scheduler::read;
 use scheduler::reply::{Effect, Refusal, Reply};
 use scheduler::store::StoreError;
@@ -27,13 +29,12 @@ use tokio::time::Instant;
 
 use crate::canary;
 use crate::error::Error;
-use crate::feed::{Fed, Feed};
+use crate::feed::Feed;
 use crate::late::LateTriggers;
 use crate::lateness::Lateness;
 use crate::leader_clock::LeaderClock;
 use crate::machine::{Adapter, Rows};
 use crate::proposer::Proposer;
-use crate::rows::Source;
 use crate::sealing::Keyring;
 use crate::work::target::Targets;
 use inputs::{Decided, Deciding, Inputs};
@@ -41,13 +42,6 @@ pub use outbox::{Outbox, Unread, outbox};
 
 /// Events of executors that may wait; more make their streams wait.
 const EVENTS_MAX: usize = 1_024;
-/// Floors are raised unasked this long after something ended, so that a partition falls silent soon after its last
-/// completion,
-const FLOORS_AFTER: Duration = Duration::from_millis(300);
-/// but no oftener than this.
-const FLOORS_EVERY: Duration = Duration::from_secs(10);
-/// How long to wait for a lease that has run out to be acknowledged again.
-const LEASE_PAUSE: Duration = Duration::from_millis(5);
 
 /// What sessions are told when they have to go elsewhere.
 const TERM_OVER: &str = "another node leads the partition";
@@ -230,13 +224,14 @@ impl Running {
 
 struct Runner {
     context: Context,
-    dispatcher: Dispatcher,
+    driver: Driver,
+    /// The origin of the driver's monotonic clock.
+    began: Instant,
     sessions: HashMap<SessionId, Outbox>,
     /// The session that completes canaries: they are no part of what is measured of others.
     canary: Option<SessionId>,
     calls: HashMap<u64, Call>,
     calls_made: u64,
-    known: std::collections::HashSet<TopicId>,
     lateness: Lateness,
     targets: Targets,
     actions: Vec<Action>,
@@ -255,15 +250,15 @@ impl Runner {
             late_except: Some(canary::NAMESPACE.into()),
             ..Config::default()
         };
-        let dispatcher = Dispatcher::new(config, context.term, now(&context.clock));
+        let driver = Driver::new(config, context.term, now(&context.clock), Duration::ZERO);
         Runner {
             context,
-            dispatcher,
+            driver,
+            began: Instant::now(),
             sessions: HashMap::new(),
             canary: None,
             calls: HashMap::new(),
             calls_made: 0,
-            known: Default::default(),
             lateness: Lateness::default(),
             targets: Targets::default(),
             actions: Vec::new(),
@@ -293,16 +288,11 @@ impl Runner {
 
     /// Works until something breaks; says what.
     async fn work(&mut self, events: mpsc::Receiver<Event>) -> String {
-        // Entries of this term may have been applied before: they are told to nobody, their rows are there to be read.
         let (progress, entries) = self.context.feed.follow();
-        self.dispatcher.advance(progress.watermark.max(self.context.term.watermark), []);
-        if let Err(error) = self.load_topics() {
+        if let Err(error) = self.begin(progress.watermark.max(self.context.term.watermark)) {
             return self.unreadable(error).await;
         }
         let mut inputs = Inputs { entries, decisions: FuturesUnordered::new(), events };
-        // What an earlier leader left behind counts as something that ended.
-        let mut floors = Some(Instant::now() + FLOORS_AFTER);
-        let mut raised: Option<Instant> = None;
         loop {
             let may_send = self.may_send();
             let mut again = false;
@@ -315,12 +305,13 @@ impl Runner {
                     again |= self.unseal(&mut action);
                     self.perform(action, &mut inputs.decisions);
                 }
-                if let Some(noted) = self.dispatcher.take_noted() {
+                if let Some(noted) = self.driver.dispatcher.take_noted() {
                     crate::metrics::noted(&noted);
                     self.context.late.remember(self.context.partition, noted.late);
                 }
             }
-            let wake = self.dispatcher.next_wake();
+            let wake = self.driver.dispatcher.next_wake();
+            let floors = self.driver.floors_at().map(|at| self.began + at);
             let clock = self.context.clock.clock().clone();
             let wake = async {
                 match wake {
@@ -343,25 +334,17 @@ impl Runner {
             if let Err(error) = self.take_in(came.entries) {
                 return self.unreadable(error).await;
             }
-            let now = self.now();
-            for Decided { ticket, decision, may_end } in came.decisions {
-                if may_end && floors.is_none() {
-                    let soon = Instant::now() + FLOORS_AFTER;
-                    floors = Some(raised.map_or(soon, |raised| soon.max(raised + FLOORS_EVERY)));
-                }
-                self.dispatcher.decided(now, ticket, decision);
+            let (now, elapsed) = (self.now(), self.began.elapsed());
+            for Decided { proposal, decision } in came.decisions {
+                self.driver.decided(now, elapsed, proposal, decision);
             }
             for event in came.events {
                 if let Err(error) = self.hear(event) {
                     return self.unreadable(error).await;
                 }
             }
-            if floors.is_some_and(|at| at <= Instant::now()) {
-                floors = None;
-                raised = Some(Instant::now());
-                self.dispatcher.set_level(self.context.feed.progress().borrow().level);
-                self.dispatcher.raise_floors();
-            }
+            let level = self.context.feed.progress().borrow().level;
+            self.driver.raise_floors(elapsed, level);
         }
     }
 
@@ -398,7 +381,7 @@ impl Runner {
             self.close(session);
         }
         let now = self.now();
-        self.dispatcher.poll(now, &Source(&Rows(&store)), &mut self.actions)
+        self.driver.dispatcher.poll(now, &Source(&Rows(&store)), &mut self.actions)
     }
 
     fn perform(&mut self, action: Action, decisions: &mut FuturesUnordered<Deciding>) {
@@ -417,11 +400,9 @@ impl Runner {
                 self.send(session, Outbound::Deliveries(deliveries));
             }
             Action::Propose { ticket, command } => {
-                // Raising a floor ends nothing, and must not be a reason to raise it again.
-                let may_end = !matches!(command, Kind::RaiseFloor(_) | Kind::Clear(_) | Kind::Release(_));
+                let proposal = Proposal::of(ticket, &command);
                 let proposed = self.context.proposer.propose_internal(command);
-                decisions
-                    .push(Box::pin(async move { Decided { ticket, decision: decision(proposed).await, may_end } }));
+                decisions.push(Box::pin(async move { Decided { proposal, decision: decision(proposed).await } }));
             }
             Action::Results { to: Origin::Session(session), results } => {
                 if self.canary == Some(session) {
@@ -457,7 +438,7 @@ impl Runner {
 
     fn close(&mut self, session: SessionId) {
         self.sessions.remove(&session);
-        self.dispatcher.close(session);
+        self.driver.dispatcher.close(session);
     }
 
     fn hear(&mut self, event: Event) -> Result<(), StoreError> {
@@ -468,7 +449,7 @@ impl Runner {
             Event::Open { hello, outbound, reply } => {
                 let is_canary = *hello.executor == *canary::EXECUTOR;
                 let rows = self.store()?.snapshot();
-                let welcome = self.dispatcher.open(now, hello, &Source(&Rows(&rows)))?;
+                let welcome = self.driver.dispatcher.open(now, hello, &Source(&Rows(&rows)))?;
                 if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
                     let reason = "a newer stream of this executor took over".to_string();
                     old.send(Outbound::GoAway { reason, leader: None });
@@ -482,112 +463,75 @@ impl Runner {
                     self.close(session);
                 }
             }
-            Event::Credit(session, credit) => self.dispatcher.credit(now, session, credit),
-            Event::Drain(session) => self.dispatcher.drain(session),
+            Event::Credit(session, credit) => self.driver.dispatcher.credit(now, session, credit),
+            Event::Drain(session) => self.driver.dispatcher.drain(session),
             Event::Close(session) => self.close(session),
             Event::Extend(session, leases) => {
-                let extended = self.dispatcher.extend(now, leases);
+                let extended = self.driver.dispatcher.extend(now, leases);
                 self.send(session, Outbound::Extended(extended));
             }
             Event::ExtendByCall { executor, namespace, leases, reply } => {
-                let mut answer = self.dispatcher.extend(now, leases);
-                if !answer.lost.is_empty() {
-                    // They may be of an earlier term. A session without topics adopts those, and is handed nothing.
-                    let (held, topics) = (answer.lost.clone(), Vec::new());
-                    let hello = Hello { executor, namespace, topics, in_flight_max: 1, bytes_max: 0, held, poll: true };
-                    let rows = self.store()?.snapshot();
-                    let welcome = self.dispatcher.open(now, hello, &Source(&Rows(&rows)))?;
-                    self.dispatcher.close(welcome.session);
-                    answer.lost.retain(|lease| !welcome.adopted.contains(lease));
-                    answer.extended.extend(welcome.adopted);
-                }
-                let _ = reply.send(answer);
+                let rows = self.store()?.snapshot();
+                let _ = reply.send(self.driver.extend_by_call(now, executor, namespace, leases, &Rows(&rows))?);
             }
             Event::Report(session, executor, outcomes) => {
-                self.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
+                self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
             }
             Event::Call { executor, outcomes, reply } => {
                 self.calls_made += 1;
                 self.calls.retain(|_, call| !call.reply.is_closed());
                 let call = Call { missing: outcomes.len(), results: Vec::new(), reply };
                 self.calls.insert(self.calls_made, call);
-                self.dispatcher.report(now, Origin::Call(self.calls_made), &executor, outcomes);
+                self.driver.dispatcher.report(now, Origin::Call(self.calls_made), &executor, outcomes);
             }
             Event::Status(reply) => {
                 let _ = reply.send(Standing {
-                    status: self.dispatcher.status(now),
+                    status: self.driver.dispatcher.status(now),
                     lateness: self.lateness.clone(),
                     targets: self.targets.clone(),
                 });
             }
             Event::Holds { rows, reply } => {
-                let held = rows.into_iter().map(|(lane, position)| self.dispatcher.holds(lane, position));
+                let held = rows.into_iter().map(|(lane, position)| self.driver.dispatcher.holds(lane, position));
                 let _ = reply.send(held.collect());
             }
         }
         Ok(())
     }
 
+    fn begin(&mut self, watermark: Timestamp) -> Result<(), StoreError> {
+        let (now, topics) = (self.now(), read::topics(&Rows(&self.store()?.snapshot()))?);
+        topics.iter().for_each(|topic| self.targets.set(topic, now.time, self.context.late_bound));
+        self.driver.begin(now, watermark, topics);
+        Ok(())
+    }
+
     fn take_in(&mut self, entries: Vec<Fed>) -> Result<(), StoreError> {
         let now = self.now();
-        let mut changed: Vec<TopicId> = Vec::new();
-        for Fed { index, watermark, lanes, effects } in entries {
-            self.dispatcher.entry_decided(now, index, watermark);
-            for effect in &effects {
-                match effect {
-                    Effect::LaneChanged { lane } => changed.push(lane.topic()),
-                    Effect::Inserted { lane, .. } if lane.class() == Class::Dead => {
-                        if let Some(topic) = self.context.feed.topics().get(lane.topic().0 as usize) {
-                            crate::alerts::dead_letter(topic);
-                        }
-                    }
-                    Effect::Inserted { lane, .. } if !self.known.contains(&lane.topic()) => {
-                        changed.push(lane.topic());
-                    }
-                    _ => {}
+        for fed in entries {
+            for effect in &fed.effects {
+                if let Effect::Inserted { lane, .. } = effect
+                    && lane.class() == Class::Dead
+                    && let Some(topic) = self.context.feed.topics().get(lane.topic().0 as usize)
+                {
+                    crate::alerts::dead_letter(topic);
                 }
             }
-            // Known before anything of it can be due.
-            changed.sort_unstable();
-            changed.dedup();
-            for topic in changed.drain(..) {
-                self.load_topic(topic)?;
-            }
-            self.dispatcher.advance(watermark, lanes);
-            self.dispatcher.effects(now, &effects);
-        }
-        Ok(())
-    }
-
-    fn load_topics(&mut self) -> Result<(), StoreError> {
-        let rows = self.store()?.snapshot();
-        for topic in read::topics(&Rows(&rows))? {
-            self.load_topic(topic.id)?;
-        }
-        Ok(())
-    }
-
-    fn load_topic(&mut self, id: TopicId) -> Result<(), StoreError> {
-        let rows = self.store()?.snapshot();
-        let rows = Rows(&rows);
-        let Some(topic) = read::topic(&rows, id)? else { return Ok(()) };
-        let now = self.now();
-        self.known.insert(id);
-        self.targets.set(&topic, now.time, self.context.late_bound);
-        let settings = topic.settings_in_force();
-        self.dispatcher
-            .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
-        for class in [Class::High, Class::Normal, Class::Low, Class::Retry] {
-            let lane = LaneId::new(id, class);
-            let marks = read::lane(&rows, lane)?;
-            self.dispatcher.set_lane(lane, Marks { floor: marks.floor, released: marks.released });
+            self.driver.take_in(now, fed, |id| {
+                let topic = read::topic(&Rows(&store_of(&self.context)?.snapshot()), id)?;
+                Ok(topic.inspect(|topic| self.targets.set(topic, now.time, self.context.late_bound)))
+            })?;
         }
         Ok(())
     }
 
     fn store(&self) -> Result<raft::Store, StoreError> {
-        self.context.group.store().ok_or_else(|| StoreError(NOT_OPEN.into()))
+        store_of(&self.context)
     }
+}
+
+fn store_of(context: &Context) -> Result<raft::Store, StoreError> {
+    context.group.store().ok_or_else(|| StoreError(NOT_OPEN.into()))
 }
 
 /// What is said of rows that are nowhere to be read at the moment.

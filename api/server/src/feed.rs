@@ -2,15 +2,15 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use leader::dues::{Counting, Counts, Dues, Fed, NextEntry};
 use scheduler::Topics;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::machine::{Applied, Machine};
-use scheduler::read;
 use scheduler::record::Topic;
 use scheduler::reply::Effect;
 use scheduler::store::StoreError;
 use scheduler::time::Timestamp;
-use scheduler::wheel::{Split, Wheel};
+use scheduler::wheel::Wheel;
 use tokio::sync::{mpsc, watch};
 
 use crate::canary;
@@ -19,23 +19,6 @@ use crate::machine::Rows;
 use crate::namespaces::Namespaces;
 use crate::records::Records;
 use crate::recount::{Recount, Recounter};
-
-/// Exact slots looked through one by one when time moves on; beyond that every lane with anything pending counts as
-/// touched.
-const SLOTS_LOOKED_THROUGH_MAX: usize = 64;
-
-/// One applied entry, as the dispatcher needs it.
-#[derive(Debug)]
-pub struct Fed {
-    /// Its index.
-    pub index: u64,
-    /// The watermark it moved to.
-    pub watermark: Timestamp,
-    /// Lanes in which something became due; may name too many.
-    pub lanes: Vec<LaneId>,
-    /// What it changed, but for what only the wheel and watchers want to know.
-    pub effects: Vec<Effect>,
-}
 
 /// How far a replica has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -59,26 +42,12 @@ pub struct Feed {
 }
 
 struct Inner {
-    wheel: Wheel,
-    /// Counts the wheels there have been: what was counted for one says nothing about the next.
-    wheels: u64,
+    dues: Dues,
     /// Between apply and its publication: the store may be ahead of the wheel, so no split may begin.
     applying: bool,
-    owed: bool,
     dispatcher: Option<mpsc::UnboundedSender<Vec<Fed>>>,
     topics: Arc<Vec<Topic>>,
     changes: Changes,
-}
-
-/// When the leader has to propose an entry though nobody asks for one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NextEntry {
-    /// Internal work is left over: soon.
-    Owed,
-    /// When time is here.
-    At(Timestamp),
-    /// Nothing is pending.
-    Never,
 }
 
 impl Feed {
@@ -87,10 +56,8 @@ impl Feed {
         Arc::new(Feed {
             partition,
             inner: Mutex::new(Inner {
-                wheel: Wheel::new(Timestamp::MIN),
-                wheels: 0,
+                dues: Dues::default(),
                 applying: false,
-                owed: false,
                 dispatcher: None,
                 topics: Arc::default(),
                 changes: Changes::default(),
@@ -150,7 +117,6 @@ impl Feed {
         }
         let mut inner = self.lock();
         inner.applying = false;
-        inner.owed = last.owed;
         let mut released = Vec::new();
         if applied.iter().any(|one| one.effects.iter().any(|effect| matches!(effect, Effect::LaneChanged { .. })))
             || topics.len() != inner.topics.len()
@@ -190,17 +156,11 @@ impl Feed {
         D: scheduler::domain::Domain,
     {
         let progress = Progress { index: machine.applied(), watermark: machine.watermark(), level: machine.level() };
-        let mut wheel = Wheel::new(progress.watermark);
-        for row in read::minute_counts(&Rows(store))? {
-            wheel.load_minute(row.lane, row.minute, i64::try_from(row.count).unwrap_or(i64::MAX));
-        }
         let topics = Arc::new(machine.topics().iter().cloned().collect());
         self.namespaces.load(&Rows(store), &topics)?;
         let mut inner = self.lock();
-        inner.wheel = wheel;
-        inner.wheels += 1;
+        inner.dues.restore(&Rows(store))?;
         inner.applying = false;
-        inner.owed = false;
         // Whoever followed the store before cannot go on: a dispatcher ends with its term, watches begin anew.
         inner.dispatcher = None;
         inner.changes.restart(progress.index);
@@ -221,31 +181,23 @@ impl Feed {
 
     /// When an entry is needed to move time.
     pub fn next_entry(&self) -> NextEntry {
-        let inner = self.lock();
-        if inner.owed {
-            return NextEntry::Owed;
-        }
-        match inner.wheel.next_due(inner.wheel.now()) {
-            None => NextEntry::Never,
-            Some(next) if next.exact => NextEntry::At(next.at),
-            Some(next) => NextEntry::At(next.wake),
-        }
+        self.lock().dues.next_entry()
     }
 
     /// Triggers due later than the watermark, all lanes together, canaries left out.
     pub fn pending(&self) -> u64 {
         let inner = self.lock();
         let own = inner.topics.iter().find(|topic| canary::is_own(topic)).map(|topic| topic.id);
-        let lanes = inner.wheel.pending_by_lane();
+        let lanes = inner.dues.wheel().pending_by_lane();
         let own: u64 = lanes.iter().filter(|(lane, _)| Some(lane.topic()) == own).map(|(_, count)| count).sum();
-        inner.wheel.pending().saturating_sub(own)
+        inner.dues.wheel().pending().saturating_sub(own)
     }
 
     /// How many triggers are due in each of the 24 hours from `now` on, canaries left out. Cheap: from the wheel's counts.
     pub fn due_by_hour(&self, now: Timestamp) -> [u64; 24] {
         let inner = self.lock();
         let own = inner.topics.iter().find(|topic| canary::is_own(topic)).map(|topic| topic.id);
-        inner.wheel.by_hour(now, |lane| Some(lane.topic()) != own)
+        inner.dues.wheel().by_hour(now, |lane| Some(lane.topic()) != own)
     }
 
     /// What `read` takes from the wheel, the topics by their numbers here, and the rows it was taken from. `None`
@@ -256,7 +208,7 @@ impl Feed {
         read: impl Fn(&Wheel) -> T,
     ) -> Option<(T, Arc<Vec<Topic>>, raft::Snapshot)> {
         let inner = self.lock();
-        (!inner.applying).then(|| (read(&inner.wheel), inner.topics.clone(), store.snapshot()))
+        (!inner.applying).then(|| (read(inner.dues.wheel()), inner.topics.clone(), store.snapshot()))
     }
 
     /// The topics of this partition.
@@ -280,22 +232,12 @@ impl Feed {
         self.lock().changes.hold(index)
     }
 
-    /// A split has been counted. Nothing happens when the store, and with it the wheel, was replaced meanwhile: the wheel of
-    /// now may be counting the same slot, from other rows.
-    pub(crate) fn finish_split(
-        self: &Arc<Self>,
-        wheel: u64,
-        split: Split,
-        counts: Vec<(LaneId, Timestamp, i64)>,
-        store: &raft::Store,
-    ) {
+    /// A split has been counted.
+    pub(crate) fn finish_split(self: &Arc<Self>, counting: Counting, counts: Counts, store: &raft::Store) {
         let mut inner = self.lock();
-        if wheel != inner.wheels {
-            return;
-        }
-        let drift = inner.wheel.finish_split(split, counts);
+        let Some(drift) = inner.dues.finish_split(counting, counts) else { return };
         if !drift.0.is_empty() {
-            tracing::error!(partition = self.partition, ?split, ?drift, "the wheel and the rows had come apart");
+            tracing::error!(partition = self.partition, split = ?counting.split, ?drift, "the wheel and the rows had come apart");
             crate::metrics::wheel_drift();
         }
         // While entries are being applied the store may be ahead; their publication begins the splits then.
@@ -308,14 +250,10 @@ impl Feed {
     }
 
     fn begin_splits(self: &Arc<Self>, inner: &mut Inner, store: &raft::Store) {
-        let owed: Vec<Split> = inner.wheel.splits_owed().collect();
         let mut snapshot = None;
-        for split in owed {
-            if inner.wheel.begin_split(split) {
-                let snapshot = snapshot.get_or_insert_with(|| store.snapshot()).clone();
-                let (feed, wheel) = (self.clone(), inner.wheels);
-                self.recounter.count(Recount { feed, wheel, split, snapshot, store: store.clone() });
-            }
+        for counting in inner.dues.begin_splits() {
+            let snapshot = snapshot.get_or_insert_with(|| store.snapshot()).clone();
+            self.recounter.count(Recount { feed: self.clone(), counting, snapshot, store: store.clone() });
         }
     }
 
@@ -326,52 +264,13 @@ impl Feed {
 
 impl Inner {
     fn take_in(&mut self, applied: Applied) -> Fed {
-        let lanes = self.advance(applied.watermark);
-        let waits = |lane: LaneId, position: Position| position.due > applied.watermark && lane.class() != Class::Dead;
-        let mut effects = Vec::new();
-        for effect in applied.effects {
-            match effect {
-                Effect::Inserted { lane, position } => {
-                    if waits(lane, position) {
-                        self.wheel.insert(lane, position.due);
-                    }
-                    // By it a dispatcher hears of topics that are new, and of what was due when it came.
-                    effects.push(Effect::Inserted { lane, position });
-                }
-                Effect::Removed { lane, position } => {
-                    if waits(lane, position) {
-                        self.wheel.remove(lane, position.due);
-                    }
-                }
-                // For watchers. Records of the business domains are told on their own.
-                Effect::Changed { namespace, id } => {
-                    if !id.contains(' ') {
-                        let what = Changed::Trigger { namespace, id };
-                        self.changes.push(Change { index: applied.index, what });
-                    }
-                }
-                effect => effects.push(effect),
+        let index = applied.index;
+        self.dues.take_in(applied, |namespace, id| {
+            // Records of the business domains are told on their own.
+            if !id.contains(' ') {
+                self.changes.push(Change { index, what: Changed::Trigger { namespace, id } });
             }
-        }
-        Fed { index: applied.index, watermark: applied.watermark, lanes, effects }
-    }
-
-    /// Moves the wheel; returns the lanes in which something became due.
-    fn advance(&mut self, watermark: Timestamp) -> Vec<LaneId> {
-        let mut lanes = Vec::new();
-        for looked_through in 0.. {
-            let Some(next) = self.wheel.next_due(self.wheel.now()).filter(|next| next.at <= watermark) else { break };
-            if !next.exact || looked_through == SLOTS_LOOKED_THROUGH_MAX {
-                lanes.extend(self.wheel.pending_by_lane().iter().map(|(lane, _)| lane));
-                break;
-            }
-            lanes.extend(next.lanes.iter().map(|(lane, _)| lane));
-            self.wheel.advance(next.at);
-        }
-        self.wheel.advance(watermark);
-        lanes.sort_unstable();
-        lanes.dedup();
-        lanes
+        })
     }
 }
 
@@ -388,56 +287,4 @@ fn released_since(before: &[Topic], now: &[Topic], watermark: Timestamp) -> Vec<
         }
     }
     released
-}
-
-#[cfg(test)]
-mod tests {
-    use scheduler::domain::NoDomain;
-    use scheduler::keys;
-    use scheduler::lane::TopicId;
-
-    use super::*;
-
-    /// Turns red when `take_in` keeps it to itself: a dispatcher then knows no topic that is newer than its term, and delivers nothing of it.
-    #[test]
-    fn a_dispatcher_is_told_what_came_in() {
-        let (recounter, _work) = Recounter::by_hand();
-        let feed = Feed::new(0, recounter);
-        let position = Position { due: Timestamp::from_millis(1_000), ..Position::default() };
-        let inserted = Effect::Inserted { lane: LaneId::new(TopicId(2), Class::Normal), position };
-        let fed = feed.lock().take_in(Applied { effects: vec![inserted.clone()], ..Applied::default() });
-        assert_eq!(fed.effects, [inserted]);
-    }
-
-    /// A snapshot replaces the rows while a slot of the wheel is counted: what was counted in the rows of before is not taken
-    /// for what is in those of now.
-    ///
-    /// Turns red when `finish_split` does not look which wheel was counted for. Found by seed 2475 of the simulation.
-    #[test]
-    fn a_count_for_a_wheel_that_was_replaced_is_not_believed() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let store = raft::Store::open_alone(directory.path(), &raft::StoreConfig::default(), None).expect("opens");
-        let lane = LaneId::new(TopicId(1), Class::Normal);
-        let mut batch = raft::Batch::default();
-        batch.add(&keys::count(Timestamp::MIN, lane), 2);
-        store.write(batch).expect("written");
-        let (recounter, work) = Recounter::by_hand();
-        let feed = Feed::new(0, recounter);
-        let machine = Machine::new(NoDomain);
-        feed.restored(&store, &machine).expect("readable");
-        let before = work.try_recv().expect("the slot that has begun is counted");
-        feed.restored(&store, &machine).expect("readable");
-        let now = work.try_recv().expect("and again, for the new wheel");
-        assert_eq!(before.split, now.split);
-
-        feed.finish_split(before.wheel, before.split, Vec::new(), &before.store);
-        assert!(work.try_recv().is_err(), "the count is still under way");
-        let due = Timestamp::from_millis(1_000);
-        feed.finish_split(now.wheel, now.split, vec![(lane, due, 2)], &now.store);
-        assert_eq!(feed.pending(), 2);
-        match feed.next_entry() {
-            NextEntry::At(at) => assert!(at <= due, "{at} is after {due}"),
-            NextEntry::Owed | NextEntry::Never => panic!("two are due at {due}"),
-        }
-    }
 }

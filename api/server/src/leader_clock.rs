@@ -1,11 +1,11 @@
-//! The time of one partition as its leader stamps it: the node's clocks under the rules of [`crate::time_rules`].
+//! The time of one partition as its leader stamps it: the node's clocks under the rules of [`leader::time_rules`].
 
 use std::sync::Mutex;
 
 use scheduler::time::{Delay, Timestamp};
 
 use crate::clock::Clock;
-use crate::time_rules::{Sample, TimeRules};
+use leader::time_rules::{Sample, TimeRules};
 
 /// The clock of a term; shared by the proposer and the dispatcher of a partition.
 #[derive(Debug)]

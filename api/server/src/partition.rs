@@ -30,7 +30,7 @@ use crate::levels::CommonLevel;
 use crate::machine::{Adapter, Rows};
 use crate::proposer::{Proposer, Term};
 use crate::sealing::Keyring;
-use crate::time_rules::Sample;
+use leader::time_rules::Sample;
 
 /// How long sessions of a lost term wait to be told who leads.
 const LEADER_KNOWN_WITHIN: Duration = Duration::from_millis(500);

@@ -16,8 +16,8 @@ use crate::machine::Adapter;
 use crate::partition::Partition;
 use crate::quota::Quotas;
 use crate::settings::Change;
-use crate::time_rules::Sample;
 use crate::warnings::Reports;
+use leader::time_rules::Sample;
 
 /// How often the other nodes are asked.
 const ASK_EVERY: Duration = Duration::from_millis(800);

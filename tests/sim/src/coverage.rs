@@ -67,6 +67,8 @@ counters! {
     commands,
     /// Entries without commands.
     bare_entries: "required",
+    /// Times that the next entry waited for callers.
+    lingered: "required",
     /// Terms of leadership.
     terms,
     /// A node was elected while another believed that it led.

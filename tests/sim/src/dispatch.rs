@@ -1,55 +1,45 @@
-//! Drives the dispatcher of a term: entries and decisions in, deliveries and proposals out. As the server's runner does.
+//! Drives the dispatcher of a term: entries and decisions in, deliveries and proposals out. It stands for the server's dispatch thread.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use checkers::convert;
 use checkers::history::Event as Recorded;
 use domain::triggers;
+use leader::driver::{Driver, LEASE_PAUSE, Proposal};
+use leader::dues::Fed;
+use leader::rows::Source;
 use proto::v1;
 use proto::v1::work_response::Message;
 use scheduler::command::Kind;
-use scheduler::dispatcher::{
-    Action, Config, Decision, Dispatcher, HeldLease, Marks, Origin, Outcome, SessionId, Term, Ticket, Topic,
-};
-use scheduler::lane::{Class, LaneId, Position, TopicId};
+use scheduler::dispatcher::{Action, Config, Decision, HeldLease, Origin, Outcome, SessionId, Term};
+use scheduler::lane::{LaneId, Position};
 use scheduler::planted::{self, Bug};
 use scheduler::read;
-use scheduler::reply::{Effect, Reply};
+use scheduler::reply::Reply;
 use scheduler::time::{Now, Timestamp, Uptime};
 
 use crate::events::{MS, Micros};
-use crate::feed::Fed;
-use crate::rows::Source;
 use crate::wire;
 use crate::world::{NodeEvent, World, endpoint};
 
-/// Floors are raised unasked this long after something ended,
-const FLOORS_AFTER: Micros = 300 * MS;
-/// but no oftener than this.
-const FLOORS_EVERY: Micros = 10_000 * MS;
 /// Triggers the node's own session may have in hand.
 const INTERNAL_MAX: u32 = 64;
-/// How long to wait for a lease that has run out to be acknowledged again.
-const LEASE_PAUSE: Micros = 10 * MS;
 
 /// The dispatcher of a term and what waits for it.
 #[derive(Debug)]
 pub struct Desk {
-    dispatcher: Dispatcher,
+    driver: Driver,
     /// Streams by session.
     sessions: BTreeMap<SessionId, u64>,
     /// Sessions by stream, with the name of the executor.
     streams: BTreeMap<u64, (SessionId, Arc<str>)>,
-    known: BTreeSet<TopicId>,
     fed: VecDeque<Fed>,
     /// When each is told, in order.
-    decisions: VecDeque<(Micros, Ticket, Decision, bool)>,
+    decisions: VecDeque<(Micros, Proposal, Decision)>,
     inbox: VecDeque<Heard>,
     /// The node's own session for triggers that are pure changes of state, in a run that has such.
     internal: Option<SessionId>,
-    floors: Option<Micros>,
-    raised: Option<Micros>,
     /// The only alarm that counts, and when it rings.
     alarm: (u64, Micros),
     withheld: bool,
@@ -76,7 +66,6 @@ impl World {
     /// The dispatcher begins to listen: what was applied before is told to nobody, its rows are there to be read.
     pub fn begin_dispatch(&mut self, number: usize, term: u64) {
         let now = self.clocks(number);
-        let at = self.now();
         let node = &self.nodes[number];
         let (Some(office), Some(leading)) = (&node.office, &node.member.leads) else { return };
         if office.term != term || office.desk.is_some() {
@@ -84,26 +73,19 @@ impl World {
         }
         let watermark = node.machine.watermark();
         let begins = Term { epoch: node.machine.epoch(), term, first_index: leading.first_index + 1, watermark };
-        let mut dispatcher = Dispatcher::new(Config { floor_rows: 64, ..Config::default() }, begins, now);
-        dispatcher.advance(watermark, []);
+        let mut driver = Driver::new(Config { floor_rows: 64, ..Config::default() }, begins, now, self.elapsed());
+        driver.begin(now, watermark, node.machine.topics().iter().cloned());
         let mut desk = Desk {
-            dispatcher,
+            driver,
             sessions: BTreeMap::new(),
             streams: BTreeMap::new(),
-            known: BTreeSet::new(),
             fed: VecDeque::new(),
             decisions: VecDeque::new(),
             inbox: VecDeque::new(),
             internal: None,
-            floors: Some(at + FLOORS_AFTER),
-            raised: None,
             alarm: (0, Micros::MAX),
             withheld: false,
         };
-        let topics: Vec<TopicId> = node.machine.topics().iter().map(|topic| topic.id).collect();
-        for topic in topics {
-            self.load_topic(number, &mut desk, topic, now);
-        }
         if self.gifts.is_some() {
             self.open_internal(number, &mut desk, now);
         }
@@ -127,7 +109,7 @@ impl World {
             bytes_max: usize::MAX,
             poll: false,
         };
-        match desk.dispatcher.open(now, hello, &Source(&self.nodes[number].store)) {
+        match desk.driver.dispatcher.open(now, hello, &Source(&self.nodes[number].store)) {
             Ok(welcome) => desk.internal = Some(welcome.session),
             Err(error) => self.broke(format!("the dispatcher of node {number} cannot open: {error}")),
         }
@@ -135,27 +117,6 @@ impl World {
 
     fn desk(&mut self, number: usize) -> Option<&mut Desk> {
         self.nodes[number].office.as_mut()?.desk.as_mut()
-    }
-
-    fn load_topic(&mut self, number: usize, desk: &mut Desk, id: TopicId, now: Now) {
-        let rows = &self.nodes[number].store;
-        let found = read::topic(rows, id);
-        let Ok(Some(topic)) = found else {
-            if let Err(error) = found {
-                self.broke(format!("node {number} cannot read topic {id:?}: {error}"));
-            }
-            return;
-        };
-        desk.known.insert(id);
-        let lanes = topic.lanes;
-        let settings = topic.settings_in_force();
-        let topic = Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings };
-        desk.dispatcher.set_topic(now, topic);
-        for class in [Class::High, Class::Normal, Class::Low, Class::Retry] {
-            let marks = lanes[class as usize];
-            let marks = Marks { floor: marks.floor, released: marks.released };
-            desk.dispatcher.set_lane(LaneId::new(id, class), marks);
-        }
     }
 
     /// Sees to it that the dispatcher works within this.
@@ -181,7 +142,7 @@ impl World {
     }
 
     /// What became of a command of the dispatcher.
-    pub fn decided(&mut self, number: usize, ticket: Ticket, may_end: bool, how: Option<(u64, Timestamp, Reply)>) {
+    pub fn decided(&mut self, number: usize, proposal: Proposal, how: Option<(u64, Timestamp, Reply)>) {
         let decision = match how {
             Some((index, time, reply)) => Decision::Applied { index, time, reply },
             None => Decision::Again,
@@ -190,7 +151,7 @@ impl World {
         let at = self.now() + lag;
         if let Some(desk) = self.desk(number) {
             let at = desk.decisions.back().map_or(at, |(last, ..)| at.max(*last));
-            desk.decisions.push_back((at, ticket, decision, may_end));
+            desk.decisions.push_back((at, proposal, decision));
             self.turn_in(number, lag);
         }
     }
@@ -217,34 +178,28 @@ impl World {
     fn turn(&mut self, number: usize, desk: &mut Desk) -> Option<Micros> {
         let now = self.clocks(number);
         while let Some(fed) = desk.fed.pop_front() {
-            self.take_in(number, desk, fed, now);
-        }
-        let present = self.now();
-        while desk.decisions.front().is_some_and(|(at, ..)| *at <= present) {
-            let Some((_, ticket, decision, may_end)) = desk.decisions.pop_front() else { break };
-            if may_end && desk.floors.is_none() {
-                let soon = present + FLOORS_AFTER;
-                desk.floors = Some(desk.raised.map_or(soon, |raised| soon.max(raised + FLOORS_EVERY)));
+            let rows = &self.nodes[number].store;
+            if let Err(error) = desk.driver.take_in(now, fed, |id| read::topic(rows, id)) {
+                self.broke(format!("node {number} cannot read a topic: {error}"));
             }
-            desk.dispatcher.decided(now, ticket, decision);
+        }
+        let (present, elapsed) = (self.now(), self.elapsed());
+        while desk.decisions.front().is_some_and(|(at, ..)| *at <= present) {
+            let Some((_, proposal, decision)) = desk.decisions.pop_front() else { break };
+            desk.driver.decided(now, elapsed, proposal, decision);
         }
         while let Some(heard) = desk.inbox.pop_front() {
             self.hear(number, desk, heard, now);
         }
-        if desk.floors.is_some_and(|at| at <= present) {
-            desk.floors = None;
-            desk.raised = Some(present);
-            desk.dispatcher.set_level(self.nodes[number].machine.level());
-            desk.dispatcher.raise_floors();
-        }
-        let floors = desk.floors.map(|at| at - present);
+        desk.driver.raise_floors(elapsed, self.nodes[number].machine.level());
+        let floors = desk.driver.floors_at().map(|at| at - elapsed);
         if !self.is_trusted(number) && !planted::is(Bug::DeliversWithoutLease) {
             self.coverage.withheld += u64::from(!std::mem::replace(&mut desk.withheld, true));
-            return Some(floors.map_or(LEASE_PAUSE, |floors| floors.min(LEASE_PAUSE)));
+            return Some(floors.map_or(LEASE_PAUSE, |floors| floors.min(LEASE_PAUSE)).as_micros() as Micros);
         }
         desk.withheld = false;
         let mut actions = Vec::new();
-        let more = match desk.dispatcher.poll(now, &Source(&self.nodes[number].store), &mut actions) {
+        let more = match desk.driver.dispatcher.poll(now, &Source(&self.nodes[number].store), &mut actions) {
             Ok(more) => more,
             Err(error) => {
                 self.broke(format!("the dispatcher of node {number} cannot read: {error}"));
@@ -254,32 +209,11 @@ impl World {
         for action in actions {
             self.perform(number, desk, action);
         }
-        desk.dispatcher.take_noted();
+        desk.driver.dispatcher.take_noted();
         let more = more || !desk.inbox.is_empty();
-        let wake = if more { Some(0) } else { desk.dispatcher.next_wake().map(|at| self.until_up(number, at) + 1) };
-        [wake, floors].into_iter().flatten().min()
-    }
-
-    fn take_in(&mut self, number: usize, desk: &mut Desk, fed: Fed, now: Now) {
-        let Fed { index, watermark, lanes, effects } = fed;
-        desk.dispatcher.entry_decided(now, index, watermark);
-        let mut changed: BTreeSet<TopicId> = BTreeSet::new();
-        for effect in &effects {
-            match effect {
-                Effect::LaneChanged { lane } => {
-                    changed.insert(lane.topic());
-                }
-                Effect::Inserted { lane, .. } if !desk.known.contains(&lane.topic()) => {
-                    changed.insert(lane.topic());
-                }
-                _ => {}
-            }
-        }
-        for topic in changed {
-            self.load_topic(number, desk, topic, now);
-        }
-        desk.dispatcher.advance(watermark, lanes);
-        desk.dispatcher.effects(now, &effects);
+        let wake =
+            if more { Some(0) } else { desk.driver.dispatcher.next_wake().map(|at| self.until_up(number, at) + 1) };
+        [wake, floors.map(|floors| floors.as_micros() as Micros)].into_iter().flatten().min()
     }
 
     fn hear(&mut self, number: usize, desk: &mut Desk, heard: Heard, now: Now) {
@@ -287,35 +221,35 @@ impl World {
             Heard::Open(stream, hello) => self.open_session(number, desk, stream, hello, now),
             Heard::Credit(stream, credit) => {
                 if let Some((session, _)) = desk.streams.get(&stream) {
-                    desk.dispatcher.credit(now, *session, credit);
+                    desk.driver.dispatcher.credit(now, *session, credit);
                 }
             }
             Heard::Drain(stream) => {
                 if let Some((session, _)) = desk.streams.get(&stream) {
-                    desk.dispatcher.drain(*session);
+                    desk.driver.dispatcher.drain(*session);
                 }
             }
             Heard::Close(stream) => {
                 if let Some((session, _)) = desk.streams.remove(&stream) {
                     desk.sessions.remove(&session);
-                    desk.dispatcher.close(session);
+                    desk.driver.dispatcher.close(session);
                 }
             }
             Heard::Extend(stream, leases) => {
-                let extended = desk.dispatcher.extend(now, leases);
+                let extended = desk.driver.dispatcher.extend(now, leases);
                 self.coverage.extended += extended.extended.len() as u64;
                 self.send_down(stream, Message::Extended(wire::extended(extended)));
             }
             Heard::Internal(outcomes) => {
                 if let Some(session) = desk.internal {
                     let count = outcomes.len() as u32;
-                    desk.dispatcher.report(now, Origin::Session(session), &triggers::INTERNAL.into(), outcomes);
-                    desk.dispatcher.credit(now, session, count);
+                    desk.driver.dispatcher.report(now, Origin::Session(session), &triggers::INTERNAL.into(), outcomes);
+                    desk.driver.dispatcher.credit(now, session, count);
                 }
             }
             Heard::Report(stream, outcomes) => {
                 if let Some((session, executor)) = desk.streams.get(&stream).cloned() {
-                    desk.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
+                    desk.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
                 }
             }
         }
@@ -323,7 +257,7 @@ impl World {
 
     fn open_session(&mut self, number: usize, desk: &mut Desk, stream: u64, hello: v1::Hello, now: Now) {
         let executor: Arc<str> = hello.executor.as_str().into();
-        let opened = desk.dispatcher.open(now, wire::hello(hello), &Source(&self.nodes[number].store));
+        let opened = desk.driver.dispatcher.open(now, wire::hello(hello), &Source(&self.nodes[number].store));
         let welcome = match opened {
             Ok(welcome) => welcome,
             Err(error) => return self.broke(format!("the dispatcher of node {number} cannot open: {error}")),
@@ -346,7 +280,7 @@ impl World {
                 desk.inbox.push_back(Heard::Internal(deliveries.into_iter().map(wire::run_internal).collect()));
             }
             Action::Deliver { session, deliveries } => {
-                let Some(&stream) = desk.sessions.get(&session) else { return desk.dispatcher.drain(session) };
+                let Some(&stream) = desk.sessions.get(&session) else { return desk.driver.dispatcher.drain(session) };
                 let executor = desk.streams.get(&stream).map(|(_, executor)| executor.to_string()).unwrap_or_default();
                 let deliveries: Vec<v1::Delivery> = deliveries.into_iter().map(wire::delivery).collect();
                 for delivery in &deliveries {
@@ -359,15 +293,14 @@ impl World {
                 self.send_down(stream, Message::Deliveries(v1::Deliveries { deliveries }));
             }
             Action::Propose { ticket, command } => {
-                // Raising a floor ends nothing, and must not be a reason to raise it again.
-                let may_end = !matches!(command, Kind::RaiseFloor(_) | Kind::Clear(_) | Kind::Release(_));
+                let proposal = Proposal::of(ticket, &command);
                 match &command {
                     Kind::Retry(retry) if retry.lease_expired => self.coverage.leases_expired += 1,
                     Kind::CompleteRun(_) => self.coverage.runs += 1,
                     Kind::Release(_) => self.coverage.releases += 1,
                     _ => {}
                 }
-                self.propose_internal(number, command, ticket, may_end);
+                self.propose_internal(number, command, proposal);
             }
             Action::Results { to: Origin::Session(session), results } => {
                 if let Some(&stream) = desk.sessions.get(&session) {
@@ -394,12 +327,12 @@ impl World {
     /// Whether a row is handed out, as far as the leader knows.
     pub fn holds(&self, number: usize, lane: LaneId, position: Position) -> bool {
         let desk = self.nodes[number].office.as_ref().and_then(|office| office.desk.as_ref());
-        desk.is_some_and(|desk| desk.dispatcher.holds(lane, position))
+        desk.is_some_and(|desk| desk.driver.dispatcher.holds(lane, position))
     }
 
     /// A term is over: its sessions are told where the leader is.
     pub fn close_desk(&mut self, number: usize, desk: Desk, leader: Option<usize>) {
-        let holds = desk.dispatcher.status(Now::default()).held > 0;
+        let holds = desk.driver.dispatcher.status(Now::default()).held > 0;
         self.coverage.leader_lost_with_leases += u64::from(holds);
         for stream in desk.streams.into_keys() {
             if self.nodes[number].up {

@@ -1,11 +1,11 @@
 //! A deterministic simulation of the core.
 //!
 //! What is real: the state machine, wheel and dispatcher of `scheduler`, the engine of `executor`, the rules of retry,
-//! leaders and routing of `client`, the server's rules of time and its reading of rows. What is simulated around it, on
-//! one thread from one seed: the agreed log with its elections ([`log`], or the library itself: [`openraft`](mod@openraft)), disks, clocks, links, processes that die, stop
-//! and start. What the server does between them without deciding anything is written again, small, in [`proposer`],
-//! [`dispatch`] and [`feed`]. In every eighth seed there are [`gifts`] beside the triggers, with their domains and providers;
-//! in two others the settings of [`topics`] change at random.
+//! leaders and routing of `client`, and all that `leader` decides: its queue, its wheel, its time and the driver of its dispatcher. What is
+//! simulated around it, on one thread from one seed: the agreed log with its elections ([`log`], or the library itself:
+//! [`openraft`](mod@openraft)), disks, clocks, links, processes that die, stop and start. [`proposer`] and [`dispatch`] stand for the server's
+//! tasks and threads. In every eighth seed there are [`gifts`] beside the triggers, with their domains and providers; in two others the
+//! settings of [`topics`] change at random.
 //!
 //! One seed is one run, to the byte. It begins with a setting ([`swarm`]), goes through faults ([`nemesis`]) and load
 //! ([`caller`]), heals, comes to rest, and is judged by `checkers` ([`audit`]). A [`sweep`] runs many, says what it met
@@ -20,7 +20,6 @@ pub mod digest;
 pub mod disk;
 pub mod dispatch;
 pub mod events;
-pub mod feed;
 pub mod gifts;
 pub mod log;
 pub mod nemesis;
@@ -29,15 +28,11 @@ pub mod node;
 pub mod openraft;
 pub mod proposer;
 pub mod rng;
-#[path = "../../../api/server/src/rows.rs"]
-pub mod rows;
 pub mod run;
 pub mod sales;
 pub mod streams;
 pub mod swarm;
 pub mod sweep;
-#[path = "../../../api/server/src/time_rules.rs"]
-pub mod time_rules;
 pub mod topics;
 pub mod upgrade;
 pub mod wire;

@@ -1,11 +1,13 @@
 //! A replica: rows, the state machine over them, checkpoints, crashes and starts.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use checkers::{attempts, replicas};
-use scheduler::command::{Entry as Decoded, Kind};
+use leader::dues::{Counting, Counts, Dues};
+use leader::queue::Queue;
+use leader::time_rules::Sample;
 use scheduler::keys;
 use scheduler::machine::{Applied, Machine};
 use scheduler::memory::MemoryStore;
@@ -13,19 +15,16 @@ use scheduler::overlay::Overlay;
 use scheduler::planted::{self, Bug};
 use scheduler::reply::{Effect, Outcome as State, Receipt, Refusal, Reply};
 use scheduler::retention;
-use scheduler::wheel::Split;
 
 use crate::clock::Clock;
 use crate::digest;
 use crate::dispatch::Hello;
 use crate::events::{MS, Micros};
-use crate::feed::Feed;
 use crate::gifts::domain::Composed;
 use crate::log::{LOYAL, Member};
-use crate::proposer::{Office, PendingRead, Submitted, Waiting};
+use crate::proposer::{LIMITS, Office, PendingRead, ReplyTo, Submitted};
 use crate::rng::Rng;
 use crate::swarm::Swarm;
-use crate::time_rules::Sample;
 use crate::upgrade::Changed;
 use crate::world::{NodeEvent, Rows, World};
 
@@ -73,13 +72,11 @@ pub struct Node {
     /// Why it does not go on.
     pub halted: Option<String>,
     /// When is something due.
-    pub feed: Feed,
-    /// Counts the wheels it had: what was counted for one is nothing to another.
-    pub wheel: u64,
+    pub dues: Dues,
     /// The newest reading of each other node's clock.
     pub samples: BTreeMap<u64, Sample>,
     /// Commands not proposed yet.
-    pub queue: VecDeque<Waiting>,
+    pub queue: Queue<ReplyTo>,
     /// Proposed and not decided, by index, or by number where a replica gives the index.
     pub submitted: BTreeMap<u64, Submitted>,
     /// Reads that wait for a majority.
@@ -109,11 +106,10 @@ impl Node {
             applied: 0,
             checkpoint: Checkpoint { at: (0, 0), rows: Arc::new(store.clone()) },
             halted: None,
-            feed: empty_feed(&store),
-            wheel: 0,
+            dues: Dues::default(),
             store,
             samples: BTreeMap::new(),
-            queue: VecDeque::new(),
+            queue: Queue::new(LIMITS),
             submitted: BTreeMap::new(),
             reads: Vec::new(),
             office: None,
@@ -123,6 +119,16 @@ impl Node {
 }
 
 impl Node {
+    /// Takes up the rows that it has now.
+    ///
+    /// # Errors
+    ///
+    /// They are of a feature level that its build does not know.
+    pub fn restore(&mut self) -> Result<(), scheduler::store::StoreError> {
+        self.dues.restore(&self.store)?;
+        self.machine.restored(&self.store)
+    }
+
     /// Entries of the present term that are on their way.
     #[must_use]
     pub fn under_way(&self) -> usize {
@@ -133,11 +139,6 @@ impl Node {
 /// The state machine of a build.
 fn machine_of(build: u32) -> Machine<Composed> {
     Machine::of_build(Composed { changed: Changed { build } }, build)
-}
-
-fn empty_feed(store: &MemoryStore) -> Feed {
-    // A store in memory answers.
-    Feed::of(store).unwrap_or_else(|error| unreachable!("{error}"))
 }
 
 impl World {
@@ -154,10 +155,8 @@ impl World {
                 Some((rows, index)) => ((**rows).clone(), *index),
                 None => ((*node.checkpoint.rows).clone(), node.checkpoint.at.0),
             };
-            node.feed = empty_feed(&node.store);
-            node.wheel += 1;
             node.machine = machine_of(node.build);
-            if let Err(error) = node.machine.restored(&node.store) {
+            if let Err(error) = node.restore() {
                 node.halted = Some(error.to_string());
                 return self.broke(format!("node {number} cannot start: {error}"));
             }
@@ -298,7 +297,7 @@ impl World {
     fn publish(&mut self, number: usize, index: u64, mut applied: Applied) {
         let replies = std::mem::take(&mut applied.replies);
         let watermark = applied.watermark;
-        let fed = self.nodes[number].feed.take_in(applied);
+        let fed = self.nodes[number].dues.take_in(applied, |_, _| ());
         match self.seat(number) {
             // The replica takes them to whoever proposed the entry.
             Some(seat) => drop(seat.replies.insert(index, (watermark, replies))),
@@ -328,33 +327,25 @@ impl World {
 
     /// Begins to count the slots of the wheel that are about to be entered.
     pub fn count_slots(&mut self, number: usize) {
-        let node = &mut self.nodes[number];
-        let wheel = node.wheel;
-        match node.feed.begin_splits(&node.store) {
-            Ok(begun) => {
-                for (split, counts) in begun {
+        for counting in self.nodes[number].dues.begin_splits() {
+            match counting.count(&self.nodes[number].store) {
+                Ok(counts) => {
                     let at = self.now() + self.rng.below(10 * MS);
-                    self.at_node(at, number, NodeEvent::Counted(wheel, split, counts));
+                    self.at_node(at, number, NodeEvent::Counted(counting, counts));
                 }
+                Err(error) => self.broke(format!("node {number} cannot count: {error}")),
             }
-            Err(error) => self.broke(format!("node {number} cannot count: {error}")),
         }
     }
 
     /// A slot has been counted.
-    pub fn counted(
-        &mut self,
-        number: usize,
-        wheel: u64,
-        split: Split,
-        counts: Vec<(scheduler::lane::LaneId, scheduler::time::Timestamp, i64)>,
-    ) {
-        if wheel != self.nodes[number].wheel && !planted::is(Bug::CountsForNextWheel) {
+    pub fn counted(&mut self, number: usize, counting: Counting, counts: Counts) {
+        let Some(drift) = self.nodes[number].dues.finish_split(counting, counts) else {
             self.coverage.stale_counts += 1;
             return;
-        }
+        };
         self.coverage.splits += 1;
-        let drift = self.nodes[number].feed.finish_split((split, counts));
+        let split = counting.split;
         if !drift.0.is_empty() {
             self.broke(format!("node {number}: the wheel and the rows have come apart in {split:?}: {drift:?}"));
         }
@@ -375,9 +366,7 @@ impl World {
         node.member.log.reset(at);
         node.member.commit = node.member.commit.max(at.0);
         node.applied = at.0;
-        let restored = node.machine.restored(&node.store);
-        node.feed = empty_feed(&node.store);
-        node.wheel += 1;
+        let restored = node.restore();
         if let Err(error) = restored {
             self.broke(format!("node {number} cannot take the snapshot: {error}"));
         }
@@ -419,12 +408,4 @@ impl World {
             coverage.entries += 1;
         }
     }
-}
-
-/// The entry of some commands at a moment, written at a feature level.
-#[must_use]
-pub fn entry(time: scheduler::time::Timestamp, commands: Vec<Kind>, level: u32) -> Bytes {
-    let commands = commands.into_iter().map(|kind| scheduler::command::Command { kind: Some(kind) }).collect();
-    let entry = Decoded { time: time.as_millis(), commands, level };
-    prost::Message::encode_to_vec(&entry).into()
 }

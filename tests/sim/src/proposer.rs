@@ -1,43 +1,32 @@
-//! A term of leadership: the queue of commands, the entries made of them, the time they are stamped with, and reads. As
-//! the server's partition and proposer do, without their tasks.
+//! A term of leadership: runs the queue of `leader`, stamps its entries, and serves reads. It stands for the server's partition and proposer tasks.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use scheduler::command::{Kind, When};
-use scheduler::dispatcher::Ticket;
+use leader::driver::Proposal;
+use leader::dues::NextEntry;
+use leader::entry::{self, Commands};
+use leader::queue::{Limits, Waiting};
+use leader::time_rules::{Reading, TimeRules};
+use scheduler::command::Kind;
+use scheduler::planted::{self, Bug};
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 
 use crate::dispatch::Desk;
 use crate::events::{MS, Micros};
-use crate::feed::NextEntry;
 use crate::log::ELECTION_MAX;
-use crate::node;
 use crate::swarm::NODES;
-use crate::time_rules::{Reading, TimeRules};
 use crate::wire;
 use crate::world::{Ask, Call, NodeEvent, Said, World};
-use scheduler::planted::{self, Bug};
 
-/// Entries under way at once.
-const OUTSTANDING_MAX: usize = 3;
-/// While entries are under way, this many commands are worth another one at once.
-const GATHER_COMMANDS: usize = 128;
-/// Bare entries are never closer to the entry before than this.
-const BARE_PAUSE: Micros = 2 * MS;
+/// The server's defaults, but entries linger from two commands on: a run has few callers.
+pub const LIMITS: Limits =
+    Limits { entry_bytes_max: 256 << 10, outstanding_max: 3, queue_bytes_max: 32 << 20, busy_commands: 2 };
 /// A term waits so long at its start for clocks that agree.
 const AGREE_WITHIN: Micros = 1_000 * MS;
 /// The clock is looked at again after this, since clocks may be set and others may agree meanwhile.
 pub const LOOK_AGAIN: Micros = 1_000 * MS;
-
-/// A command in the queue.
-#[derive(Debug)]
-pub struct Waiting {
-    /// What.
-    pub kind: Kind,
-    /// Who asked.
-    pub to: ReplyTo,
-}
 
 /// Who is told what a command came to.
 #[derive(Clone, Debug)]
@@ -53,8 +42,8 @@ pub enum ReplyTo {
         /// Nobody waits after this.
         until: Micros,
     },
-    /// The dispatcher of the term; whether something may have ended by it.
-    Ticket(Ticket, bool),
+    /// The dispatcher of the term.
+    Dispatcher(Proposal),
 }
 
 /// An entry on its way.
@@ -62,6 +51,8 @@ pub enum ReplyTo {
 pub struct Submitted {
     /// In which term.
     pub term: u64,
+    /// When it was made.
+    pub began: Duration,
     /// Whose commands it holds, in order.
     pub to: Vec<ReplyTo>,
 }
@@ -87,8 +78,6 @@ pub struct Office {
     hold: bool,
     /// Until then it waits for clocks that agree.
     agree_until: Option<Micros>,
-    /// When the newest entry was proposed.
-    newest: Option<Micros>,
     /// The only alarm of the proposer that counts.
     alarm: u64,
     /// Where executors are served.
@@ -127,7 +116,7 @@ impl World {
         let node = &mut self.nodes[number];
         let rules = TimeRules::new(node.machine.watermark(), NODES, node.clock.mono_duration(now));
         let agree_until = Some(now + AGREE_WITHIN);
-        node.office = Some(Office { term, rules, hold: true, agree_until, newest: None, alarm: 0, desk: None });
+        node.office = Some(Office { term, rules, hold: true, agree_until, alarm: 0, desk: None });
         self.sampled(number);
         self.stamp(number);
         self.propose_soon(number);
@@ -188,29 +177,36 @@ impl World {
                 return self.propose_in(number, 5 * MS);
             }
         }
-        let now = self.now();
+        let now = self.elapsed();
         let node = &self.nodes[number];
-        let next = node.feed.next_entry();
         // One is on its way, whose application wakes the proposer.
-        if node.under_way() > 0 || next == NextEntry::Never {
+        if node.under_way() > 0 {
             return;
         }
-        let newest = node.office.as_ref().and_then(|office| office.newest);
-        let pause = newest.map_or(0, |newest| (newest + BARE_PAUSE).saturating_sub(now));
-        let left = match next {
-            NextEntry::At(at) => self.until(number, at),
-            NextEntry::Owed | NextEntry::Never => 0,
+        let left = |until: Duration| until.saturating_sub(now).as_micros() as Micros;
+        let (lingers, pause) = (node.queue.lingers_until().map(left), left(node.queue.bare_from()));
+        let bare = match node.dues.next_entry() {
+            NextEntry::Never => None,
+            NextEntry::Owed => Some(pause),
+            NextEntry::At(at) => Some(self.until(number, at).max(pause)),
         };
-        match left.max(pause) {
-            0 => {
-                self.coverage.bare_entries += 1;
-                if !self.submit(number, Vec::new()) {
-                    self.propose_in(number, 5 * MS);
-                }
+        self.coverage.lingered += u64::from(lingers.is_some());
+        if bare == Some(0) {
+            let batch = self.nodes[number].queue.take(now);
+            self.coverage.bare_entries += u64::from(batch.is_empty());
+            if !self.submit(number, batch) {
+                self.propose_in(number, 5 * MS);
             }
+        } else if let Some(wait) = bare.into_iter().chain(lingers).min() {
             // A microsecond more, so that a clock that is read in milliseconds has come there.
-            wait => self.propose_in(number, wait + 1),
+            self.propose_in(number, wait + 1);
         }
+    }
+
+    /// The monotonic clock of queues and floors.
+    #[must_use]
+    pub fn elapsed(&self) -> Duration {
+        Duration::from_micros(self.now())
     }
 
     /// Whether the clocks agree, or have been waited for long enough; then the term has begun.
@@ -238,35 +234,26 @@ impl World {
         true
     }
 
-    /// Takes what makes the next entry; while others are under way only if it is worth one.
-    fn take(&mut self, number: usize) -> Option<Vec<Waiting>> {
-        let now = self.now();
+    /// Takes what makes the next entry, if it is time for one.
+    fn take(&mut self, number: usize) -> Option<Vec<Waiting<ReplyTo>>> {
+        let (now, elapsed) = (self.now(), self.elapsed());
         let node = &mut self.nodes[number];
         let under_way = node.under_way();
-        let given_up = |waiting: &Waiting| matches!(waiting.to, ReplyTo::Caller { until, .. } if until < now);
-        while node.queue.front().is_some_and(given_up) {
-            node.queue.pop_front();
-        }
-        let few = under_way > 0 && node.queue.len() < GATHER_COMMANDS;
-        if under_way >= OUTSTANDING_MAX || node.queue.is_empty() || few {
-            return None;
-        }
-        Some(node.queue.drain(..).collect())
+        node.queue.forget(|to| matches!(to, ReplyTo::Caller { until, .. } if *until < now));
+        node.queue.next(elapsed, under_way)
     }
 
     /// Proposes an entry; false when the log does not take it, and its commands are refused.
-    fn submit(&mut self, number: usize, batch: Vec<Waiting>) -> bool {
+    fn submit(&mut self, number: usize, batch: Vec<Waiting<ReplyTo>>) -> bool {
         let time = self.stamp(number);
-        let now = self.now();
-        let (mut kinds, to): (Vec<Kind>, Vec<ReplyTo>) =
-            batch.into_iter().map(|waiting| (waiting.kind, waiting.to)).unzip();
-        let level = self.write_at_level(number, &mut kinds);
-        if let Some(office) = &mut self.nodes[number].office {
-            office.newest = Some(now);
-        }
+        let (mut commands, to): (Vec<Commands>, Vec<ReplyTo>) =
+            batch.into_iter().map(|waiting| (waiting.commands, waiting.reply)).unzip();
+        let (level, added) = self.write_at_level(number);
+        commands.extend(added);
+        let payload = entry::encode(time, commands.iter(), level);
         if self.cluster.is_some() {
-            self.coverage.commands += kinds.len() as u64;
-            self.submit_to_replica(number, node::entry(time, kinds, level), to);
+            self.coverage.commands += commands.len() as u64;
+            self.submit_to_replica(number, payload, to);
             return true;
         }
         if !self.takes_proposals(number) {
@@ -276,10 +263,11 @@ impl World {
             }
             return false;
         }
-        self.coverage.commands += kinds.len() as u64;
+        self.coverage.commands += commands.len() as u64;
         let term = self.nodes[number].member.term;
-        let index = self.append(number, node::entry(time, kinds, level));
-        self.nodes[number].submitted.insert(index, Submitted { term, to });
+        let index = self.append(number, payload);
+        let began = self.elapsed();
+        self.nodes[number].submitted.insert(index, Submitted { term, began, to });
         true
     }
 
@@ -287,6 +275,8 @@ impl World {
     pub fn answer_submitted(&mut self, number: usize, index: u64, time: Timestamp, replies: Vec<Reply>) {
         // An entry made elsewhere may have the place of one made here: then that one is gone, and so is this term.
         let Some(submitted) = self.nodes[number].submitted.remove(&index) else { return };
+        let now = self.elapsed();
+        self.nodes[number].queue.decided(now, submitted.began, submitted.to.len());
         self.answer_all(number, index, time, submitted.to, replies);
     }
 
@@ -298,7 +288,7 @@ impl World {
                     let answer = wire::said(reply);
                     self.answer_caller(number, caller, call, attempt, answer);
                 }
-                ReplyTo::Ticket(ticket, may_end) => self.decided(number, ticket, may_end, Some((index, time, reply))),
+                ReplyTo::Dispatcher(proposal) => self.decided(number, proposal, Some((index, time, reply))),
             }
         }
     }
@@ -309,7 +299,7 @@ impl World {
             ReplyTo::Caller { caller, number: call, attempt, .. } => {
                 self.answer_caller(number, caller, call, attempt, Err(error));
             }
-            ReplyTo::Ticket(ticket, may_end) => self.decided(number, ticket, may_end, None),
+            ReplyTo::Dispatcher(proposal) => self.decided(number, proposal, None),
         }
     }
 
@@ -321,7 +311,7 @@ impl World {
         // A replica tells what became of each proposal, sooner or later, unless its process is gone.
         let told = self.cluster.is_some() && node.up;
         let submitted = if told { BTreeMap::new() } else { std::mem::take(&mut node.submitted) };
-        let queue = std::mem::take(&mut node.queue);
+        let queue = node.queue.clear();
         let reads = std::mem::take(&mut node.reads);
         for (index, submitted) in submitted {
             if self.cluster.is_none() {
@@ -332,7 +322,7 @@ impl World {
             }
         }
         for waiting in queue {
-            self.refuse(number, waiting.to, wire::not_leader(leader));
+            self.refuse(number, waiting.reply, wire::not_leader(leader));
         }
         for read in reads {
             self.answer_caller(
@@ -349,8 +339,8 @@ impl World {
     }
 
     /// A command of the dispatcher.
-    pub fn propose_internal(&mut self, number: usize, kind: Kind, ticket: Ticket, may_end: bool) {
-        self.nodes[number].queue.push_back(Waiting { kind, to: ReplyTo::Ticket(ticket, may_end) });
+    pub fn propose_internal(&mut self, number: usize, kind: Kind, proposal: Proposal) {
+        self.nodes[number].queue.push(Commands::of(kind), ReplyTo::Dispatcher(proposal));
     }
 
     /// A call reaches a node.
@@ -375,14 +365,16 @@ impl World {
         match call.ask.clone() {
             Ask::Decide(kind) => {
                 let held = self.nodes[number].office.as_ref().is_some_and(|office| office.hold);
-                if held && is_relative(&kind) {
+                let commands = Commands::of(kind);
+                if held && commands.is_relative() {
                     let error = wire::clock_held();
                     return self.answer_caller(number, call.caller, call.number, call.attempt, Err(error));
                 }
                 let Call { caller, number: of, attempt, until, .. } = call;
                 let to = ReplyTo::Caller { caller, number: of, attempt, until };
-                self.nodes[number].queue.push_back(Waiting { kind, to });
-                self.propose_soon(number);
+                if self.nodes[number].queue.push(commands, to) {
+                    self.propose_soon(number);
+                }
             }
             Ask::Get(..) | Ask::Gift(_) => self.read(number, call),
             Ask::Leaders => {}
@@ -469,14 +461,5 @@ impl World {
         for PendingRead { call, .. } in expired {
             self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::no_quorum()));
         }
-    }
-}
-
-/// Whether the command counts from the time of its entry.
-fn is_relative(kind: &Kind) -> bool {
-    match kind {
-        Kind::Schedule(command) => matches!(command.when, Some(When::After(_))),
-        Kind::Reschedule(command) => matches!(command.when, Some(When::After(_))),
-        _ => false,
     }
 }

@@ -2,6 +2,7 @@
 //! never is. Apply does different things at the two levels, in the way business domains are to do it.
 
 use bytes::Bytes;
+use leader::entry::Commands;
 use scheduler::command::{Business, Kind};
 use scheduler::domain::{Domain, DomainContext, DomainError};
 use scheduler::keys;
@@ -77,11 +78,11 @@ impl World {
     }
 
     /// The level at which a leader writes, and what it adds to its entry so that levels matter.
-    pub fn write_at_level(&mut self, number: usize, kinds: &mut Vec<Kind>) -> u32 {
+    pub fn write_at_level(&mut self, number: usize) -> (u32, Option<Commands>) {
         if !self.upgrades {
-            return NEW;
+            return (NEW, None);
         }
-        kinds.push(Kind::Business(Business { namespace: NAMESPACE.into(), body: Bytes::from_static(b"which") }));
+        let added = Kind::Business(Business { namespace: NAMESPACE.into(), body: Bytes::from_static(b"which") });
         let node = &self.nodes[number];
         let others = (0..NODES).filter(|&other| other != number).map(|other| node.levels.get(&other).copied());
         let level = match planted::is(Bug::WritesOwnLevel) {
@@ -89,6 +90,6 @@ impl World {
             false => level_to_write(node.machine.level(), node.build, others),
         };
         self.coverage.levels_held_back += u64::from(level < node.build);
-        level
+        (level, Some(Commands::of(added)))
     }
 }

@@ -6,13 +6,11 @@ use std::time::Duration;
 
 use checkers::history::{Event as Recorded, History, Key, Request};
 use checkers::{attempts, effects, replicas};
+use leader::dues::{Counting, Counts};
 use proto::v1;
 use scheduler::command::Kind;
-use scheduler::lane::LaneId;
 use scheduler::read::TriggerView;
 use scheduler::reply::Reply;
-use scheduler::time::Timestamp;
-use scheduler::wheel::Split;
 
 use crate::caller::Caller;
 use crate::coverage::Coverage;
@@ -94,7 +92,7 @@ pub enum NodeEvent {
     /// Its dispatcher begins to listen.
     Dispatch(u64),
     /// A slot of the wheel with this number has been counted.
-    Counted(u64, Split, Vec<(LaneId, Timestamp, i64)>),
+    Counted(Counting, Counts),
     /// Reads that wait too long are refused.
     ReadsExpire,
     /// A hello has waited long enough for somebody to lead.
@@ -489,7 +487,7 @@ impl World {
             NodeEvent::Propose(alarm) => self.propose_alarm(node, alarm),
             NodeEvent::Turn(alarm) => self.turn_alarm(node, alarm),
             NodeEvent::Dispatch(term) => self.begin_dispatch(node, term),
-            NodeEvent::Counted(wheel, split, counts) => self.counted(node, wheel, split, counts),
+            NodeEvent::Counted(counting, counts) => self.counted(node, counting, counts),
             NodeEvent::ReadsExpire => self.expire_reads(node),
             NodeEvent::HelloExpires(stream) => self.hello_expires(node, stream),
             NodeEvent::Raft(what) => self.happens(node, what),

@@ -4,11 +4,12 @@ use std::pin::Pin;
 
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
-use scheduler::dispatcher::{Decision, Ticket};
+use leader::driver::Proposal;
+use leader::dues::Fed;
+use scheduler::dispatcher::Decision;
 use tokio::sync::mpsc;
 
 use super::Event;
-use crate::feed::Fed;
 
 /// Events taken before rows are handed out again.
 const EVENTS_AT_ONCE: usize = 256;
@@ -18,10 +19,8 @@ pub type Deciding = Pin<Box<dyn Future<Output = Decided> + Send>>;
 
 /// What became of a proposal.
 pub struct Decided {
-    pub ticket: Ticket,
+    pub proposal: Proposal,
     pub decision: Decision,
-    /// Something may have ended by it.
-    pub may_end: bool,
 }
 
 /// Where a dispatcher listens.
@@ -75,7 +74,8 @@ impl Inputs {
 
 #[cfg(test)]
 mod tests {
-    use scheduler::dispatcher::SessionId;
+    use scheduler::command::{Kind, RaiseFloor};
+    use scheduler::dispatcher::{SessionId, Ticket};
     use scheduler::time::Timestamp;
 
     use super::*;
@@ -91,7 +91,8 @@ mod tests {
         let (tell, events) = mpsc::channel(1_024);
         let mut inputs = Inputs { entries, decisions: FuturesUnordered::new(), events };
         for ticket in 1..=1_000 {
-            let decided = Decided { ticket: Ticket(ticket), decision: Decision::Again, may_end: false };
+            let proposal = Proposal::of(Ticket(ticket), &Kind::RaiseFloor(RaiseFloor::default()));
+            let decided = Decided { proposal, decision: Decision::Again };
             inputs.decisions.push(Box::pin(async { decided }));
             tell.try_send(Event::Credit(SessionId(1), 1)).expect("there is room");
         }

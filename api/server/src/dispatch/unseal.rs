@@ -31,9 +31,9 @@ impl Runner {
             return false;
         }
         let (now, count) = (self.now(), failures.len() as u32);
-        self.dispatcher.report(now, NOBODY, &EXECUTOR.into(), failures);
+        self.driver.dispatcher.report(now, NOBODY, &EXECUTOR.into(), failures);
         // The executor never sees them, so it would not give this credit back.
-        self.dispatcher.credit(now, *session, count);
+        self.driver.dispatcher.credit(now, *session, count);
         true
     }
 }

@@ -1,73 +1,31 @@
 //! Gathers concurrent commands of a partition into log entries, and moves time when nobody asks for anything.
 //!
-//! Gathering is self-clocked: while entries are under way commands pile up, and what has piled up becomes the next
-//! entry. There is no timer, so a lone command waits for nobody.
+//! [`leader::queue`] decides when there is an entry. This is its lock, its timers and the way to the log.
 
-mod queue;
+mod reply;
 #[cfg(test)]
 mod tests;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use leader::dues::NextEntry;
+use leader::entry::{self, Commands};
+use leader::queue::{BUSY_COMMANDS, GATHER_BYTES, Limits, Queue, Waiting};
 use scheduler::command::Kind;
-use scheduler::reply::{Refusal, Reply};
 use scheduler::time::Timestamp;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use self::queue::{Queue, Standing, Waiting};
+use self::reply::ReplyTo;
+pub use self::reply::{Answer, Awaited, AwaitedAll, propose_error, refusal};
 use crate::config::ProposerConfig;
 use crate::disk::DiskGuard;
-use crate::entry;
 use crate::error::Error;
-use crate::feed::{Feed, NextEntry};
+use crate::feed::Feed;
 use crate::leader_clock::LeaderClock;
 use crate::levels::CommonLevel;
-use crate::machine::{Adapter, Answers};
-
-/// Bare entries are never closer to the entry before than this.
-const BARE_PAUSE: Duration = Duration::from_millis(2);
-
-/// A command's answer and the entry it was in.
-#[derive(Clone, Debug)]
-pub struct Answer {
-    /// What the state machine said.
-    pub reply: Reply,
-    /// Index of the entry.
-    pub index: u64,
-    /// Time of the entry.
-    pub time: Timestamp,
-}
-
-impl Answer {
-    /// The reply, a refusal as an error.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Refused`] when the state machine refused.
-    pub fn accepted(self, partition: u32) -> Result<Reply, Error> {
-        match self.reply {
-            Reply::Refused(refusal) => Err(Error::Refused { partition, refusal }),
-            reply => Ok(reply),
-        }
-    }
-}
-
-/// An answer that is awaited.
-pub struct Awaited(oneshot::Receiver<Result<Answer, Error>>);
-
-impl Awaited {
-    /// Waits for the answer. The command is durable on a majority when this says so. Giving up waiting takes the command
-    /// back only if a client asked for it and it is still in the queue.
-    ///
-    /// # Errors
-    ///
-    /// Why it was not applied, or that this is not known.
-    pub async fn answer(self) -> Result<Answer, Error> {
-        self.0.await.unwrap_or_else(|_| Err(Error::OutcomeUnknown { reason: "the leader gave up the term".into() }))
-    }
-}
+use crate::machine::Adapter;
 
 /// The queue of one partition; cheap to clone.
 #[derive(Clone)]
@@ -77,8 +35,24 @@ struct Shared {
     partition: u32,
     config: ProposerConfig,
     disk: DiskGuard,
-    queue: Mutex<Queue>,
+    /// The origin of the queue's clock.
+    began: Instant,
+    state: Mutex<State>,
     wake: Notify,
+}
+
+struct State {
+    queue: Queue<ReplyTo>,
+    standing: Standing,
+    /// Why moments counted from now are refused, while they are.
+    hold: Option<String>,
+}
+
+/// What this node is to the partition.
+enum Standing {
+    Leading,
+    Following { leader: Option<String> },
+    Stopping,
 }
 
 /// What a term's proposals need.
@@ -98,8 +72,11 @@ pub struct Term<'a> {
 impl Proposer {
     /// An empty queue that refuses everything until this node leads.
     pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard) -> Proposer {
-        let queue = Queue::new(config.entry_bytes_max);
-        Proposer(Arc::new(Shared { partition, config, disk, queue: Mutex::new(queue), wake: Notify::new() }))
+        let ProposerConfig { entry_bytes_max, outstanding_max, queue_bytes_max } = config;
+        let queue =
+            Queue::new(Limits { entry_bytes_max, outstanding_max, queue_bytes_max, busy_commands: BUSY_COMMANDS });
+        let state = Mutex::new(State { queue, standing: Standing::Following { leader: None }, hold: None });
+        Proposer(Arc::new(Shared { partition, config, disk, began: Instant::now(), state, wake: Notify::new() }))
     }
 
     /// Queues a command a client asked for.
@@ -110,7 +87,24 @@ impl Proposer {
     /// present moment and time is held.
     pub fn propose(&self, kind: Kind) -> Result<Awaited, Error> {
         self.0.disk.check()?;
-        self.enqueue(kind, true)
+        let (reply, awaited) = ReplyTo::one(ReplyTo::Client);
+        self.enqueue(Commands::of(kind), reply).map(|()| awaited)
+    }
+
+    /// Queues commands of one client for one entry, of at most [`bulk_bytes_max`](Self::bulk_bytes_max).
+    ///
+    /// # Errors
+    ///
+    /// As [`propose`](Self::propose).
+    pub fn propose_all(&self, commands: Commands) -> Result<AwaitedAll, Error> {
+        self.0.disk.check()?;
+        let (reply, awaited) = ReplyTo::all();
+        self.enqueue(commands, reply).map(|()| awaited)
+    }
+
+    /// How many bytes of commands may be queued together.
+    pub fn bulk_bytes_max(&self) -> usize {
+        self.0.config.entry_bytes_max.min(GATHER_BYTES)
     }
 
     /// Queues a command of the node's own, which frees room rather than take it: a full disk is no reason to refuse it.
@@ -119,38 +113,38 @@ impl Proposer {
     ///
     /// As [`propose`](Self::propose).
     pub fn propose_internal(&self, kind: Kind) -> Result<Awaited, Error> {
-        self.enqueue(kind, false)
+        let (reply, awaited) = ReplyTo::one(ReplyTo::Node);
+        self.enqueue(Commands::of(kind), reply).map(|()| awaited)
     }
 
-    fn enqueue(&self, kind: Kind, asked: bool) -> Result<Awaited, Error> {
-        let (relative, places) = (entry::is_relative(&kind), entry::places(&kind));
-        let field = entry::as_field(kind);
-        let (reply, awaited) = oneshot::channel();
+    fn enqueue(&self, commands: Commands, reply: ReplyTo) -> Result<(), Error> {
         let wake = {
-            let mut queue = self.lock();
-            match &queue.standing {
+            let mut state = self.lock();
+            match &state.standing {
                 Standing::Leading => {}
                 Standing::Following { leader } => {
                     return Err(Error::NotLeader { partition: self.0.partition, leader: leader.clone() });
                 }
                 Standing::Stopping => return Err(Error::ShuttingDown),
             }
-            if relative && let Some(reason) = &queue.hold {
+            if commands.is_relative()
+                && let Some(reason) = &state.hold
+            {
                 return Err(Error::ClockHeld { reason: reason.clone() });
             }
-            if queue.is_full(field.len(), self.0.config.queue_bytes_max) {
+            if state.queue.is_full(&commands) {
                 crate::metrics::overloaded();
                 return Err(Error::Overloaded {
                     what: "the queue of the proposer",
                     retry_after: Duration::from_millis(100),
                 });
             }
-            queue.push(Waiting { field, places, asked, reply })
+            state.queue.push(commands, reply)
         };
         if wake {
             self.0.wake.notify_one();
         }
-        Ok(Awaited(awaited))
+        Ok(())
     }
 
     /// Whether commands are taken here.
@@ -160,7 +154,7 @@ impl Proposer {
 
     /// Bytes of commands waiting.
     pub fn queued_bytes(&self) -> usize {
-        self.lock().bytes()
+        self.lock().queue.bytes()
     }
 
     /// While there is a reason, moments counted from now are refused with it.
@@ -170,25 +164,23 @@ impl Proposer {
 
     /// This node leads: commands are taken.
     pub fn lead(&self) {
-        let mut queue = self.lock();
-        if !matches!(queue.standing, Standing::Stopping) {
-            queue.standing = Standing::Leading;
+        let mut state = self.lock();
+        if !matches!(state.standing, Standing::Stopping) {
+            state.standing = Standing::Leading;
         }
     }
 
     /// Another node leads. Commands not proposed yet are refused, with the leader's client address if it is known.
     pub fn follow(&self, leader: Option<String>) {
-        let mut queue = self.lock();
-        if !matches!(queue.standing, Standing::Stopping) {
-            queue.standing = Standing::Following { leader: leader.clone() };
+        let mut state = self.lock();
+        if !matches!(state.standing, Standing::Stopping) {
+            state.standing = Standing::Following { leader: leader.clone() };
         }
-        queue.hold = None;
-        let refused = queue.clear();
-        drop(queue);
+        state.hold = None;
+        let refused = state.queue.clear();
+        drop(state);
         for waiting in refused {
-            let error = Error::NotLeader { partition: self.0.partition, leader: leader.clone() };
-            // Whoever asked may have given up.
-            let _ = waiting.reply.send(Err(error));
+            waiting.reply.fail(Error::NotLeader { partition: self.0.partition, leader: leader.clone() });
         }
     }
 
@@ -202,27 +194,26 @@ impl Proposer {
     /// the term, after it has applied what earlier terms left.
     pub async fn run(&self, term: Term<'_>) {
         let slots = Arc::new(Slots::default());
-        // When the newest entry was submitted: by the machine's own clock, also when the partition's is virtual.
-        let mut newest: Option<Instant> = None;
         loop {
             let under_way = slots.under_way();
-            if under_way < self.0.config.outstanding_max
-                && let Some(batch) = self.next(under_way > 0)
-            {
-                newest = Some(Instant::now());
+            if let Some(batch) = self.next(under_way) {
                 self.submit(&term, batch, &slots).await;
                 continue;
             }
-            let bare = async {
+            let (lingers_until, bare_from) = {
+                let state = self.lock();
+                (state.queue.lingers_until().filter(|_| under_way == 0), state.queue.bare_from())
+            };
+            let time_needs_entry = async {
                 if under_way > 0 {
                     // Its publication wakes us.
                     return std::future::pending().await;
                 }
                 match term.feed.next_entry() {
                     NextEntry::Never => std::future::pending().await,
-                    NextEntry::Owed => Self::pause(newest).await,
+                    NextEntry::Owed => self.sleep_until(Some(bare_from)).await,
                     NextEntry::At(at) => {
-                        Self::pause(newest).await;
+                        self.sleep_until(Some(bare_from)).await;
                         term.clock.sleep_until(at).await;
                     }
                 }
@@ -230,11 +221,14 @@ impl Proposer {
             let mut progress = term.feed.progress();
             progress.mark_unchanged();
             tokio::select! {
-                () = bare => {
-                    newest = Some(Instant::now());
-                    crate::metrics::bare_entry();
-                    self.submit(&term, Vec::new(), &slots).await;
+                () = time_needs_entry => {
+                    let batch = self.lock().queue.take(self.0.began.elapsed());
+                    if batch.is_empty() {
+                        crate::metrics::bare_entry();
+                    }
+                    self.submit(&term, batch, &slots).await;
                 }
+                () = self.sleep_until(lingers_until) => {}
                 () = self.0.wake.notified() => {}
                 () = slots.freed.notified() => {}
                 _ = progress.changed() => {}
@@ -243,8 +237,12 @@ impl Proposer {
     }
 
     /// See [`Queue::next`].
-    fn next(&self, under_way: bool) -> Option<Vec<Waiting>> {
-        self.lock().next(under_way)
+    fn next(&self, under_way: usize) -> Option<Vec<Waiting<ReplyTo>>> {
+        let mut state = self.lock();
+        for _ in 0..state.queue.forget(ReplyTo::is_given_up) {
+            crate::metrics::given_up();
+        }
+        state.queue.next(self.0.began.elapsed(), under_way)
     }
 
     fn stamp(&self, term: &Term<'_>) -> Timestamp {
@@ -253,44 +251,50 @@ impl Proposer {
         time
     }
 
-    /// Waits until the newest entry is old enough for a bare one to follow.
-    async fn pause(newest: Option<Instant>) {
-        if let Some(newest) = newest {
-            tokio::time::sleep_until(newest + BARE_PAUSE).await;
+    /// By the machine's own clock, also when the partition's is virtual.
+    async fn sleep_until(&self, at: Option<Duration>) {
+        match at {
+            Some(at) => tokio::time::sleep_until(self.0.began + at).await,
+            None => std::future::pending().await,
         }
     }
 
-    async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting>, slots: &Arc<Slots>) {
+    async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting<ReplyTo>>, slots: &Arc<Slots>) {
         let time = self.stamp(term);
         // Never below what is in force: what was applied last is not older than what this node was told.
         let level = term.level.in_term(term.term).max(term.feed.progress().borrow().level);
-        let payload = entry::of_fields(time, batch.iter().map(|waiting| waiting.field.as_slice()), level);
-        crate::metrics::proposed(batch.len(), payload.len());
+        let payload = entry::encode(time, batch.iter().map(|waiting| &waiting.commands), level);
+        let commands = batch.iter().map(|waiting| waiting.commands.count()).sum();
+        crate::metrics::proposed(commands, payload.len());
         let started = Instant::now();
         let slot = Slots::take(slots);
         let partition = self.0.partition;
         // In this order entries enter the log, so that their times never step back.
         match term.group.submit(term.term, payload).await {
             Ok(pending) => {
+                let this = self.clone();
                 tokio::spawn(async move {
                     let outcome = pending.outcome().await;
+                    if outcome.is_ok() {
+                        this.lock().queue.decided(this.0.began.elapsed(), started - this.0.began, commands);
+                    }
                     drop(slot);
                     crate::metrics::decided(started.elapsed(), outcome.is_ok());
-                    answer(partition, batch, outcome);
+                    reply::answer(partition, batch, outcome);
                 });
             }
             Err(error) => {
                 drop(slot);
                 crate::metrics::decided(started.elapsed(), false);
-                answer(partition, batch, Err(error));
+                reply::answer(partition, batch, Err(error));
                 // The end of the term is about to be told; until then do not spin.
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.0.queue.lock().expect("the queue's lock is never held over a panic")
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.state.lock().expect("the queue's lock is never held over a panic")
     }
 }
 
@@ -318,51 +322,5 @@ impl Drop for Slot {
     fn drop(&mut self) {
         self.0.taken.fetch_sub(1, std::sync::atomic::Ordering::AcqRel);
         self.0.freed.notify_one();
-    }
-}
-
-fn answer(partition: u32, batch: Vec<Waiting>, outcome: Result<raft::Proposed<Answers>, raft::ProposeError>) {
-    match outcome {
-        Ok(raft::Proposed { index, reply: Answers { time, replies } }) => {
-            // A missing reply leaves its sender dropped, which reads as an unknown outcome.
-            for (waiting, reply) in batch.into_iter().zip(replies) {
-                let _ = waiting.reply.send(Ok(Answer { reply, index, time }));
-            }
-        }
-        Err(error) => {
-            let error = propose_error(partition, error);
-            for waiting in batch {
-                let _ = waiting.reply.send(Err(error.clone()));
-            }
-        }
-    }
-}
-
-/// How a proposal failed, for a client.
-pub fn propose_error(partition: u32, error: raft::ProposeError) -> Error {
-    use raft::ProposeError;
-    match error {
-        ProposeError::NotLeader { leader } => {
-            Error::NotLeader { partition, leader: leader.map(|leader| leader.endpoint) }
-        }
-        ProposeError::NoQuorum => {
-            Error::NoQuorum { partition, reason: "no majority of replicas can be reached".into() }
-        }
-        ProposeError::Unavailable { reason } => Error::NoQuorum { partition, reason },
-        ProposeError::ShuttingDown => Error::ShuttingDown,
-        ProposeError::TooLarge { bytes, limit } => {
-            Error::invalid("request", format!("expected what fits into {limit} bytes of the log, got {bytes}"))
-        }
-        ProposeError::OutcomeUnknown => {
-            Error::OutcomeUnknown { reason: "leadership was lost before the outcome was known".into() }
-        }
-    }
-}
-
-/// The refusal in an answer, if it is one.
-pub fn refusal(answer: &Result<Answer, Error>) -> Option<&Refusal> {
-    match answer {
-        Ok(Answer { reply: Reply::Refused(refusal), .. }) => Some(refusal),
-        _ => None,
     }
 }

@@ -14,9 +14,9 @@ use super::Services;
 use crate::backlog;
 use crate::convert::{self, Range};
 use crate::error::Error;
-use crate::feed::NextEntry;
 use crate::partition::Partition;
 use crate::validate::Violations;
+use leader::dues::NextEntry;
 
 /// How far a virtual clock may be moved at once: past everything that can be scheduled, which is ten years ahead.
 const ADVANCE_MS_MAX: u64 = 20 * 366 * 86_400_000;

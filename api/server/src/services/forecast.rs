@@ -10,8 +10,8 @@ use crate::calls::Anywhere;
 use crate::canary;
 use crate::convert::{self, Range};
 use crate::error::Error;
-use crate::feed::NextEntry;
 use crate::validate::Violations;
+use leader::dues::NextEntry;
 
 const MINUTE_MS: u64 = 60_000;
 

@@ -5,15 +5,12 @@ use std::collections::BTreeMap;
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::scheduler_service_server::SchedulerService;
-use scheduler::command::{IfExists, Kind};
+use scheduler::command::Kind;
 use scheduler::read;
 use scheduler::reply::{Outcome, Refusal, Reply};
-use scheduler::upgrade::LEVEL_CORRECTED;
-use tokio::sync::mpsc;
-use tokio_stream::StreamExt;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::scheduling::{self, Bulk};
 use super::{Answers, Call, Services};
 use crate::calls::{At, Lead};
 use crate::convert;
@@ -21,12 +18,8 @@ use crate::error::Error;
 use crate::intake::Intake;
 use crate::keys::Caller;
 use crate::partition::Partition;
-use crate::proposer::Awaited;
 use crate::status;
-use crate::validate::Violations;
-
-/// Items of a stream that may be unanswered.
-const STREAM_UNANSWERED_MAX: usize = 8_192;
+use crate::validate::{DEFAULT_NAMESPACE, Violations};
 
 #[tonic::async_trait]
 impl SchedulerService for Services {
@@ -79,17 +72,13 @@ impl Services {
         let intake = Intake::of(&self.node, partition, &scheduled.command.namespace).await?;
         intake.seal_schedule(&mut scheduled.command)?;
         let _admission = intake.admit_schedules(&[&scheduled.command]).await?;
-        Scheduling::begin(partition, scheduled)?.finish().await
+        scheduling::one(partition, scheduled).await
     }
 
-    /// Checks and queues a Schedule for a partition that this node leads, in a namespace that needs no [`Intake`].
-    fn begin_schedule(
-        &self,
-        partition: &Partition,
-        message: v1::ScheduleRequest,
-        prefix: &str,
-    ) -> Result<Scheduling, Error> {
-        Scheduling::begin(partition, convert::schedule(message, self.node.zones(), prefix)?)
+    /// The namespace and partition of a request that has an id.
+    pub(super) fn place_of<'m>(&self, message: &'m v1::ScheduleRequest) -> (&'m str, &Partition) {
+        let namespace = if message.namespace.is_empty() { DEFAULT_NAMESPACE } else { &message.namespace };
+        (namespace, self.node.partition_of(namespace, &message.id))
     }
 
     async fn schedule_batch(
@@ -102,14 +91,13 @@ impl Services {
         v.finish(())?;
         let mut results: Vec<Option<Result<v1::ScheduleResponse, Error>>> = Vec::new();
         results.resize_with(message.items.len(), || None);
-        let mut here = Vec::with_capacity(message.items.len());
+        let mut bulk = Bulk::new();
         let mut checked = Vec::new();
         let mut elsewhere: BTreeMap<String, Vec<(usize, v1::ScheduleRequest)>> = BTreeMap::new();
         for (place, item) in message.items.into_iter().enumerate() {
             let mut item = with_id(item);
             call.fill_traceparent(&mut item.traceparent);
-            let namespace = if item.namespace.is_empty() { "default" } else { &item.namespace };
-            let partition = self.node.partition_of(namespace, &item.id);
+            let (namespace, partition) = self.place_of(&item);
             let leads = partition.proposer().is_leading();
             if leads && !Intake::is_needless(partition, namespace) {
                 // Side by side, because an item at a quota waits for the answers to those before it.
@@ -117,10 +105,12 @@ impl Services {
                     (place, self.schedule_one(partition, item, &format!("items[{place}].")).await)
                 }));
             } else if leads {
-                // Every item is queued before any is awaited, so that they share entries.
-                match self.begin_schedule(partition, item, &format!("items[{place}].")) {
-                    Ok(scheduling) => here.push((place, scheduling)),
-                    Err(error) => results[place] = Some(Err(error)),
+                match convert::schedule(item, self.node.zones(), "") {
+                    Ok(scheduled) if scheduling::needs_upgrade(partition, &scheduled) => {
+                        results[place] = Some(Err(Error::UpgradeUnfinished { partition: partition.number() }));
+                    }
+                    Ok(scheduled) => bulk.add(partition, scheduled, place),
+                    Err(error) => results[place] = Some(Err(within(&format!("items[{place}]."), error))),
                 }
             } else if has_condition(&item) && self.node.levels().has_first_release() {
                 results[place] = Some(Err(Error::UpgradeUnfinished { partition: partition.number() }));
@@ -132,6 +122,7 @@ impl Services {
                 }
             }
         }
+        let queued = bulk.propose();
         let passed_on = elsewhere.into_iter().map(|(leader, items)| async move {
             let (places, items): (Vec<usize>, Vec<v1::ScheduleRequest>) = items.into_iter().unzip();
             let answer = self.pass_batch_on(&leader, v1::BatchScheduleRequest { items }, call).await;
@@ -139,15 +130,13 @@ impl Services {
         });
         // One after the other: all are under way, and who waits for the first is not woken by each of the others.
         let here = async {
-            let mut answered = Vec::with_capacity(here.len());
-            for (place, scheduling) in here {
-                answered.push((place, scheduling.finish().await));
+            for group in queued {
+                group.finish(std::future::pending(), |place, result| results[place] = Some(result)).await;
             }
-            answered
         };
-        let (passed_on, here, checked) =
+        let (passed_on, (), checked) =
             tokio::join!(futures::future::join_all(passed_on), here, futures::future::join_all(checked));
-        for (place, result) in here.into_iter().chain(checked) {
+        for (place, result) in checked {
             results[place] = Some(result);
         }
         let mut statuses: BTreeMap<usize, proto::RpcStatus> = BTreeMap::new();
@@ -192,69 +181,6 @@ impl Services {
         let mut client = SchedulerServiceClient::new(channel).max_decoding_message_size(size);
         let answer = client.batch_schedule(call.passed_on(message)).await;
         answer.map(Response::into_inner).map_err(crate::forward::failed)
-    }
-
-    fn schedule_each(
-        &self,
-        request: Request<Streaming<v1::ScheduleStreamRequest>>,
-    ) -> Answers<v1::ScheduleStreamResponse> {
-        let call = Call::of_item(request.metadata(), self.node.config().call_timeout);
-        let caller = Caller::of(request.extensions());
-        let mut items = request.into_inner();
-        let services = self.clone();
-        let (answers, stream) = mpsc::channel(STREAM_UNANSWERED_MAX);
-        tokio::spawn(async move {
-            loop {
-                // A place in the channel is taken before an item is read, so that a caller who does not take answers is
-                // not read from either.
-                let Ok(place) = answers.clone().reserve_owned().await else { return };
-                let item = tokio::select! {
-                    item = items.next() => item,
-                    () = services.node.stopping() => {
-                        place.send(Err(Status::from(Error::ShuttingDown)));
-                        return;
-                    }
-                };
-                let item = match item {
-                    Some(Ok(item)) => item,
-                    // The caller ended or broke off; what is under way still gets its answers.
-                    Some(Err(_)) | None => return,
-                };
-                services.schedule_item(item, &caller, call.renewed(), place);
-            }
-        });
-        Box::pin(ReceiverStream::new(stream))
-    }
-
-    fn schedule_item(
-        &self,
-        item: v1::ScheduleStreamRequest,
-        caller: &Caller,
-        call: Call,
-        place: mpsc::OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>,
-    ) {
-        let sequence = item.sequence;
-        let answer = move |result: Result<v1::ScheduleResponse, Error>| {
-            use v1::schedule_stream_response::Result as Item;
-            let result = match result {
-                Ok(ok) => Item::Ok(ok),
-                Err(error) => Item::Error(status::rpc_status(error)),
-            };
-            place.send(Ok(v1::ScheduleStreamResponse { sequence, result: Some(result) }));
-        };
-        let Some(message) = item.item else {
-            answer(Err(Error::invalid("item", "expected a request, got none")));
-            return;
-        };
-        if let Err(error) = caller.check_namespace(&message.namespace) {
-            return answer(Err(error));
-        }
-        let services = self.clone();
-        tokio::spawn(async move {
-            let result = tokio::time::timeout(call.left(), services.ask(message, call)).await;
-            let result = result.unwrap_or_else(|_| Err(missing_answer()));
-            answer(result.map_err(|error| within("item.", error)));
-        });
     }
 
     async fn cancel_batch(
@@ -342,7 +268,7 @@ impl Lead<v1::GetRequest> for Services {
 }
 
 /// What is wrong with the fields of an item, with their whole path.
-fn within(item: &str, error: Error) -> Error {
+pub(super) fn within(item: &str, error: Error) -> Error {
     match error {
         Error::Invalid(mut found) => {
             found.iter_mut().for_each(|one| one.field = format!("{item}{}", one.field));
@@ -352,43 +278,11 @@ fn within(item: &str, error: Error) -> Error {
     }
 }
 
-/// A Schedule that is queued.
-struct Scheduling {
-    partition: Partition,
-    sent: convert::Sent,
-    namespace: String,
-    id: String,
-    awaited: Awaited,
-}
-
-impl Scheduling {
-    fn begin(partition: &Partition, convert::Scheduled { command, sent }: convert::Scheduled) -> Result<Self, Error> {
-        if command.if_exists() != IfExists::Same && partition.writes_at() < LEVEL_CORRECTED {
-            return Err(Error::UpgradeUnfinished { partition: partition.number() });
-        }
-        let (namespace, id) = (command.namespace.clone(), command.id.clone());
-        let awaited = partition.proposer().propose(Kind::Schedule(command))?;
-        Ok(Scheduling { partition: partition.clone(), sent, namespace, id, awaited })
-    }
-
-    async fn finish(self) -> Result<v1::ScheduleResponse, Error> {
-        let mut answer = self.awaited.answer().await?.accepted(self.partition.number());
-        if matches!(answer, Err(Error::Refused { refusal: Refusal::AlreadyExists(_), .. }))
-            && let Some((fingerprint, first)) =
-                self.partition.find_local(|rows| read::first_reply(rows, &self.namespace, &self.id))?
-            && self.sent.may_be(fingerprint, self.partition.keyring().key(&self.namespace).ok().as_ref())
-        {
-            answer = Ok(first);
-        }
-        convert::schedule_response(self.partition.number(), self.namespace, self.id, answer?)
-    }
-}
-
-fn has_condition(message: &v1::ScheduleRequest) -> bool {
+pub(super) fn has_condition(message: &v1::ScheduleRequest) -> bool {
     matches!(message.if_exists(), v1::IfExists::Keep | v1::IfExists::Replace)
 }
 
-fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
+pub(super) fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
     if message.id.is_empty() {
         message.id = uuid::Uuid::now_v7().to_string();
     }
@@ -400,7 +294,7 @@ pub(crate) fn unexpected(command: &str, reply: Reply) -> Error {
     Error::Internal(format!("{command} was answered with {reply:?}"))
 }
 
-fn missing_answer() -> Error {
+pub(super) fn missing_answer() -> Error {
     Error::OutcomeUnknown { reason: "no answer in time".into() }
 }
 

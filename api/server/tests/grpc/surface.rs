@@ -44,6 +44,31 @@ async fn every_item_of_a_stream_is_answered() {
     one.stop().await;
 }
 
+/// Red when items that are proposed in bulk change places, or get each other's answers.
+#[tokio::test(flavor = "multi_thread")]
+async fn items_in_bulk_keep_their_order_across_entries() {
+    let one = One::start_with(|config| config.proposer.entry_bytes_max = 1_024).await;
+    let item = |number: usize| {
+        let when = match number % 7 {
+            0 => v1::when::When::After(prost_types::Duration { seconds: 60, nanos: 0 }),
+            _ => v1::when::When::At(prost_types::Timestamp { seconds: 1, nanos: 0 }),
+        };
+        crate::support::schedule(&format!("{{{}}}-{number}", number % 2), "t", when)
+    };
+    // The last repeats the first.
+    let items = (0..200).chain([0]).map(item).collect();
+    let results = one.scheduler().batch_schedule(v1::BatchScheduleRequest { items }).await.expect("answered");
+    let answer = |item: v1::BatchScheduleResult| match item.result {
+        Some(v1::batch_schedule_result::Result::Ok(ok)) => ok,
+        other => panic!("{other:?}"),
+    };
+    let mut answers: Vec<_> = results.into_inner().results.into_iter().map(answer).collect();
+    assert_eq!(answers.pop(), Some(v1::ScheduleResponse { replayed: true, ..answers[0].clone() }));
+    assert!(answers.iter().enumerate().all(|(number, answer)| answer.id == item(number).id && !answer.replayed));
+    assert!(answers.windows(3).all(|three| three[0].generation < three[2].generation));
+    one.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn items_of_a_batch_have_their_own_results() {
     let one = One::start().await;

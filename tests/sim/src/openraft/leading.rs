@@ -145,18 +145,21 @@ impl World {
         seat.contents.insert(proposal, contents.value());
         // A replica that is being opened again has dropped the other end, and with the term what was proposed in it.
         let _ = seat.proposals.send((proposal, term, payload));
-        self.nodes[number].submitted.insert(proposal, Submitted { term, to });
+        let began = self.elapsed();
+        self.nodes[number].submitted.insert(proposal, Submitted { term, began, to });
     }
 
     /// What became of a proposal.
     pub fn proposal_decided(&mut self, number: usize, proposal: u64, outcome: Outcome) {
         let contents = self.seat(number).and_then(|seat| seat.contents.remove(&proposal));
-        let Some(Submitted { term, to }) = self.nodes[number].submitted.remove(&proposal) else { return };
+        let Some(Submitted { term, began, to }) = self.nodes[number].submitted.remove(&proposal) else { return };
         let current = self.nodes[number].office.as_ref().is_some_and(|office| office.term == term);
         // The dispatcher of an earlier term is gone, and with it whoever it asked for.
         let counts = |to: &ReplyTo| current || matches!(to, ReplyTo::Caller { .. });
         let error = match outcome {
             Outcome::Applied(index, Answers(Some((time, replies)))) => {
+                let now = self.elapsed();
+                self.nodes[number].queue.decided(now, began, to.len());
                 let (to, replies) = to.into_iter().zip(replies).filter(|(to, _)| counts(to)).unzip();
                 self.answer_all(number, index, time, to, replies);
                 return self.propose_soon(number);

@@ -1,0 +1,138 @@
+//! How commands become the bytes of a log entry.
+
+use bytes::Bytes;
+use prost::Message;
+use scheduler::command::{Change, Command, Kind, When};
+use scheduler::lane::Generation;
+use scheduler::time::Timestamp;
+
+/// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. None schedules more than three.
+const BUSINESS_PLACES: usize = 4;
+
+/// How many of the entry's numbers the command may need. Those that may end in a dead letter are told to the business, which may
+/// schedule something in turn.
+fn places(kind: &Kind) -> usize {
+    match kind {
+        Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) | Kind::Skip(_) => BUSINESS_PLACES,
+        Kind::Complete(command) if !command.business.is_empty() => BUSINESS_PLACES,
+        Kind::Transact(command) => command.operations.len().max(1),
+        _ => 1,
+    }
+}
+
+/// Whether the command counts from the time of its entry.
+fn is_relative(kind: &Kind) -> bool {
+    match kind {
+        Kind::Schedule(command) => matches!(command.when, Some(When::After(_))),
+        Kind::Reschedule(command) => matches!(command.when, Some(When::After(_))),
+        Kind::Transact(command) => command.operations.iter().any(|operation| match &operation.change {
+            Some(Change::Schedule(command)) => matches!(command.when, Some(When::After(_))),
+            Some(Change::Reschedule(command)) => matches!(command.when, Some(When::After(_))),
+            _ => false,
+        }),
+        _ => false,
+    }
+}
+
+/// Commands that go into one entry together. They are encoded by whoever asks, so that the proposer only joins bytes.
+#[derive(Debug, Default)]
+pub struct Commands {
+    /// Each as a field of the entry, with tag and length.
+    fields: Vec<u8>,
+    count: usize,
+    places: usize,
+    is_relative: bool,
+}
+
+impl Commands {
+    /// One command.
+    pub fn of(kind: Kind) -> Commands {
+        let mut commands = Commands::default();
+        commands.push(&Command { kind: Some(kind) }, 0);
+        commands
+    }
+
+    /// Adds a command, unless that makes more than `bytes_max` bytes or than an entry can number. The first always fits.
+    ///
+    /// A held clock refuses all commands together. So those that count from now do not join those that name a moment.
+    pub fn push(&mut self, command: &Command, bytes_max: usize) -> bool {
+        let (places, is_relative) = command.kind.as_ref().map_or((1, false), |kind| (places(kind), is_relative(kind)));
+        let length = command.encoded_len();
+        let bytes = 1 + prost::length_delimiter_len(length) + length;
+        let fits = self.bytes() + bytes <= bytes_max && self.places + places <= Generation::COMMANDS_PER_ENTRY_MAX;
+        if self.count > 0 && !(fits && is_relative == self.is_relative) {
+            return false;
+        }
+        self.fields.reserve(bytes);
+        prost::encoding::encode_key(2, prost::encoding::WireType::LengthDelimited, &mut self.fields);
+        prost::encoding::encode_varint(length as u64, &mut self.fields);
+        command.encode_raw(&mut self.fields);
+        (self.count, self.places, self.is_relative) = (self.count + 1, self.places + places, is_relative);
+        true
+    }
+
+    /// How many there are.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Their size in an entry.
+    pub fn bytes(&self) -> usize {
+        self.fields.len()
+    }
+
+    /// Whether they count from the time of their entry.
+    pub fn is_relative(&self) -> bool {
+        self.is_relative
+    }
+
+    /// How many of the entry's generation numbers they may need.
+    pub(crate) fn places(&self) -> usize {
+        self.places
+    }
+}
+
+/// The entry of these commands, byte for byte as prost encodes [`scheduler::command::Entry`].
+pub fn encode<'a>(time: Timestamp, commands: impl Iterator<Item = &'a Commands> + Clone, level: u32) -> Bytes {
+    let bytes: usize = commands.clone().map(Commands::bytes).sum();
+    let mut payload = Vec::with_capacity(bytes + 24);
+    prost::encoding::uint64::encode(1, &time.as_millis(), &mut payload);
+    for part in commands {
+        payload.extend_from_slice(&part.fields);
+    }
+    prost::encoding::uint32::encode(3, &level, &mut payload);
+    payload.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use scheduler::command::{Cancel, Entry, Schedule};
+
+    use super::*;
+
+    fn schedule(when: When) -> Command {
+        Command { kind: Some(Kind::Schedule(Schedule { when: Some(when), ..Default::default() })) }
+    }
+
+    #[test]
+    fn an_entry_is_what_prost_would_write() {
+        let cancel = Kind::Cancel(Cancel { id: "a".into(), ..Default::default() });
+        let all = vec![Command { kind: Some(cancel.clone()) }, schedule(When::At(1)), schedule(When::At(2))];
+        let mut two = Commands::default();
+        assert!(all[1..].iter().all(|command| two.push(command, 1_024)));
+        let written = encode(Timestamp::from_millis(5), [&Commands::of(cancel), &two].into_iter(), 3);
+        assert_eq!(written, Entry { time: 5, commands: all, level: 3 }.encode_to_vec());
+    }
+
+    #[test]
+    fn commands_join_while_they_fit_and_count_time_alike() {
+        let mut commands = Commands::default();
+        assert!(commands.push(&schedule(When::At(1)), 0), "the first always fits");
+        let one = commands.bytes();
+        assert!(!commands.push(&schedule(When::At(1)), 2 * one - 1));
+        assert!(!commands.push(&schedule(When::After(1)), usize::MAX));
+        assert!(commands.push(&schedule(When::At(1)), 2 * one));
+        while commands.push(&schedule(When::At(1)), usize::MAX) {}
+        assert_eq!(commands.count(), Generation::COMMANDS_PER_ENTRY_MAX);
+    }
+}
