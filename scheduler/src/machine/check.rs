@@ -22,17 +22,9 @@ fn chars_within(text: &str, max: usize) -> bool {
 
 /// A schedule command, with its class and moment.
 pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), Refusal> {
-    namespace(&command.namespace)?;
-    let printable = command.id.bytes().all(|byte| byte.is_ascii_graphic());
-    require(
-        (1..=128).contains(&command.id.len()) && printable,
-        "id",
-        "1..128 printable ASCII characters without spaces",
-    )?;
-    topic_name(&command.topic)?;
-    require(command.shard_key.len() <= 128, "shard_key", "at most 128 bytes")?;
+    names(&command.namespace, &command.id, &command.topic)?;
     let payload = if level < LEVEL_CORRECTED { command.payload.len() } else { sealed::plain_len(&command.payload) };
-    require(payload <= 64 << 10, "payload", "at most 64 KiB")?;
+    sizes(&command.shard_key, payload, command.labels.len())?;
     labels(&command.labels)?;
     let class = Class::first_attempt(command.priority)
         .ok_or(Refusal::Invalid { field: "priority", expected: "high, normal or low" })?;
@@ -42,8 +34,25 @@ pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), 
     let skip = command.skip_when_later_ms;
     require(skip == 0 || (1_000..=30 * DAY_MS).contains(&skip), "late.skip_when_later_than", "1 s..30 d")?;
     local(command.local.as_ref())?;
-    require(command.traceparent.len() <= 55, "traceparent", "at most 55 characters")?;
+    traceparent(&command.traceparent)?;
     Ok((class, when(command.when)?))
+}
+
+pub(super) fn names(tenant: &str, id: &str, topic: &str) -> Result<(), Refusal> {
+    namespace(tenant)?;
+    let printable = id.bytes().all(|byte| byte.is_ascii_graphic());
+    require((1..=128).contains(&id.len()) && printable, "id", "1..128 printable ASCII characters without spaces")?;
+    topic_name(topic)
+}
+
+pub(super) fn sizes(shard_key: &str, payload_bytes: usize, labels: usize) -> Result<(), Refusal> {
+    require(shard_key.len() <= 128, "shard_key", "at most 128 bytes")?;
+    require(payload_bytes <= 64 << 10, "payload", "at most 64 KiB")?;
+    require(labels <= 16, "labels", "at most 16")
+}
+
+pub(super) fn traceparent(text: &str) -> Result<(), Refusal> {
+    require(text.len() <= 55, "traceparent", "at most 55 characters")
 }
 
 pub(super) fn when(when: Option<When>) -> Result<When, Refusal> {
@@ -65,16 +74,18 @@ pub(super) fn topic_name(topic: &str) -> Result<(), Refusal> {
     require((1..=64).contains(&topic.len()) && allowed, "topic", "1..64 characters of [A-Za-z0-9._-]")
 }
 
+pub(super) fn is_label(key: &str, value: &str) -> bool {
+    !key.is_empty() && chars_within(key, 63) && chars_within(value, 255)
+}
+
 fn labels(labels: &[Label]) -> Result<(), Refusal> {
-    require(labels.len() <= 16, "labels", "at most 16")?;
-    let whole =
-        |label: &Label| !label.key.is_empty() && chars_within(&label.key, 63) && chars_within(&label.value, 255);
+    let whole = |label: &Label| is_label(&label.key, &label.value);
     require(labels.iter().all(whole), "labels", "keys of 1..63 and values of 0..255 characters")?;
     require(labels.is_sorted_by(|one, next| one.key < next.key), "labels", "each key once, in order")
 }
 
 /// A retry policy; zero is allowed for what a trigger leaves to its topic.
-fn retry(policy: &RetryPolicy, partial: bool) -> Result<(), Refusal> {
+pub(super) fn retry(policy: &RetryPolicy, partial: bool) -> Result<(), Refusal> {
     let open = |value: u64| partial && value == 0;
     let attempts = policy.max_attempts;
     require(open(attempts.into()) || (1..=100).contains(&attempts), "retry.max_attempts", "1..100")?;

@@ -9,6 +9,7 @@ mod dead_letter;
 pub(crate) mod idempotency;
 mod internal;
 mod outcome;
+mod plain;
 mod reschedule;
 mod run;
 mod schedule;
@@ -21,7 +22,7 @@ mod transact;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::command::{Command, Entry, Kind, Report};
+use crate::command::{Command, Kind, Report};
 use crate::domain::{Domain, DomainContext, DomainError, NoDomain};
 use crate::keys::{self, IdHash};
 use crate::known::Known;
@@ -35,9 +36,10 @@ use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
 use crate::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
 
+use plain::Plain;
 pub(crate) use step::Step;
 
-/// The highest [`Entry::level`] this build applies; it writes at it once all members know it ([`crate::upgrade`]).
+/// The highest [`Entry::level`](crate::command::Entry::level) this build applies; it writes at it once all members know it ([`crate::upgrade`]).
 pub const FEATURE_LEVEL: u32 = if cfg!(feature = "next-level") { LEVEL_CORRECTED + 1 } else { LEVEL_CORRECTED };
 
 /// How far ahead a trigger may be due: ten years.
@@ -94,6 +96,23 @@ pub struct Halt {
     pub index: u64,
     /// Why, for a human.
     pub reason: String,
+}
+
+/// An [`Entry`](crate::command::Entry) whose commands are not decoded yet.
+#[derive(Message)]
+struct Framed {
+    #[prost(uint64, tag = "1")]
+    time: u64,
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    commands: Vec<Bytes>,
+    #[prost(uint32, tag = "3")]
+    level: u32,
+}
+
+/// A command of an entry.
+enum Decoded<'a> {
+    Plain(Plain<'a>),
+    General(Command),
 }
 
 /// Why a command did not apply.
@@ -190,7 +209,14 @@ impl<D: Domain> Machine<D> {
     }
 
     fn apply_entry(&mut self, index: u64, entry: Bytes, overlay: &mut Overlay<'_>) -> Result<Applied, String> {
-        let entry = Entry::decode(entry).map_err(|error| format!("entry cannot be decoded: {error}"))?;
+        let entry = Framed::decode(entry).map_err(undecodable)?;
+        let mut commands = Vec::with_capacity(entry.commands.len());
+        for bytes in &entry.commands {
+            commands.push(match Plain::parse(bytes) {
+                Some(plain) => Decoded::Plain(plain),
+                None => Decoded::General(Command::decode(bytes.clone()).map_err(undecodable)?),
+            });
+        }
         let before = self.meta;
         let now = self.admit(index, &entry)?;
         self.meta.watermark_ms = now.as_millis();
@@ -210,18 +236,27 @@ impl<D: Domain> Machine<D> {
             ..Applied::default()
         };
         self.known.ids.applying(entry.commands.len(), &*overlay).map_err(|error| error.to_string())?;
-        let hashes =
-            prefetch(&self.domain, &self.known, &entry.commands, overlay).map_err(|error| error.to_string())?;
+        let hashes = prefetch(&self.domain, &self.known, &commands, overlay).map_err(|error| error.to_string())?;
         let level = self.level();
         let mut step = Step::new(overlay, &mut self.topics, &mut self.known, &mut applied.effects, now, index, level);
         let count = entry.commands.len();
         step.forget(&mut self.meta, before.watermark(), count).map_err(|error| error.to_string())?;
         applied.owed = self.meta.sweep.is_some();
-        for (number, (command, hash)) in entry.commands.into_iter().zip(hashes).enumerate() {
+        for (number, (command, hash)) in commands.into_iter().zip(hashes).enumerate() {
+            step.begin(count - number - 1);
+            let command = match command {
+                Decoded::General(command) => command,
+                Decoded::Plain(plain) => {
+                    if let Some(reply) = step.schedule_plain(&plain) {
+                        applied.replies.push(reply);
+                        continue;
+                    }
+                    Command::decode(entry.commands[number].clone()).map_err(undecodable)?
+                }
+            };
             let Some(kind) = command.kind else {
                 return Err(format!("command {number} is of a kind this build does not know"));
             };
-            step.begin(count - number - 1);
             let savepoint = step.savepoint();
             let reply = match run(&self.domain, &mut step, kind, hash) {
                 Ok(reply) => {
@@ -242,7 +277,7 @@ impl<D: Domain> Machine<D> {
     }
 
     /// Checks everything about an entry that does not depend on rows, before anything is written.
-    fn admit(&self, index: u64, entry: &Entry) -> Result<Timestamp, String> {
+    fn admit(&self, index: u64, entry: &Framed) -> Result<Timestamp, String> {
         let (applied, watermark) = (self.meta.applied, self.meta.watermark());
         let now = planted::now(Timestamp::from_millis(entry.time));
         if entry.level > self.build {
@@ -265,6 +300,10 @@ impl<D: Domain> Machine<D> {
     }
 }
 
+fn undecodable(error: prost::DecodeError) -> String {
+    format!("entry cannot be decoded: {error}")
+}
+
 /// What this level does and the one before does not: it keeps the index of the last entry in a row of its own.
 #[cfg(feature = "next-level")]
 fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
@@ -278,12 +317,19 @@ fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
 fn prefetch(
     domain: &dyn Domain,
     known: &Known,
-    commands: &[Command],
+    commands: &[Decoded<'_>],
     overlay: &mut Overlay<'_>,
 ) -> Result<Vec<Option<IdHash>>, StoreError> {
     let mut keys = Vec::with_capacity(commands.len());
-    let hash = |command: &Command| {
-        let hash = match command.kind.as_ref()? {
+    let hash = |command: &Decoded<'_>| {
+        let kind = match command {
+            Decoded::General(command) => command.kind.as_ref()?,
+            Decoded::Plain(Plain { hash, .. }) => {
+                keys.extend((!known.ids.is_new(*hash)).then(|| keys::id(*hash).to_vec()));
+                return Some(*hash);
+            }
+        };
+        let hash = match kind {
             Kind::Schedule(schedule) => IdHash::of(&schedule.namespace, &schedule.id),
             Kind::Complete(complete) => {
                 let report = complete.report.as_ref()?;

@@ -2,7 +2,7 @@
 
 use std::mem::take;
 
-use crate::command::{IfExists, Schedule, When};
+use crate::command::{IfExists, LocalTime, Schedule, When};
 use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::planted;
@@ -65,20 +65,32 @@ impl Step<'_, '_> {
         let lane = LaneId::new(topic, class);
         let position = Position { due: due.due, generation: self.generation() };
         let trigger = self.content(&mut command, &due, self.now);
-        let record = IdRecord {
-            stage: Stage::Live,
-            lane,
-            position,
-            fingerprint: command.fingerprint,
-            created: self.now,
-            visible_until: Timestamp::MIN,
-            tail: Tail { local: command.local, ..Tail::default() },
-        };
+        let record = self.new_id(lane, position, command.fingerprint, command.local);
         self.insert_row(lane, position, &command.id, &trigger);
         self.put_id(hash, &record);
         self.changed(&command.namespace, &command.id);
         let receipt = scheduled_receipt(position, &trigger);
         Ok(Reply::Scheduled { receipt, replayed: false, local: record.tail.local })
+    }
+
+    /// The row of an id whose trigger is created now.
+    pub(super) fn new_id(
+        &self,
+        lane: LaneId,
+        position: Position,
+        fingerprint: u64,
+        local: Option<LocalTime>,
+    ) -> IdRecord {
+        let tail = Tail { local, ..Tail::default() };
+        IdRecord {
+            stage: Stage::Live,
+            lane,
+            position,
+            fingerprint,
+            created: self.now,
+            visible_until: Timestamp::MIN,
+            tail,
+        }
     }
 
     /// The row of a trigger, with the content taken out of its command.

@@ -171,7 +171,12 @@ impl<'s, 'o> Step<'s, 'o> {
 
     /// Puts a trigger where it waits from now on.
     pub(super) fn insert_row(&mut self, lane: LaneId, position: Position, id: &str, trigger: &Trigger) {
-        self.overlay.put(&keys::due(lane, position), encode_trigger(id, trigger));
+        self.insert_encoded(lane, position, encode_trigger(id, trigger));
+    }
+
+    /// As [`insert_row`](Self::insert_row), with the value of the row.
+    pub(super) fn insert_encoded(&mut self, lane: LaneId, position: Position, row: Vec<u8>) {
+        self.overlay.put(&keys::due(lane, position), row);
         self.overlay.add(&keys::live(lane), 1);
         if position.due > self.now && lane.class() != Class::Dead {
             self.overlay.add(&keys::count(keys::minute_of(position.due), lane), 1);

@@ -21,7 +21,7 @@ pub use topic::default_settings;
 pub use topic::{Lane, Topic};
 pub(crate) use topic::{decode_topic_number, encode_topic_number};
 pub use trigger::{Progress, Trigger};
-pub(crate) use trigger::{decode_trigger, encode_history, encode_trigger, trigger_id};
+pub(crate) use trigger::{begin_trigger, decode_trigger, encode_history, encode_trigger, trigger_id};
 
 use crate::store::StoreError;
 

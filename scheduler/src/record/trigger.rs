@@ -87,11 +87,17 @@ pub struct Progress {
 ///
 /// If the id has more than 255 bytes; commands are checked before.
 pub(crate) fn encode_trigger(id: &str, trigger: &Trigger) -> Vec<u8> {
+    let mut value = begin_trigger(id, trigger.encoded_len());
+    trigger.encode_raw(&mut value);
+    value
+}
+
+/// Format and id of [`encode_trigger`], with room for so many bytes more.
+pub(crate) fn begin_trigger(id: &str, more: usize) -> Vec<u8> {
     let length = u8::try_from(id.len()).unwrap_or_else(|_| panic!("id of {} bytes", id.len()));
-    let mut value = Vec::with_capacity(2 + id.len() + trigger.encoded_len());
+    let mut value = Vec::with_capacity(2 + id.len() + more);
     value.extend_from_slice(&[FORMAT, length]);
     value.extend_from_slice(id.as_bytes());
-    trigger.encode_raw(&mut value);
     value
 }
 

@@ -1,0 +1,281 @@
+//! Plain new schedules, applied straight from the bytes of their commands.
+//!
+//! Most commands are such. They cannot be refused, so they need no savepoint, and their row is copied out of the command. Whatever is
+//! not plain, not new or not valid takes the general path in `schedule.rs`. Both write the same rows and give the same reply.
+
+use prost::Message;
+use prost::encoding::{WireType, decode_varint, encoded_len_varint};
+
+use crate::command::{RetryPolicy, When};
+use crate::keys::IdHash;
+use crate::lane::{Class, LaneId, Position};
+use crate::planted::{self, Bug};
+use crate::record::{Trigger, begin_trigger};
+use crate::reply::Reply;
+use crate::standing::scheduled_receipt;
+use crate::upgrade::LEVEL_CORRECTED;
+
+use super::{Step, check};
+
+/// Shard key, payload and labels are the fields 4 to 6 of a command, and 1 to 3 of a row.
+const COMMAND_TO_ROW: u8 = 3 << 3;
+
+/// A valid Schedule without local time or condition, in the bytes that prost writes for it.
+pub(super) struct Plain<'a> {
+    pub hash: IdHash,
+    namespace: &'a str,
+    id: &'a str,
+    topic: &'a str,
+    /// Shard key, payload and labels as they are encoded.
+    content: &'a [u8],
+    class: Class,
+    retry: Option<RetryPolicy>,
+    fingerprint: u64,
+    traceparent: &'a str,
+    when: When,
+}
+
+impl<'a> Plain<'a> {
+    /// Of an encoded [`Command`](crate::command::Command); `None` when it is anything else.
+    pub fn parse(command: &'a [u8]) -> Option<Plain<'a>> {
+        let mut outer = Fields(command);
+        let mut fields = Fields(outer.bytes(1)?);
+        let (namespace, id, topic) = (fields.text(1)?, fields.text(2)?, fields.text(3)?);
+        let before = fields.0;
+        let shard_key = fields.text(4).unwrap_or_default();
+        let payload = fields.bytes(5).unwrap_or_default();
+        let (mut labels, mut last_key) = (0, "");
+        while let Some(label) = fields.bytes(6) {
+            let mut label = Fields(label);
+            let (key, value) = (label.text(1)?, label.text(2).unwrap_or_default());
+            (label.0.is_empty() && key > last_key && check::is_label(key, value)).then_some(())?;
+            (labels, last_key) = (labels + 1, key);
+        }
+        let content = &before[..before.len() - fields.0.len()];
+        let class = Class::first_attempt(fields.number(7).unwrap_or(0).try_into().ok()?)?;
+        let retry = fields.bytes(8).map(RetryPolicy::decode).transpose().ok()?;
+        let fingerprint = fields.fixed(10).unwrap_or(0);
+        let traceparent = fields.text(14).unwrap_or_default();
+        let when = fields.number(20).map(When::At).or_else(|| fields.number(21).map(When::After))?;
+        let is_plain = outer.0.is_empty() && fields.0.is_empty() && !planted::is(Bug::UnstableOrder);
+        let is_valid = check::names(namespace, id, topic).is_ok()
+            && check::sizes(shard_key, payload.len(), labels).is_ok()
+            && check::traceparent(traceparent).is_ok()
+            && retry.is_none_or(|policy| check::retry(&policy, true).is_ok());
+        (is_plain && is_valid).then(|| {
+            let hash = IdHash::of(namespace, id);
+            Plain { hash, namespace, id, topic, content, class, retry, fingerprint, traceparent, when }
+        })
+    }
+
+    /// The value of its row; `rest` has the fields behind the labels.
+    fn row(&self, rest: &Trigger) -> Vec<u8> {
+        let mut row = begin_trigger(self.id, self.content.len() + rest.encoded_len());
+        let mut at = row.len();
+        row.extend_from_slice(self.content);
+        while let Some(mut field) = row.get(at + 1..) {
+            let length = decode_varint(&mut field).expect("it was parsed");
+            row[at] -= COMMAND_TO_ROW;
+            at += 1 + encoded_len_varint(length) + length as usize;
+        }
+        rest.encode_raw(&mut row);
+        row
+    }
+}
+
+impl Step<'_, '_> {
+    /// Creates the trigger. `None`: its id may be taken, its topic is new or its moment too far, and nothing was written.
+    pub(super) fn schedule_plain(&mut self, plain: &Plain<'_>) -> Option<Reply> {
+        if !self.known.ids.is_new(plain.hash) {
+            return None;
+        }
+        let lane = LaneId::new(self.topics.find(plain.namespace, plain.topic)?.id, plain.class);
+        let due = self.resolve(plain.when).ok()?;
+        let position = Position { due: due.due, generation: self.generation() };
+        let rest = Trigger {
+            retry: plain.retry,
+            requested_due_plus_one: due.requested_plus_one,
+            created: self.now.as_millis(),
+            traceparent: if self.level >= LEVEL_CORRECTED { plain.traceparent.to_owned() } else { String::new() },
+            ..Trigger::default()
+        };
+        self.insert_encoded(lane, position, plain.row(&rest));
+        let record = self.new_id(lane, position, plain.fingerprint, None);
+        self.put_id(plain.hash, &record);
+        self.changed(plain.namespace, plain.id);
+        Some(Reply::Scheduled { receipt: scheduled_receipt(position, &rest), replayed: false, local: None })
+    }
+}
+
+/// The rest of a message. Each method takes the next field if it has this number and is written as prost writes it, and else leaves it.
+struct Fields<'a>(&'a [u8]);
+
+impl<'a> Fields<'a> {
+    /// What follows the key.
+    fn behind(&self, number: u8, wire_type: WireType) -> Option<&'a [u8]> {
+        let key = number << 3 | wire_type as u8;
+        if number < 16 { self.0.strip_prefix(&[key]) } else { self.0.strip_prefix(&[key, 1]) }
+    }
+
+    fn number(&mut self, number: u8) -> Option<u64> {
+        let mut rest = self.behind(number, WireType::Varint)?;
+        let value = decode_varint(&mut rest).ok()?;
+        self.0 = rest;
+        Some(value)
+    }
+
+    fn fixed(&mut self, number: u8) -> Option<u64> {
+        let (value, rest) = self.behind(number, WireType::SixtyFourBit)?.split_first_chunk()?;
+        self.0 = rest;
+        Some(u64::from_le_bytes(*value))
+    }
+
+    /// Not empty: prost leaves such a field out, and so must a row.
+    fn bytes(&mut self, number: u8) -> Option<&'a [u8]> {
+        let field = self.behind(number, WireType::LengthDelimited)?;
+        let mut rest = field;
+        let length = decode_varint(&mut rest).ok()?;
+        (length > 0 && field.len() - rest.len() == encoded_len_varint(length)).then_some(())?;
+        let value;
+        (value, self.0) = rest.split_at_checked(usize::try_from(length).ok()?)?;
+        Some(value)
+    }
+
+    fn text(&mut self, number: u8) -> Option<&'a str> {
+        let mut ahead = Fields(self.0);
+        let text = std::str::from_utf8(ahead.bytes(number)?).ok()?;
+        self.0 = ahead.0;
+        Some(text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::command::{Command, Kind, Label, Schedule};
+    use crate::domain::NoDomain;
+    use crate::machine::{Applied, Framed, Halt, Machine};
+    use crate::memory::MemoryStore;
+    use crate::overlay::Overlay;
+    use crate::store::Write;
+
+    const NOW: u64 = 1_800_000_000_000;
+
+    fn encoded(schedule: Schedule) -> Vec<u8> {
+        Command { kind: Some(Kind::Schedule(schedule)) }.encode_to_vec()
+    }
+
+    fn label(key: &str, value: &str) -> Label {
+        Label { key: key.into(), value: value.into() }
+    }
+
+    fn full() -> Schedule {
+        Schedule {
+            namespace: "shop".into(),
+            id: "a".into(),
+            topic: "mail".into(),
+            when: Some(When::After(0)),
+            shard_key: "민지".into(),
+            payload: vec![7; 200].into(),
+            labels: vec![label("a", ""), label("b", "c")],
+            priority: 2,
+            retry: Some(RetryPolicy { max_attempts: 3, ..RetryPolicy::default() }),
+            fingerprint: 9,
+            traceparent: "00-ab".into(),
+            ..Schedule::default()
+        }
+    }
+
+    /// Red when the short path is never taken: the property below would then compare the general path with itself.
+    #[test]
+    fn common_schedules_are_plain() {
+        let Schedule { namespace, id, topic, .. } = full();
+        let least = Schedule { namespace, id, topic, when: Some(When::At(NOW)), ..Schedule::default() };
+        for schedule in [least, full()] {
+            assert!(Plain::parse(&encoded(schedule.clone())).is_some(), "{schedule:?}");
+        }
+    }
+
+    /// Mostly valid, with few ids and topics, and each field on both sides of its bound.
+    fn schedule() -> impl Strategy<Value = Schedule> {
+        let change = (0..24u8, any::<u8>());
+        (0..40u8, vec(change, 0..3)).prop_map(|(id, changes)| {
+            let mut it = Schedule { id: format!("id-{id}"), ..full() };
+            for (which, dice) in changes {
+                let over = usize::from(dice % 2);
+                match which {
+                    0 => it.namespace = ["other", "Other"][over].into(),
+                    1 => it.id = "i".repeat(128 + over),
+                    2 => it.topic = ["push", "no push"][over].into(),
+                    3 => it.shard_key = "k".repeat(128 + over),
+                    4 => it.shard_key.clear(),
+                    5 => it.payload = vec![dice; (64 << 10) + over].into(),
+                    6 => it.payload = vec![dice; dice.into()].into(),
+                    7 => it.labels.clear(),
+                    8 => it.labels.reverse(),
+                    9 => it.labels = (0..16 + over).map(|key| label(&format!("{key:02}"), "v")).collect(),
+                    10 => it.labels = vec![label(&"키".repeat(63 + over), &"v".repeat(255))],
+                    11 => it.labels.push(label(["b", ""][over], "again")),
+                    12 => it.priority = u32::from(dice % 5),
+                    13 => it.retry = [None, Some(RetryPolicy::default())][over],
+                    14 => it.retry = Some(RetryPolicy { max_attempts: dice.into(), ..RetryPolicy::default() }),
+                    15 => it.skip_when_later_ms = 1_000,
+                    16 => it.fingerprint = dice.into(),
+                    17 => it.if_exists = (dice % 3).into(),
+                    18 => it.traceparent = "t".repeat(55 + over),
+                    19 => it.when = [None, Some(When::At(u64::MAX))][over],
+                    20 => it.when = Some(When::At(NOW - 100 + u64::from(dice))),
+                    _ => it.when = Some(When::After(u64::from(dice) * 1_000)),
+                }
+            }
+            it
+        })
+    }
+
+    /// One in sixteen has a byte changed.
+    fn command() -> impl Strategy<Value = Vec<u8>> {
+        (schedule(), 0..16u8, any::<prop::sample::Index>(), any::<u8>()).prop_map(|(schedule, dice, at, byte)| {
+            let mut bytes = encoded(schedule);
+            if dice == 0 {
+                let at = at.index(bytes.len());
+                bytes[at] = byte;
+            }
+            bytes
+        })
+    }
+
+    /// What each entry comes to, up to the first that halts. `prefix` is put before every command.
+    fn applied(entries: &[Vec<Vec<u8>>], level: u32, prefix: &[u8]) -> Vec<Result<(Applied, Vec<Write>), u64>> {
+        let (mut machine, mut store, mut all) = (Machine::new(NoDomain), MemoryStore::default(), Vec::new());
+        for (index, commands) in (1..).zip(entries) {
+            let commands = commands.iter().map(|command| Bytes::from([prefix, command].concat())).collect();
+            let entry = Framed { time: NOW + index, commands, level }.encode_to_vec();
+            let mut overlay = Overlay::new(&store);
+            match machine.apply(index, entry.into(), &mut overlay) {
+                Ok(applied) => {
+                    let writes = overlay.into_writes();
+                    store.write(writes.clone());
+                    all.push(Ok((applied, writes)));
+                }
+                Err(Halt { index, .. }) => {
+                    all.push(Err(index));
+                    break;
+                }
+            }
+        }
+        all
+    }
+
+    proptest! {
+        #[test]
+        fn both_paths_write_the_same_rows_and_give_the_same_replies(entries in vec(vec(command(), 1..8), 1..4), level in 1..=2u32) {
+            // Field 99, which nobody knows: prost passes it over, and nothing is plain behind it.
+            let general = applied(&entries, level, &[0x98, 0x06, 0]);
+            prop_assert_eq!(applied(&entries, level, &[]), general);
+        }
+    }
+}
