@@ -16,12 +16,12 @@ pub fn is_email(text: &str) -> bool {
 }
 
 /// Whether a phone number can be one: `+` and 8 to 15 digits (E.164, ITU-T), of which the first is not 0. Mobile phones of Korea that
-/// begin with 010 have eight digits more, so one that was forgotten or doubled is noticed.
+/// begin with 010 have eight digits more, so one that was forgotten or doubled is noticed. No Korean number has a 0 behind the country.
 pub fn is_phone(text: &str) -> bool {
     let Some(digits) = text.strip_prefix('+') else { return false };
     let fits =
         (8..=15).contains(&digits.len()) && !digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit());
-    fits && digits.strip_prefix("8210").is_none_or(|rest| rest.len() == 8)
+    fits && !digits.starts_with("820") && digits.strip_prefix("8210").is_none_or(|rest| rest.len() == 8)
 }
 
 /// Whether it can be the token of an app: printable ASCII.
@@ -67,9 +67,16 @@ mod tests {
         for good in ["+821012345678", "+8223123456", "+82111234567", "+12125550100"] {
             assert!(is_phone(good), "{good}");
         }
-        for bad in
-            ["", "010-1234-5678", "+82101234567", "+8210123456789", "+0123456789", "+1234567", "+1234567890123456"]
-        {
+        for bad in [
+            "",
+            "010-1234-5678",
+            "+82101234567",
+            "+8210123456789",
+            "+0123456789",
+            "+1234567",
+            "+82000000",
+            "+1234567890123456",
+        ] {
             assert!(!is_phone(bad), "{bad}");
         }
         assert!(is_push_token("dQw4:APA91b-_x") && !is_push_token("a b") && !is_push_token(""));
