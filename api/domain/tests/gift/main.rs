@@ -4,6 +4,7 @@
 
 mod at_once;
 mod audit;
+mod cost;
 mod delivered;
 mod docs;
 mod golden;

@@ -1,0 +1,70 @@
+//! What a gift writes from its reservation until its sender is told that it was sent. Every row is paid for on every replica.
+
+use std::collections::BTreeMap;
+
+use domain::payment::Outcome;
+use domain::triggers::Purpose;
+use domain::{Domains, keys};
+use scheduler::keys::{FIRED, HISTORY, META};
+use scheduler::machine::Machine;
+use scheduler::memory::MemoryStore;
+use scheduler::overlay::Overlay;
+use scheduler::store::Write;
+
+use crate::world::{PRICE, SHOP, World, taken, told};
+
+fn live(world: &mut World, id: &str) {
+    let tell = |world: &mut World| {
+        let work = world.notify();
+        world.done(&work, Some(told(&work, domain::notification::Channel::Push.into(), true)));
+    };
+    let send_at = world.reserved(id);
+    world.provider(Purpose::Pay, Outcome::Captured, PRICE);
+    tell(world);
+    world.pass_to(send_at);
+    let work = world.work(Purpose::Send);
+    let turn = world.begin(id, work.round());
+    world.done(&work, Some(taken(id, work.round(), turn.channel)));
+    tell(world);
+}
+
+/// Rows and bytes by table, of the entries from `first` on. What an entry writes once, whatever its commands, is left out, and so are counters.
+fn written(world: &World, first: u64) -> BTreeMap<u8, (usize, usize)> {
+    let (mut machine, mut store, mut tables) = (Machine::new(Domains), MemoryStore::default(), BTreeMap::new());
+    for (index, entry) in (1..).zip(&world.log) {
+        let mut overlay = Overlay::new(&store);
+        let applied = machine.apply(index, entry.clone(), &mut overlay).expect("applied before");
+        let writes = overlay.into_writes();
+        for write in writes.iter().filter(|_| index >= first && !applied.replies.is_empty()) {
+            let (key, bytes) = match write {
+                Write::Put { key, value } => (key, key.len() + value.len()),
+                Write::Delete { key } => (key, key.len()),
+                Write::Add { .. } | Write::DeleteRange { .. } => continue,
+            };
+            let (rows, sum) = tables.entry(key[0]).or_insert((0, 0));
+            (*rows, *sum) = (*rows + 1, *sum + bytes);
+        }
+        store.write(writes);
+    }
+    tables.retain(|table, _| ![META, FIRED].contains(table));
+    tables
+}
+
+/// Rows and bytes in all, of the gift's own row, and of history (docs/adr/0031). Whoever raises one makes every midnight longer.
+#[test]
+fn a_gift_keeps_to_its_budget_of_rows_and_bytes() {
+    let mut world = World::default();
+    // The first one creates the topics.
+    live(&mut world, "gift-1");
+    let first = world.machine.applied() + 1;
+    live(&mut world, "gift-2");
+    let tables = written(&world, first);
+    let all = tables.values().fold((0, 0), |sum, table| (sum.0 + table.0, sum.1 + table.1));
+    let gift = tables[&keys::gift(SHOP, "gift-2")[0]];
+    let budget = [(44, 5_272), (4, 1_998), (4, 227)];
+    let found = [all, gift, tables[&HISTORY]];
+    assert!(
+        found.iter().zip(budget).all(|(found, most)| found.0 <= most.0 && found.1 <= most.1),
+        "{found:?}: {tables:?}"
+    );
+}
