@@ -2,6 +2,7 @@
 
 use futures::FutureExt;
 use proto::v1;
+use scheduler::upgrade::LEVEL_CORRECTED;
 use tokio::sync::mpsc::{self, OwnedPermit};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -85,7 +86,7 @@ impl Services {
         Box::pin(ReceiverStream::new(stream))
     }
 
-    /// Adds a plain item to `bulk`, and makes a call of its own for any other.
+    /// Adds an item to `bulk`. One that is for another leader, or has to be sealed or counted, gets a call of its own.
     fn schedule_item(
         &self,
         item: Option<v1::ScheduleRequest>,
@@ -101,7 +102,8 @@ impl Services {
             return slot.send(Err(error));
         }
         let (namespace, partition) = self.place_of(&message);
-        if partition.leads() && Intake::is_needless(partition, namespace) && !has_condition(&message) {
+        let needs_upgrade = has_condition(&message) && partition.writes_at() < LEVEL_CORRECTED;
+        if partition.leads() && Intake::is_needless(partition, namespace) && !needs_upgrade {
             return match convert::schedule(message, self.node.zones(), "") {
                 Ok(scheduled) => bulk.add(partition, scheduled, slot),
                 Err(error) => slot.send_of_item(Err(error)),
