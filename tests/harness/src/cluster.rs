@@ -297,7 +297,7 @@ impl Drop for Cluster {
         }
         // All at once, then each waited for by its own drop.
         for id in self.ids() {
-            drop(self.signal(id, libc::SIGKILL));
+            drop(self.signal(id, if crate::process::is_profiled() { libc::SIGTERM } else { libc::SIGKILL }));
         }
         for node in &mut self.nodes {
             node.process = None;

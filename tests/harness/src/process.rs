@@ -152,8 +152,16 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
+        if self.exited.is_none() && is_profiled() {
+            drop(self.terminate(Duration::from_secs(30)));
+        }
         drop(self.kill());
     }
+}
+
+/// Whether the programs were built for a profile, or for coverage. Those write their counters only when they exit, so they are not killed.
+pub(crate) fn is_profiled() -> bool {
+    std::env::var_os("LLVM_PROFILE_FILE").is_some()
 }
 
 /// Names of the processes that were started here and are not known to have ended, in the order of their ids.

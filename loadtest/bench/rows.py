@@ -1,0 +1,157 @@
+"""What is measured, and the floors."""
+
+from dataclasses import dataclass
+from typing import Any
+
+Report = dict[str, Any]
+# By the name of the row: one report for each round.
+Reports = dict[str, list[Report]]
+
+BURST_COUNT = 100_000
+
+
+@dataclass(frozen=True)
+class Row:
+    """One call of bosingak-loadtest."""
+
+    name: str
+    work: str
+    command: str
+    # A format string over the report, for rows that run once.
+    shown: str = ""
+    has_baseline: bool = False
+
+    @property
+    def baseline(self) -> str:
+        return f"{self.name}-baseline"
+
+
+@dataclass(frozen=True)
+class Figure:
+    """A number of a row's reports. Seconds are better when they are fewer."""
+
+    work: str
+    row: Row
+    field: str = "throughput_per_s"
+
+    @property
+    def is_time(self) -> bool:
+        return self.field == "drain_s"
+
+
+@dataclass(frozen=True)
+class Floor:
+    """How many times as fast a figure is to be as another, or as the baseline."""
+
+    figure: Figure
+    other: Figure | None
+    least: float
+
+
+BURST_COMMAND = f"burst --count {BURST_COUNT} --executors 4 --lead 7"
+
+ECHO = Row("echo", "an empty call", "echo --seconds 8")
+ETCD = Row("etcd", "etcd", "etcd --seconds 8")
+SINGLE = Row("schedule", "single calls", "schedule --seconds 8", has_baseline=True)
+STREAM = Row("schedule-stream", "a stream", "schedule-stream --seconds 8", has_baseline=True)
+BATCH = Row("schedule-batch", "batches of 100", "schedule-batch --seconds 8", has_baseline=True)
+BURST = Row("burst", "a burst of 100,000", BURST_COMMAND, has_baseline=True)
+BURST_ALONE = Row("burst-one-node", "the burst on one node", f"{BURST_COMMAND} --spawn 1")
+POSTGRES = Row("postgres", "the burst in PostgreSQL", "SKIP LOCKED")
+GIFTS = Row("gift-midnight", "gifts", "gift-midnight --count 20000", has_baseline=True)
+
+COMPARED = (ECHO, ETCD, SINGLE, STREAM, BATCH, BURST, BURST_ALONE, POSTGRES, GIFTS)
+
+FIGURES = {row.name: Figure(row.work, row) for row in (SINGLE, STREAM, BATCH)} | {
+    "burst": Figure(BURST.work, BURST, "drain_s"),
+    "burst-one-node": Figure(BURST_ALONE.work, BURST_ALONE, "drain_s"),
+    "reserved": Figure("gifts reserved", GIFTS),
+    "sent": Figure("gifts sent", GIFTS, "gifts_sent_per_s"),
+    "echo": Figure(ECHO.work, ECHO),
+    "etcd": Figure("etcd's puts", ETCD),
+    "etcd-batch": Figure("etcd's batches", ETCD, "batch_items_per_s"),
+    "postgres": Figure(POSTGRES.work, POSTGRES, "drain_s"),
+}
+
+FLOORS = tuple(
+    Floor(FIGURES[figure], FIGURES[other] if other else None, least)
+    for figure, other, least in (
+        ("schedule", "etcd", 1.6),
+        ("schedule", "echo", 0.4),
+        ("schedule-stream", "echo", 1.4),
+        ("schedule-batch", "etcd-batch", 2.1),
+        ("burst", "postgres", 1.0),
+        ("burst-one-node", "postgres", 1.0),
+        ("sent", None, 1.4),
+    )
+)
+
+RATE = "{throughput_per_s:,.0f}/s"
+LATENCY = "p50 {latency_ms[p50]:.1f} ms, p99 {latency_ms[p99]:.1f} ms"
+SALE = "--partitions 1 --compare --seconds 4"
+
+ONCE = (
+    Row("one-caller", "single calls, one at a time", "schedule --seconds 4 --concurrency 1", LATENCY),
+    Row("tls", "single calls over TLS", "schedule --seconds 8 --tls", RATE),
+    Row(
+        "minute",
+        "batches for a minute",
+        "schedule-batch --seconds 60",
+        RATE + ", {peak_10s_per_s:,.0f}/s in the best 10 s; {bytes_written_per_trigger:,.0f} bytes written for each",
+    ),
+    Row(
+        "lateness",
+        "lateness at 50 triggers a second",
+        "lateness --seconds 15",
+        "p50 {lateness_ms[p50]:.1f} ms, p99 {lateness_ms[p99]:.1f} ms",
+    ),
+    Row(
+        "failover",
+        "from `kill -9` in a burst to the next completion",
+        "failover --kills 5",
+        "p50 {failover_ms[p50]:,.0f} ms, at most {failover_ms[max]:,.0f} ms",
+    ),
+    Row(
+        "growth",
+        "a million pending against none",
+        "growth --seconds 6",
+        "schedules {schedule_ratio:.2f}, burst {burst_ratio:.2f} as fast; restart in {restart_s:.1f} s",
+    ),
+    Row(
+        "series",
+        "100,000 daily series with one moment",
+        "series --count 100000 --lead 25",
+        "{puts_per_s:,.0f} puts/s; all work done after {drain_s:.1f} s",
+    ),
+    Row(
+        "valentine",
+        "midnight of 14 February: gifts are sent while 289 a second are reserved",
+        "valentine --factor 50 --seconds 10",
+        "{gifts_sent_per_s:,.0f} sent/s; all 7.5 million would take {whole_midnight_would_take_s:,.0f} s",
+    ),
+    Row("flash-sale", "10,000 orders for 400 coupons", "flash-sale", "all answered in {seconds:.2f} s"),
+    Row(
+        "coupon-rush",
+        "a million requests for 100,000 coupons",
+        f"coupon-rush {SALE}",
+        "orders {orders_to_schedule:.2f} of `schedule`, refusals {refusals_to_echo:.2f} of `echo`",
+    ),
+    Row(
+        "ticket-opening",
+        "a million users line up for 100,000 seats",
+        "ticket-opening --partitions 1",
+        "all answered in {seconds_until_all_are_answered:.0f} s",
+    ),
+    Row(
+        "seat-churn",
+        "200,000 orders of seats, 95 % unpaid",
+        f"seat-churn {SALE}",
+        "orders {orders_to_schedule:.2f} of `schedule`",
+    ),
+    Row(
+        "sale-failover",
+        "from `kill -9` in a sale to the next order",
+        "sale-failover --kills 5 --seconds 3",
+        "p50 {first_order_after_a_kill_ms[p50]:,.0f} ms, at most {first_order_after_a_kill_ms[max]:,.0f} ms",
+    ),
+)
