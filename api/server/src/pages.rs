@@ -5,7 +5,7 @@ use scheduler::store::{Read, StoreError};
 
 use crate::answers::Room;
 use crate::error::Error;
-use crate::services::Services;
+use crate::services::{Call, Services};
 use crate::validate::Violations;
 
 /// Rows that one page passes over.
@@ -47,11 +47,12 @@ impl Services {
     /// caught up with their leaders. `read` is asked for at most so many items behind a place of the list, each with its own place.
     pub(crate) async fn page<T: Message>(
         &self,
+        call: Call,
         size: u32,
         token: &str,
         read: impl Fn(&dyn Read, &str, usize) -> Result<Vec<(String, T)>, StoreError>,
     ) -> Result<(Vec<T>, String), Error> {
-        self.filtered_page(None, size, token, |rows, after, most| {
+        self.filtered_page(None, call, size, token, |rows, after, most| {
             Ok(read(rows, after, most)?.into_iter().map(|(place, item)| (place, Some(item))).collect())
         })
         .await
@@ -62,6 +63,7 @@ impl Services {
     pub(crate) async fn filtered_page<T: Message>(
         &self,
         only: Option<u32>,
+        call: Call,
         size: u32,
         token: &str,
         read: impl Fn(&dyn Read, &str, usize) -> Result<Vec<(String, Option<T>)>, StoreError>,
@@ -75,7 +77,7 @@ impl Services {
                 self.node.partition(number)?.barrier().await?;
                 at.partition = number;
             }
-            None => crate::read_index::catch_up(&self.node).await,
+            None => crate::read_index::catch_up(&self.node, call).await,
         }
         let (mut items, mut skipped) = (Vec::new(), 0);
         while let Some(partition) = self.node.partitions().get(at.partition as usize) {

@@ -12,6 +12,7 @@ use futures::future::join_all;
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::peers::ASK_APPLIED;
+use crate::services::Call;
 
 /// How long a read waits for leaders and replicas together.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -19,7 +20,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 /// Waits until this node's replicas have every change that was acknowledged before the call.
 ///
 /// A partition whose leader does not answer in time, or runs the first release, is read as it is here. So lists work without a majority.
-pub(crate) async fn catch_up(node: &Node) {
+pub(crate) async fn catch_up(node: &Node, call: Call) {
     let leaders = node
         .partitions()
         .iter()
@@ -28,7 +29,8 @@ pub(crate) async fn catch_up(node: &Node) {
     let followed = join_all(others.into_iter().map(|leader| catch_up_with(node, leader)));
     // A new leader may not have applied the end of the last term yet.
     let led = join_all(node.partitions().iter().map(Partition::catch_up));
-    let _ = tokio::time::timeout(WAIT_MAX, async { tokio::join!(followed, led) }).await;
+    // A caller with a short deadline still gets its answer.
+    let _ = tokio::time::timeout(WAIT_MAX.min(call.left() / 2), async { tokio::join!(followed, led) }).await;
 }
 
 async fn catch_up_with(node: &Node, leader: u64) {

@@ -290,7 +290,7 @@ pub fn http_status(code: Code) -> u16 {
         Code::InvalidArgument => 400,
         Code::Unauthenticated => 401,
         Code::PermissionDenied => 403,
-        // What HTTP calls not implemented is about verbs no resource has; here it is a path that is none.
+        // gRPC says Unimplemented for an unknown path. In HTTP that is 404; 501 is for unknown verbs.
         Code::NotFound | Code::Unimplemented => 404,
         Code::AlreadyExists | Code::Aborted | Code::FailedPrecondition => 409,
         // Only a cursor has a range: where it points is gone.

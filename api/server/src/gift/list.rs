@@ -32,7 +32,7 @@ impl Anywhere<v1::SearchGiftsRequest> for Services {
         &self,
         namespace: &str,
         message: v1::SearchGiftsRequest,
-        _: Call,
+        call: Call,
     ) -> Result<v1::SearchGiftsResponse, Error> {
         let mut v = Violations::new();
         let (sender, shop) = (&message.sender_id, v.name("shop", &message.shop, 0..=64));
@@ -46,7 +46,7 @@ impl Anywhere<v1::SearchGiftsRequest> for Services {
         let matches =
             |gift: &Gift| period.contains(&gift.send_at) && (shop.is_empty() || input::text::line(&gift.shop) == shop);
         let (gifts, next_page_token) = self
-            .filtered_page(None, message.page_size, &message.page_token, |rows, after, most| {
+            .filtered_page(None, call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = match sender.as_str() {
                     "" => gift::list(rows, namespace, after, most)?,
                     sender => gift::list_of_sender(rows, namespace, sender, after.parse().unwrap_or_default(), most)?,

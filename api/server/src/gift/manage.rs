@@ -108,10 +108,10 @@ impl Anywhere<v1::ListAttentionRequest> for Services {
         &self,
         namespace: &str,
         message: v1::ListAttentionRequest,
-        _: Call,
+        call: Call,
     ) -> Result<v1::ListAttentionResponse, Error> {
         let (gifts, next_page_token) = self
-            .page(message.page_size, &message.page_token, |rows, after, most| {
+            .page(call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = gift::list_attention(rows, namespace, after, most)?.into_iter();
                 Ok(found.map(|gift| (gift.id.clone(), convert::shown(gift))).collect())
             })

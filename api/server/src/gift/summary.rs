@@ -36,7 +36,7 @@ impl Anywhere<v1::SummarizeGiftsRequest> for Services {
         let to = message.send_to.map_or(u64::MAX, |at| moment_of(&mut v, "send_to", &at).as_millis());
         let mut at = Page::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
         v.finish(())?;
-        crate::read_index::catch_up(&self.node).await;
+        crate::read_index::catch_up(&self.node, call).await;
         let (mut summary, now, reserve) = (v1::SummarizeGiftsResponse::default(), self.node.present(), call.left() / 2);
         while let Some(partition) = self.node.partitions().get(at.partition as usize) {
             if call.left() < reserve {

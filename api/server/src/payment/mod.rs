@@ -35,12 +35,12 @@ impl Anywhere<v1::ReconcileRequest> for Services {
         &self,
         namespace: &str,
         message: v1::ReconcileRequest,
-        _: Call,
+        call: Call,
     ) -> Result<v1::ReconcileResponse, Error> {
         let mut v = Violations::new();
         let asked = message.as_of.map(|as_of| moment_of(&mut v, "as_of", &as_of));
         v.finish(())?;
-        crate::read_index::catch_up(&self.node).await;
+        crate::read_index::catch_up(&self.node, call).await;
         let mut reached = Timestamp::MAX;
         for partition in self.node.partitions() {
             reached = reached.min(partition.feed().watermark());

@@ -49,10 +49,10 @@ impl Anywhere<v1::ListProductsRequest> for Services {
         &self,
         namespace: &str,
         message: v1::ListProductsRequest,
-        _: Call,
+        call: Call,
     ) -> Result<v1::ListProductsResponse, Error> {
         let (products, next_page_token) = self
-            .page(message.page_size, &message.page_token, |rows, after, most| {
+            .page(call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = product::list(rows, namespace, after, most)?.into_iter();
                 Ok(found.map(|product| (product.id.clone(), shown(product))).collect())
             })

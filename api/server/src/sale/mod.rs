@@ -97,11 +97,11 @@ impl Anywhere<v1::ListSalesRequest> for Services {
         &self,
         namespace: &str,
         message: v1::ListSalesRequest,
-        _: Call,
+        call: Call,
     ) -> Result<v1::ListSalesResponse, Error> {
         let now = self.node.present();
         let (sales, next_page_token) = self
-            .page(message.page_size, &message.page_token, |rows, after, most| {
+            .page(call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = sale::list(rows, namespace, after, most)?.into_iter();
                 Ok(found.map(|sale| (sale.id.clone(), settings::without_items(sale, now))).collect())
             })

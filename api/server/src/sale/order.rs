@@ -99,7 +99,7 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
             let now = self.node.present();
             let (orders, next_page_token) = self
-                .page(message.page_size, &message.page_token, |rows, after, most| {
+                .page(call, message.page_size, &message.page_token, |rows, after, most| {
                     let found = sale::attention(rows, namespace, after, most)?.into_iter();
                     Ok(found.map(|order| (order.subject(), convert::order_without_codes(order, now))).collect())
                 })
@@ -121,7 +121,7 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
         }
         let (now, only) = (self.node.present(), of_sale.map(|partition| partition.number()));
         let (orders, next_page_token) = self
-            .filtered_page(only, message.page_size, &message.page_token, |rows, after, most| {
+            .filtered_page(only, call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = match user_id.as_str() {
                     "" => sale::orders(rows, namespace, sale_id, after, most)?,
                     user => sale::of_user(rows, namespace, user, after.parse().unwrap_or_default(), most)?,

@@ -46,11 +46,11 @@ impl Anywhere<v1::ListSeriesRequest> for Services {
         &self,
         namespace: &str,
         message: v1::ListSeriesRequest,
-        _: Call,
+        call: Call,
     ) -> Result<v1::ListSeriesResponse, Error> {
         let now = self.node.present().as_millis();
         let (series, next_page_token) = self
-            .page(message.page_size, &message.page_token, |rows, after, most| {
+            .page(call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = series::list(rows, namespace, after, most)?.into_iter();
                 Ok(found
                     .map(|series| (series.id.clone(), convert::shown(series, &self.node, namespace, now)))

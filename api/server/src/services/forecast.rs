@@ -16,7 +16,7 @@ use leader::dues::NextEntry;
 const MINUTE_MS: u64 = 60_000;
 
 impl Anywhere<v1::ForecastRequest> for Services {
-    async fn anywhere(&self, _: &str, message: v1::ForecastRequest, _: Call) -> Result<v1::ForecastResponse, Error> {
+    async fn anywhere(&self, _: &str, message: v1::ForecastRequest, call: Call) -> Result<v1::ForecastResponse, Error> {
         let mut v = Violations::new();
         if !message.topic.is_empty() {
             v.topic("topic", &message.topic);
@@ -26,7 +26,7 @@ impl Anywhere<v1::ForecastRequest> for Services {
         let step = step.unwrap_or(Delay::from_millis(MINUTE_MS));
         let span = message.span.map(|span| convert::delay_of(&mut v, "span", &span, any));
         let span = span.unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(60)));
-        crate::read_index::catch_up(&self.node).await;
+        crate::read_index::catch_up(&self.node, call).await;
         // From the present, or from the oldest trigger whose time has come and that has not fired yet. The watermark
         // of a partition in which nothing happens stays where it was, so it says little.
         let partitions = self.node.partitions().iter();

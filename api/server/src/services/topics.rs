@@ -25,7 +25,7 @@ const TARGET_MS_MAX: u64 = 86_400_000;
 impl Lead<v1::GetTopicRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::GetTopicRequest) -> Result<v1::GetTopicResponse, Error> {
         check(at.namespace, &message.name)?;
-        crate::read_index::catch_up(&self.node).await;
+        crate::read_index::catch_up(&self.node, at.call).await;
         Ok(v1::GetTopicResponse { topic: Some(self.topic(at.namespace, &message.name).await?) })
     }
 }
@@ -38,7 +38,7 @@ impl Lead<v1::ListTopicsRequest> for Services {
                 found.insert(topic.name.clone(), Some(topic));
             }
         }
-        crate::read_index::catch_up(&self.node).await;
+        crate::read_index::catch_up(&self.node, at.call).await;
         for partition in self.node.partitions() {
             for topic in partition.feed().topics().iter().filter(|topic| topic.namespace == at.namespace) {
                 found.entry(topic.name.clone()).or_insert(None);

@@ -53,10 +53,10 @@ impl Anywhere<v1::ListShopsRequest> for Services {
         &self,
         namespace: &str,
         message: v1::ListShopsRequest,
-        _: Call,
+        call: Call,
     ) -> Result<v1::ListShopsResponse, Error> {
         let (shops, next_page_token) = self
-            .page(message.page_size, &message.page_token, |rows, after, most| {
+            .page(call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = shop::list(rows, namespace, after, most)?.into_iter();
                 Ok(found.map(|shop| (shop.id.clone(), convert::shop(shop))).collect())
             })
