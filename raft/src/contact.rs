@@ -4,7 +4,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use crate::progress::lock;
-use crate::timing::Timing;
+use raft_tuning::timing::Timing;
 
 /// The longest pause of a leader is remembered for this long, and up to as long again.
 const REMEMBERED: Duration = Duration::from_secs(10);

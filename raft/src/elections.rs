@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::host::NodeInner;
-use crate::timing::Timing;
+use raft_tuning::timing::Timing;
 
 /// Looks after the replicas of a node at every beat, until it stops.
 pub(crate) async fn tend(node: Arc<NodeInner>) {

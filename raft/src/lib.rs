@@ -60,7 +60,6 @@ mod status;
 pub mod store;
 mod supervisor;
 mod threads;
-mod timing;
 pub mod types;
 pub mod verify;
 mod wire;

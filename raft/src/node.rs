@@ -21,9 +21,9 @@ use crate::net::transport::{Plain, Transport};
 use crate::replica::PARTITIONS_MAX;
 use crate::status::GroupStatus;
 use crate::store::StoreConfig;
-pub use crate::timing::Timing;
 use crate::types::Member;
 use crate::wire::order::Order;
+pub use raft_tuning::timing::Timing;
 
 /// Everything a node needs to know to start.
 #[derive(Clone, Debug)]
@@ -94,36 +94,34 @@ impl Config {
         }
         self.store.check()?;
         self.checkpoints.check()?;
-        self.timing.check()
+        check_timing(&self.timing)
     }
 }
 
-impl Timing {
-    fn check(&self) -> Result<(), Error> {
-        let refuse = |field, reason| Err(Error::Config { field, reason });
-        let (least, most) = (Duration::from_millis(10), Duration::from_secs(10));
-        if !(least..=most).contains(&self.heartbeat) {
-            let reason = format!("{:?} is not between {least:?} and {most:?}", self.heartbeat);
-            return refuse("timing.heartbeat", reason);
-        }
-        let least_election = self.lease() + self.heartbeat * 5 / 2;
-        if self.election_min < least_election {
-            let reason = format!(
-                "{:?} is below half of timing.election_max and two and a half heartbeats, {least_election:?}",
-                self.election_min
-            );
-            return refuse("timing.election_min", reason);
-        }
-        let most = Duration::from_secs(60);
-        if self.election_max <= self.election_min || self.election_max > most {
-            let reason = format!(
-                "{:?} is not between timing.election_min, {:?}, and {most:?}",
-                self.election_max, self.election_min
-            );
-            return refuse("timing.election_max", reason);
-        }
-        Ok(())
+fn check_timing(timing: &Timing) -> Result<(), Error> {
+    let refuse = |field, reason| Err(Error::Config { field, reason });
+    let (least, most) = (Duration::from_millis(10), Duration::from_secs(10));
+    if !(least..=most).contains(&timing.heartbeat) {
+        let reason = format!("{:?} is not between {least:?} and {most:?}", timing.heartbeat);
+        return refuse("timing.heartbeat", reason);
     }
+    let least_election = timing.lease() + timing.heartbeat * 5 / 2;
+    if timing.election_min < least_election {
+        let reason = format!(
+            "{:?} is below half of timing.election_max and two and a half heartbeats, {least_election:?}",
+            timing.election_min
+        );
+        return refuse("timing.election_min", reason);
+    }
+    let most = Duration::from_secs(60);
+    if timing.election_max <= timing.election_min || timing.election_max > most {
+        let reason = format!(
+            "{:?} is not between timing.election_min, {:?}, and {most:?}",
+            timing.election_max, timing.election_min
+        );
+        return refuse("timing.election_max", reason);
+    }
+    Ok(())
 }
 
 /// When groups write checkpoints, and how much log may wait for one.

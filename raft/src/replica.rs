@@ -24,8 +24,8 @@ use crate::progress::{Progress, lock};
 use crate::rhythm::Rhythm;
 use crate::skipped::Skipped;
 use crate::store::{Current, Place, Shared, Store, sync_dir};
-use crate::timing::Timing;
 use crate::types::{LogId, TypeConfig, Vote};
+use raft_tuning::timing::Timing;
 
 /// How often it is said that an apply does not end, and how long a node that stops waits for it.
 pub(crate) const APPLY_PATIENCE: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 30_000 });

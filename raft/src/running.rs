@@ -29,7 +29,7 @@ use crate::store::Shared;
 use crate::threads::Threads;
 use crate::types::Member;
 use crate::wire::order::Order;
-use crate::{addresses, balance, elections, founding, orders, purge, timing};
+use crate::{addresses, balance, elections, founding, orders, purge};
 
 /// How long a shutdown waits for whoever still reads rows.
 const READERS_END: Duration = Duration::from_secs(5);
@@ -45,8 +45,9 @@ impl NodeInner {
             config.check()?;
             let threads = Threads::start().map_err(|e| Error::io("start the threads of the node", e))?;
             let rhythm = Rhythm::new(config.timing.heartbeat, config.member.node);
-            let raft_config = timing::raft_config(&config.cluster, &config.timing, rhythm.heartbeat_interval())
-                .map_err(|e| Error::Config { field: "timing", reason: e.to_string() })?;
+            let raft_config =
+                raft_tuning::timing::raft_config(&config.cluster, &config.timing, rhythm.heartbeat_interval())
+                    .map_err(|e| Error::Config { field: "timing", reason: e.to_string() })?;
             // It would fall silent as soon as its majority is slow, and lose its place for being busy: `elections` sees to that.
             let raft_config = Arc::new(openraft::Config { quorum_loss_probe_interval: None, ..raft_config });
             let opening = {

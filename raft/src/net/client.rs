@@ -15,7 +15,6 @@ use openraft::raft::{
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
-use super::commits::told_together;
 use super::link::{Conversation, Link, Links, Unreachable, Witness};
 use super::{APPEND_DEADLINE, Host, Lane};
 use crate::acks::Acks;
@@ -24,6 +23,7 @@ use crate::lease::Moment;
 use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
 use crate::wire::{EndSession, Frame, appended};
+use raft_tuning::commits::told_together;
 
 type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>;
 

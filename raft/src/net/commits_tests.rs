@@ -1,4 +1,4 @@
-//! When followers hear of commits. Apart from what is tested, which the simulation includes.
+//! When followers hear of commits.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
-use super::commits::{TOLD_EVERY, told_together};
 use crate::types::{Entry, TypeConfig, Vote, log_id};
+use raft_tuning::commits::{TOLD_EVERY, told_together};
 
 type Append = AppendEntriesRequest<TypeConfig>;
 

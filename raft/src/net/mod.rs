@@ -1,7 +1,6 @@
 //! Between nodes: three lanes, each a connection of its own, shared by all groups.
 
 pub(crate) mod client;
-mod commits;
 #[cfg(test)]
 mod commits_tests;
 pub(crate) mod incoming;

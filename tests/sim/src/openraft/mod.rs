@@ -1,6 +1,6 @@
 //! The agreed log with the real library that agrees: openraft's cores, one per node, in the world's time.
 //!
-//! Real: openraft, with the product's configuration and its way to tell of commits (the very files). Simulated: its runtime ([`runtime`]), disks ([`disk`]),
+//! Real: openraft, with the product's configuration and its way to tell of commits (`raft_tuning`). Simulated: its runtime ([`runtime`]), disks ([`disk`]),
 //! links ([`lines`]). Written again, small, after the product: what is between openraft and these ([`log`], [`machine`],
 //! [`network`], [`server`]), and what starts and follows a core ([`replica`]) and cuts logs ([`keep`]).
 //!
@@ -8,8 +8,6 @@
 //! way ([`laws`]). Some of what breaks is made for this alone ([`trouble`]).
 
 pub mod cluster;
-#[path = "../../../../raft/src/net/commits.rs"]
-mod commits;
 pub mod disk;
 pub mod frame;
 pub mod keep;
@@ -25,7 +23,5 @@ pub mod replica;
 pub mod runtime;
 pub mod server;
 pub mod setting;
-#[path = "../../../../raft/src/timing.rs"]
-pub mod timing;
 pub mod trouble;
 pub mod types;

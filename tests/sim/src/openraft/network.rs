@@ -14,12 +14,12 @@ use openraft::raft::{
 use openraft::{EmptyNode, OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
 
-use super::commits::told_together;
 use super::frame::{Body, Frame, Lane};
 use super::machine::{Snapshot, SnapshotData};
 use super::port::{Ask, Met, Port};
 use super::runtime::{Instant, Runtime};
 use super::types::{TypeConfig, Vote, node_of};
+use raft_tuning::commits::told_together;
 
 /// Appends of one session that may be under way.
 const PIPELINE: usize = 32;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use openraft::Config;
 use scheduler::planted::{self, Bug};
 
-use super::timing::{Timing, raft_config};
 use crate::events::{MS, Micros};
 use crate::rng::Rng;
+use raft_tuning::timing::{Timing, raft_config};
 
 /// The setting of one run.
 #[derive(Clone, Debug)]

@@ -1,6 +1,4 @@
 //! The time-outs of the protocol, and how openraft is configured with them.
-//!
-//! The simulation in `tests/sim` includes this very file: it may depend on openraft and on nothing of this crate.
 
 use std::time::Duration;
 
@@ -34,19 +32,23 @@ impl Timing {
     ///
     /// Half of the longest silence, because openraft adds an election time-out, drawn anew each time, to a lease that is as
     /// long as the longest of these.
-    pub(crate) fn lease(&self) -> Duration {
+    pub fn lease(&self) -> Duration {
         self.election_max / 2
     }
 
     /// How long after a majority acknowledged it a leader may trust that nobody else leads. Less than the followers'
     /// [`lease`](Self::lease), so that their clocks may run half as fast again as the leader's.
-    pub(crate) fn trust(&self) -> Duration {
+    pub fn trust(&self) -> Duration {
         self.lease() * 2 / 3
     }
 }
 
 /// openraft's configuration. `heartbeat_interval` is what it is told to keep between two heartbeats.
-pub(crate) fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration) -> Result<Config, ConfigError> {
+///
+/// # Errors
+///
+/// openraft refuses these time-outs.
+pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration) -> Result<Config, ConfigError> {
     let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: cluster.to_owned(),

@@ -4,8 +4,6 @@
 //! follower to apply; so that is a second round trip per entry, and an apply by itself for each, whose rows lie far apart in memory.
 //! Here what is committed travels with the appends that come anyway, at most once in [`TOLD_EVERY`], and by itself only when no entries
 //! follow.
-//!
-//! The simulation in `tests/sim` includes this very file: it may depend on openraft and on nothing of this crate.
 
 use std::time::Duration;
 
@@ -19,7 +17,7 @@ use openraft_rt::{Instant as _, Select2};
 
 /// How far a follower may be behind in knowing what is committed, unless the network makes it later. A new leader has this much to apply
 /// before it serves, which takes it less.
-pub(super) const TOLD_EVERY: Duration = Duration::from_millis(20);
+pub const TOLD_EVERY: Duration = Duration::from_millis(20);
 
 struct Teller<C: RaftTypeConfig, S> {
     appends: S,
@@ -31,7 +29,7 @@ struct Teller<C: RaftTypeConfig, S> {
 /// append is one to them too. What an append says is committed may be what the one before said.
 ///
 /// The first append is passed on as it is: whoever asks how far a follower is wants to know.
-pub(super) fn told_together<C, S>(appends: S) -> BoxStream<'static, AppendEntriesRequest<C>>
+pub fn told_together<C, S>(appends: S) -> BoxStream<'static, AppendEntriesRequest<C>>
 where
     C: RaftTypeConfig,
     S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
