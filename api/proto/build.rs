@@ -34,6 +34,7 @@ fn main() -> Anything<()> {
     tonic_prost_build::configure()
         // Of declared calls the server answers the bytes: what implements a service has only its other ones.
         .generate_default_stubs(true)
+        .codec_path("crate::Codec")
         .bytes(".bosingak")
         .btree_map(".bosingak")
         .extern_path(".google.rpc.Status", "::tonic_types::Status")

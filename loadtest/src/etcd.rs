@@ -7,7 +7,6 @@ use bytes::Bytes;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
-use tonic_prost::ProstCodec;
 
 /// Stores a value under a key.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -100,7 +99,7 @@ where
 {
     let mut client = tonic::client::Grpc::new(channel);
     client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
-    let codec = ProstCodec::<Q, A>::default();
+    let codec = proto::Codec::<Q, A>::default();
     let answer = client.unary(Request::new(request), PathAndQuery::from_static(path), codec).await?;
     Ok(answer.into_inner())
 }

@@ -11,7 +11,10 @@
 )]
 
 pub mod calls;
+mod codec;
 mod operations;
+
+pub use codec::Codec;
 
 /// Header of every answer, over gRPC and HTTP: the server's time, in milliseconds since 1970. The time in a request id is to be this one,
 /// which may be far from that of the caller's machine.

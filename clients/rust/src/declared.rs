@@ -3,7 +3,6 @@
 use http::uri::PathAndQuery;
 use proto::calls::{Place, Request};
 use tonic::Status;
-use tonic_prost::ProstCodec;
 
 use crate::call::{Client, How, MESSAGE_BYTES_MAX};
 use crate::error::Error;
@@ -43,7 +42,7 @@ impl Client {
             let closed = |error: tonic::transport::Error| Status::from_error(error.into());
             service.ready().await.map_err(closed)?;
             service
-                .unary(request, PathAndQuery::from_static(R::CALL.path), ProstCodec::<R, R::Response>::default())
+                .unary(request, PathAndQuery::from_static(R::CALL.path), proto::Codec::<R, R::Response>::default())
                 .await
         };
         self.change(how, request, R::request_id, call).await

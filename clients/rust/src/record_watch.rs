@@ -5,7 +5,6 @@ use std::time::Duration;
 use http::uri::PathAndQuery;
 use proto::gift::v1::{Gift, WatchGiftRequest, WatchGiftResponse};
 use proto::sale::v1::{Order, WatchOrderRequest, WatchOrderResponse};
-use tonic_prost::ProstCodec;
 
 use crate::call::{Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
@@ -170,7 +169,7 @@ impl<R: WatchRecord> RecordWatch<R> {
         let request = tonic::Request::new(self.request.clone());
         let opening = async move {
             service.ready().await.map_err(|error| tonic::Status::from_error(error.into()))?;
-            service.server_streaming(request, PathAndQuery::from_static(R::PATH), ProstCodec::default()).await
+            service.server_streaming(request, PathAndQuery::from_static(R::PATH), proto::Codec::default()).await
         };
         match tokio::time::timeout(timeout, opening).await {
             Ok(Ok(answer)) => Ok(answer.into_inner()),

@@ -167,7 +167,7 @@ pub async fn send<R: Request>(channel: Channel, request: R) -> Result<tonic::Res
     let mut node = tonic::client::Grpc::new(channel);
     node.ready().await.map_err(|error| tonic::Status::unavailable(error.to_string()))?;
     let path = tonic::codegen::http::uri::PathAndQuery::from_static(R::CALL.path);
-    node.unary(tonic::Request::new(request), path, tonic_prost::ProstCodec::default()).await
+    node.unary(tonic::Request::new(request), path, proto::Codec::default()).await
 }
 
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -1,0 +1,56 @@
+//! The codec of gRPC calls: protobuf, read from and written to one piece of memory.
+//!
+//! tonic's own codec lets prost work on the buffers of the connection, which costs a call for each byte of a number. Lists of
+//! deliveries and outcomes are mostly numbers.
+
+use std::marker::PhantomData;
+
+use bytes::{Buf, BufMut};
+use prost::Message;
+use tonic::Status;
+use tonic::codec::{self, DecodeBuf, EncodeBuf};
+
+/// Sends `Out` and receives `In`. The bytes and errors are those of tonic's codec.
+#[derive(Debug)]
+pub struct Codec<Out, In>(PhantomData<fn(Out) -> In>);
+
+impl<Out, In> Default for Codec<Out, In> {
+    fn default() -> Self {
+        Codec(PhantomData)
+    }
+}
+
+impl<Out: Message + 'static, In: Message + Default + 'static> codec::Codec for Codec<Out, In> {
+    type Encode = Out;
+    type Decode = In;
+    type Encoder = Self;
+    type Decoder = Self;
+
+    fn encoder(&mut self) -> Self {
+        Self::default()
+    }
+
+    fn decoder(&mut self) -> Self {
+        Self::default()
+    }
+}
+
+impl<Out: Message, In> codec::Encoder for Codec<Out, In> {
+    type Item = Out;
+    type Error = Status;
+
+    fn encode(&mut self, message: Out, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        buffer.put_slice(&message.encode_to_vec());
+        Ok(())
+    }
+}
+
+impl<Out, In: Message + Default> codec::Decoder for Codec<Out, In> {
+    type Item = In;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<In>, Status> {
+        let bytes = buffer.copy_to_bytes(buffer.remaining());
+        In::decode(bytes).map(Some).map_err(|error| Status::internal(error.to_string()))
+    }
+}
