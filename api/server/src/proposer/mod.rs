@@ -48,6 +48,12 @@ struct State {
     hold: Option<String>,
 }
 
+impl State {
+    fn check_clock(&self) -> Result<(), Error> {
+        self.hold.clone().map_or(Ok(()), |reason| Err(Error::ClockHeld { reason }))
+    }
+}
+
 /// What this node is to the partition.
 enum Standing {
     Leading,
@@ -127,10 +133,8 @@ impl Proposer {
                 }
                 Standing::Stopping => return Err(Error::ShuttingDown),
             }
-            if commands.is_relative()
-                && let Some(reason) = &state.hold
-            {
-                return Err(Error::ClockHeld { reason: reason.clone() });
+            if commands.is_relative() {
+                state.check_clock()?;
             }
             if state.queue.is_full(&commands) {
                 crate::metrics::overloaded();
@@ -145,6 +149,15 @@ impl Proposer {
             self.0.wake.notify_one();
         }
         Ok(())
+    }
+
+    /// For a business command that counts a delay from now: the proposer cannot see that in its bytes.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::ClockHeld`] while time is held.
+    pub fn check_clock(&self) -> Result<(), Error> {
+        self.lock().check_clock()
     }
 
     /// Whether commands are taken here.

@@ -15,6 +15,7 @@ impl Lead<v1::DebounceRequest> for Services {
         at.call.fill_traceparent(&mut message.traceparent);
         let id = message.id.clone();
         let mut call = convert::debounce(message, self.node.zones())?;
+        at.partition.proposer().check_clock()?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         intake.seal(&id, &mut call.trigger.payload)?;
         let _admission = intake

@@ -8,7 +8,7 @@ use proto::v1::topic_service_client::TopicServiceClient;
 use scheduler::time::Timestamp;
 use server::clock::Clock;
 
-use crate::support::{One, Work, after, success, within};
+use crate::support::{One, Work, after, reason, success, until, within};
 
 const START_MS: u64 = 1_800_000_000_000;
 const HOUR: i64 = 3_600;
@@ -122,5 +122,25 @@ async fn whoever_comes_after_time_was_moved_is_not_too_old() {
     let both = within(client.batch_cancel(vec![cancel("x"), cancel("y")])).await.expect("answered");
     let reasons = both.iter().map(|one| one.as_ref().err().and_then(client::Error::reason).cloned());
     assert_eq!(reasons.collect::<Vec<_>>(), [Some(client::Reason::AlreadyEnded), None]);
+    one.stop().await;
+}
+
+/// Red when Debounce counts its quiet time from a time that is held: the trigger would fire at once when time jumps.
+#[tokio::test(flavor = "multi_thread")]
+async fn debounce_is_refused_while_time_is_held() {
+    let one = start().await;
+    let quiet = Some(prost_types::Duration { seconds: HOUR, nanos: 0 });
+    let call = v1::DebounceRequest { id: "x".into(), topic: "t".into(), quiet, ..Default::default() };
+    until(async || one.scheduler().debounce(call.clone()).await.ok()).await;
+    let proposer = one.server.node().partitions()[0].proposer();
+    // A node that is alone trusts its clock, so each entry ends the hold.
+    let refused = until(async || {
+        proposer.set_hold(Some("clocks differ".into()));
+        one.scheduler().debounce(call.clone()).await.err()
+    })
+    .await;
+    assert_eq!(reason::<()>(Err(refused)), (tonic::Code::Unavailable, "CLOCK_HELD".into()));
+    proposer.set_hold(None);
+    within(one.scheduler().debounce(call)).await.expect("taken again");
     one.stop().await;
 }
