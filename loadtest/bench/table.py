@@ -7,7 +7,7 @@ from datetime import datetime
 from pathlib import Path
 from statistics import median
 
-from rows import FIGURES, FLOORS, GIFTS, ONCE, POSTGRES, Figure, Floor, Reports
+from rows import BURST, BURST_ALONE, BURST_COUNT, FIGURES, FLOORS, GIFTS, ONCE, POSTGRES, Figure, Floor, Reports
 
 NONE = "-"
 
@@ -21,6 +21,7 @@ def page(reports: Reports, problems: list[str], began: datetime, ended: datetime
         ),
         table("floor|at least|measured|holds", (floor(reports, it) for it in FLOORS)),
         table("processor time for a gift|nodes|executors|stand-in providers|generator", shares(reports)),
+        table("processor time for a trigger|nodes|executors|generator", burst_shares(reports)),
         table("work|command|measured", once(reports)),
         "\n".join(f"- **Failed:** {problem}" for problem in problems),
     ]
@@ -82,7 +83,19 @@ def shares(reports: Reports) -> Iterable[list[str]]:
     for phase, field in (("reserving", "throughput_per_s"), ("sending", "gifts_sent_per_s")) if rounds else ():
         parts = ("nodes", "executors", "providers", "generator")
         each = [median(1e6 * it[f"processors_{phase}"][part] / it[field] for it in rounds) for part in parts]
-        yield [phase, *(f"{time:,.0f} µs ({100 * time / sum(each):.0f} %)" for time in each)]
+        yield [phase, *microseconds(each, ",.0f")]
+
+
+def burst_shares(reports: Reports) -> Iterable[list[str]]:
+    for row in (BURST, BURST_ALONE):
+        if rounds := [it["processor_seconds_burst"] for it in reports.get(row.name, [])]:
+            parts = ("nodes", "executors", "generator")
+            each = [median(1e6 * it[part] / BURST_COUNT for it in rounds) for part in parts]
+            yield [row.work, *microseconds(each, ".1f")]
+
+
+def microseconds(times: list[float], form: str) -> list[str]:
+    return [f"{time:{form}} µs ({100 * time / sum(times):.0f} %)" for time in times]
 
 
 def once(reports: Reports) -> Iterable[list[str]]:

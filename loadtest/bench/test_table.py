@@ -16,8 +16,8 @@ REPORTS: Reports = {
     "schedule-baseline": rounds("throughput_per_s", 16_000),
     "echo": rounds("throughput_per_s", 100_000),
     "etcd": [{"throughput_per_s": 10_000, "batch_items_per_s": 30_000}],
-    "burst": rounds("drain_s", 2.0),
-    "burst-one-node": rounds("drain_s", 0.5),
+    "burst": [{"drain_s": 2.0, "processor_seconds_burst": {"nodes": 3.0, "executors": 0.8, "generator": 0.2}}],
+    "burst-one-node": [{"drain_s": 0.5, "processor_seconds_burst": {"nodes": 0.5, "executors": 0.4, "generator": 0.1}}],
     "postgres": [{"drain_s": 1.0, "version": "PostgreSQL 15"}],
     "gift-midnight": [
         {
@@ -45,6 +45,7 @@ class Page(unittest.TestCase):
             "| batches of 100 against etcd's batches | 2.1 | - | - |",
             "| gifts sent against the baseline | 1.4 | - | - |",
             "| sending | 400 µs (80 %) | 50 µs (10 %) | 50 µs (10 %) | 0 µs (0 %) |",
+            "| a burst of 100,000 | 30.0 µs (75 %) | 8.0 µs (20 %) | 2.0 µs (5 %) |",
             "- **Failed:** schedule-batch: exit code 1",
         ):
             self.assertIn(line, page)

@@ -63,6 +63,9 @@ pub struct Arguments {
     /// Executor processes.
     #[arg(long)]
     pub executors: Option<usize>,
+    /// Deliveries that an executor may hold at once, per partition.
+    #[arg(long, default_value_t = 8_192, value_parser = clap::value_parser!(u32).range(1..=65_536))]
+    pub in_flight: u32,
     /// Triggers already stored, for growth.
     #[arg(long, default_value_t = 1_000_000)]
     pub pending: u64,

@@ -1,7 +1,7 @@
 //! The role of an executor process: completes everything at once, and writes a line about each to standard output.
 
-use std::io::{BufWriter, Write};
-use std::sync::{Arc, mpsc};
+use std::io::Write;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -18,8 +18,12 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
     let [name, topic, in_flight, endpoints @ ..] = arguments else {
         anyhow::bail!("{ROLE}: expected name, topic, deliveries at once, endpoints");
     };
-    let (lines, outbox) = mpsc::channel::<String>();
-    let writer = std::thread::spawn(move || write(&outbox));
+    let lines = Arc::new(Lines::default());
+    let (running, stopped) = mpsc::channel::<()>();
+    let writer = std::thread::spawn({
+        let lines = lines.clone();
+        move || write(&lines, &stopped)
+    });
     let worker = Worker::start(Setup {
         name: name.clone(),
         namespace: "default".into(),
@@ -27,19 +31,31 @@ pub async fn run(arguments: &[String]) -> anyhow::Result<()> {
         max_in_flight: in_flight.parse().context("deliveries at once")?,
         endpoints: endpoints.to_vec(),
         script: Arc::new(|_| Act::Succeed),
-        sink: Arc::new(Lines(lines.clone())),
+        sink: lines.clone(),
     })
     .await?;
-    drop(lines.send(Said::Ready.to_string()));
+    lines.add(&Said::Ready);
     // Whoever started us holds the other end of our standard input.
     let closed = tokio::task::spawn_blocking(|| std::io::copy(&mut std::io::stdin(), &mut std::io::sink()));
     drop(closed.await);
-    drop((worker, lines));
+    drop((worker, running));
     drop(writer.join());
     Ok(())
 }
 
-struct Lines(mpsc::Sender<String>);
+/// Lines that are not written yet.
+#[derive(Default)]
+struct Lines(Mutex<Vec<u8>>);
+
+impl Lines {
+    fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn add(&self, said: &Said<'_>) {
+        drop(writeln!(self.lock(), "{said}"));
+    }
+}
 
 impl Sink for Lines {
     fn delivered(&self, _executor: &str, delivery: &v1::Delivery, received_us: i64) {
@@ -52,7 +68,7 @@ impl Sink for Lines {
             fired_ms: checkers::convert::millis(delivery.fired.as_ref()),
             received_us,
         };
-        drop(self.0.send(said.to_string()));
+        self.add(&said);
     }
 
     fn answered(&self, _executor: &str, reported: &Reported, result: &v1::OutcomeResult, answered_us: i64) {
@@ -71,24 +87,19 @@ impl Sink for Lines {
             stream_term: reported.stream_term,
             answered_us,
         };
-        drop(self.0.send(said.to_string()));
+        self.add(&said);
     }
 }
 
-/// Writes lines in large pieces while they come, and at once when they stop.
-fn write(outbox: &mpsc::Receiver<String>) {
-    let mut out = BufWriter::with_capacity(256 << 10, std::io::stdout().lock());
+/// Writes what has gathered, every 5 ms. Waking a thread for each line would take the cores from what is measured.
+fn write(lines: &Lines, stopped: &mpsc::Receiver<()>) {
+    let (mut out, mut piece) = (std::io::stdout().lock(), Vec::new());
     loop {
-        let written = match outbox.recv_timeout(Duration::from_millis(5)) {
-            Ok(line) => out.write_all(line.as_bytes()).and_then(|()| out.write_all(b"\n")),
-            Err(mpsc::RecvTimeoutError::Timeout) => out.flush(),
-            Err(mpsc::RecvTimeoutError::Disconnected) => {
-                drop(out.flush());
-                return;
-            }
-        };
-        if written.is_err() {
+        let is_last = stopped.recv_timeout(Duration::from_millis(5)) != Err(mpsc::RecvTimeoutError::Timeout);
+        std::mem::swap(&mut piece, &mut lines.lock());
+        if out.write_all(&piece).is_err() || is_last {
             return;
         }
+        piece.clear();
     }
 }

@@ -12,9 +12,6 @@ use crate::executor_worker::ROLE;
 use crate::lines::Said;
 use crate::oracle::Oracle;
 
-/// Deliveries an executor may hold at once, per partition.
-const IN_FLIGHT: u32 = 8_192;
-
 /// The processes; they end with this value.
 #[derive(Debug)]
 pub struct Executors {
@@ -38,6 +35,7 @@ impl Executors {
     /// When one cannot be started, exits, or is not connected within 30 s.
     pub async fn start(
         count: usize,
+        in_flight: u32,
         topic: &str,
         endpoints: &[String],
         log_in: &std::path::Path,
@@ -47,7 +45,7 @@ impl Executors {
         let mut executors = Self { processes: Vec::new(), _stdins: Vec::new() };
         for number in 1..=count {
             let name = format!("executor-{number}");
-            let mut arguments = vec![ROLE.into(), name.clone().into(), topic.into(), IN_FLIGHT.to_string().into()];
+            let mut arguments = vec![ROLE.into(), name.clone().into(), topic.into(), in_flight.to_string().into()];
             arguments.extend(endpoints.iter().map(Into::into));
             let mut process = Process::start(Program {
                 log: log_in.join(format!("{name}.log")),
@@ -74,6 +72,12 @@ impl Executors {
         Ok(executors)
     }
 
+    /// Processor time of all of them so far.
+    #[must_use]
+    pub fn cpu_s(&self) -> f64 {
+        self.processes.iter().map(|process| harness::proc_stat::usage(process.pid()).cpu_s).sum()
+    }
+
     /// Refuses when an executor process has exited.
     ///
     /// # Errors
@@ -98,8 +102,9 @@ fn listen(mut stdout: ChildStdout, oracle: &SharedOracle, ready: &AtomicUsize) {
         let Some(end) = rest.iter().rposition(|byte| *byte == b'\n') else {
             continue;
         };
-        let lines = String::from_utf8_lossy(&rest[..end]).into_owned();
-        rest.drain(..=end);
+        let Ok(lines) = std::str::from_utf8(&rest[..end]) else {
+            return;
+        };
         let mut oracle = lock(oracle);
         for said in lines.lines().filter_map(Said::read) {
             if said == Said::Ready {
@@ -108,5 +113,6 @@ fn listen(mut stdout: ChildStdout, oracle: &SharedOracle, ready: &AtomicUsize) {
                 oracle.hear(&said);
             }
         }
+        rest.drain(..=end);
     }
 }

@@ -29,11 +29,18 @@ pub async fn measure(run: &Run, target: &Target, report: &mut Report, count: u64
     let load = run.load("burst", target.router.partitions());
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(4);
-    let mut executors = Executors::start(processes, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
+    let mut executors =
+        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
+            .await?;
     let due_ms = store(run, target, &load, count).await?;
     let live = run.progress.live(&load.oracle);
     until_ms(due_ms).await;
+    let before = cpu_s(target, &executors);
     let complete = drained(&load.oracle, PATIENCE).await;
+    let spent = cpu_s(target, &executors).into_iter().zip(before);
+    let spent =
+        spent.map(|((part, now), (_, then))| (part.to_owned(), (((now - then) * 100.0).round() / 100.0).into()));
+    report.add("processor_seconds_burst", serde_json::Value::Object(spent.collect()));
     drop(live);
     executors.none_exited()?;
     take(report, &load);
@@ -49,6 +56,15 @@ pub async fn measure(run: &Run, target: &Target, report: &mut Report, count: u64
     }
     report.add("executors", processes as u64);
     Ok(drain_s)
+}
+
+/// Processor time so far, by who used it.
+fn cpu_s(target: &Target, executors: &Executors) -> [(&'static str, f64); 3] {
+    [
+        ("nodes", target.cluster.as_ref().map_or(0.0, |cluster| cluster.usage().cpu_s)),
+        ("executors", executors.cpu_s()),
+        ("generator", harness::proc_stat::usage(std::process::id()).cpu_s),
+    ]
 }
 
 /// Stores `count` triggers due at one millisecond, and returns it.

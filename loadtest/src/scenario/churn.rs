@@ -27,7 +27,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let load = run.load("churn", target.router.partitions());
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(2);
-    let mut executors = Executors::start(processes, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
+    let mut executors =
+        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
+            .await?;
     let (rate, seconds) = (run.arguments.rate.unwrap_or(500), run.arguments.seconds);
     run.progress.say(&format!("{rate} holds per second for {seconds} s, 95 of 100 cancelled before they run out"));
     let live = run.progress.live(&load.oracle);

@@ -29,7 +29,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let load = run.load("demo", target.router.partitions());
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(2);
-    let mut executors = Executors::start(processes, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
+    let mut executors =
+        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
+            .await?;
     run.progress.say(&format!("{processes} executors connected; a stream of {rate} triggers per second begins"));
     let live = run.progress.live(&load.oracle);
     let lead_s = run.arguments.lead.unwrap_or(4 + count / 10_000);

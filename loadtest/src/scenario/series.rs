@@ -24,7 +24,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let (count, processes) = (run.arguments.count.unwrap_or(100_000), run.arguments.executors.unwrap_or(4));
     let load = run.load("series", target.router.partitions());
     let logs = tempfile::tempdir()?;
-    let mut executors = Executors::start(processes, &load.topic, &target.endpoints, logs.path(), &load.oracle).await?;
+    let mut executors =
+        Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
+            .await?;
 
     // A guess at a slow machine; --lead for a slower one.
     let lead_s = run.arguments.lead.unwrap_or(6 + count / 4_000);
