@@ -343,15 +343,17 @@ pub fn noted(noted: &Noted) {
 /// Outcomes were decided.
 pub fn outcomes(results: &[OutcomeResult]) {
     let late = histogram!(LATENESS, "stage" => "acked");
+    let name = |result: &OutcomeResult| match result.verdict {
+        Verdict::Accepted => "accepted",
+        Verdict::AlreadyDecided => "already_decided",
+        Verdict::Superseded => "superseded",
+        Verdict::NotFound => "not_found",
+        Verdict::Refused(_) => "refused",
+    };
+    for alike in results.chunk_by(|one, next| name(one) == name(next)) {
+        counter!(OUTCOMES, "verdict" => name(&alike[0])).increment(alike.len() as u64);
+    }
     for result in results {
-        let verdict = match result.verdict {
-            Verdict::Accepted => "accepted",
-            Verdict::AlreadyDecided => "already_decided",
-            Verdict::Superseded => "superseded",
-            Verdict::NotFound => "not_found",
-            Verdict::Refused(_) => "refused",
-        };
-        counter!(OUTCOMES, "verdict" => verdict).increment(1);
         if let (Verdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt)
             && receipt.outcome == Outcome::Completed
             && receipt.attempt == 1

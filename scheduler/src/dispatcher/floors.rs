@@ -1,7 +1,7 @@
 //! Floors: what has ended at the beginning of a lane is removed, a bounded number of rows at a time, until it has caught up.
 //!
 //! One slow attempt keeps the floor of its lane below itself. What ends behind it is removed all the same, or the next leader
-//! would read it all.
+//! would read it all. In a burst removal waits for delivery, up to a bound.
 
 use super::Dispatcher;
 use super::lanes::{Lane, next};
@@ -18,6 +18,9 @@ use crate::upgrade::LEVEL_CORRECTED;
 const OPEN_MAX: usize = 64;
 /// Fewer ended rows side by side are left for the floor to pass.
 const TOGETHER_MIN: u32 = 64;
+
+/// A busy lane keeps this many times more ended rows. Every replica reads a row again to remove it, which is a tenth of a burst's time.
+const BUSY_FACTOR: u64 = 8;
 
 /// Rows of a lane that the log is asked to remove.
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +47,12 @@ impl Removal {
 }
 
 impl Lane {
+    /// How many rows end before they are removed unasked.
+    fn ended_max(&self, floor_rows: u64) -> u64 {
+        let is_busy = self.backlog() || self.held.len() > OPEN_MAX;
+        if is_busy { floor_rows.saturating_mul(BUSY_FACTOR) } else { floor_rows }
+    }
+
     /// What to remove next, at most `rows_max` rows.
     fn removal(
         &mut self,
@@ -118,7 +127,7 @@ impl Dispatcher {
             let Some(lane) = self.lane_mut(id) else {
                 continue;
             };
-            if lane.raising || !all && lane.ended < rows {
+            if lane.raising || !all && lane.ended < lane.ended_max(rows) {
                 continue;
             }
             let removal = lane.removal(watermark, clears, rows.max(1).try_into().unwrap_or(usize::MAX), source)?;
@@ -147,7 +156,7 @@ impl Dispatcher {
         }
         if removal.more {
             // At the next poll.
-            lane.ended = lane.ended.max(rows);
+            lane.ended = lane.ended.max(rows.saturating_mul(BUSY_FACTOR));
             self.ended_lanes.insert(id);
         }
     }

@@ -39,7 +39,8 @@ pub struct Config {
     /// Reported outcomes that may be undecided; from there on nothing is delivered, so that they come to no more than
     /// this and what was under way. Default 65,536.
     pub undecided_max: usize,
-    /// Rows of a lane that ended before its floor is raised unasked, and how many one command removes. Default 4,096.
+    /// Rows of a lane that ended before its floor is raised unasked, and how many one command removes. A busy lane waits for
+    /// eight times as many. Default 4,096.
     pub floor_rows: u64,
     /// How long rows may wait for an executor without credit while another one has some; then their shards move there.
     /// Default 1 s.

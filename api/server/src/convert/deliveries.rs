@@ -53,7 +53,20 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
 ///
 /// [`Error::Invalid`] with everything that is wrong.
 pub fn held_of(lease: v1::HeldLease, field: &str) -> Result<HeldLease, Error> {
-    let mut v = Violations::under(format!("{field}."));
+    held(lease).map_err(|error| under(error, field))
+}
+
+/// The names of the fields begin with this path. It is put together only when something is wrong.
+fn under(error: Error, path: &str) -> Error {
+    let Error::Invalid(mut found) = error else { return error };
+    for violation in &mut found {
+        violation.field = format!("{path}.{}", violation.field);
+    }
+    Error::Invalid(found)
+}
+
+fn held(lease: v1::HeldLease) -> Result<HeldLease, Error> {
+    let mut v = Violations::new();
     let namespace = v.namespace("namespace", lease.namespace);
     v.id("id", &lease.id);
     v.require(lease.token.is_some(), "token", || "expected the token of the delivery, got none".into());
@@ -84,19 +97,20 @@ pub fn lease(lease: HeldLease) -> v1::HeldLease {
 ///
 /// [`Error::Invalid`] with everything that is wrong.
 pub fn outcome_of(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
-    let field = format!("outcomes[{}]", outcome.sequence);
-    let lease = held_of(
-        v1::HeldLease {
-            namespace: outcome.namespace,
-            id: outcome.id,
-            generation: outcome.generation,
-            token: outcome.token,
-            attempt: outcome.attempt,
-        },
-        &field,
-    )?;
+    let given = outcome.sequence;
+    outcome_in(outcome, sequence).map_err(|error| under(error, &format!("outcomes[{given}]")))
+}
+
+fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
+    let lease = held(v1::HeldLease {
+        namespace: outcome.namespace,
+        id: outcome.id,
+        generation: outcome.generation,
+        token: outcome.token,
+        attempt: outcome.attempt,
+    })?;
     use v1::delivery_outcome::Outcome as Given;
-    let mut v = Violations::under(format!("{field}."));
+    let mut v = Violations::new();
     let result = match outcome.outcome {
         Some(Given::Success(success)) => {
             v.require(success.result.is_some() || !domain::results::is_needed(&lease.id), "success.result", || {

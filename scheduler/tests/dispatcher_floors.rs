@@ -1,0 +1,114 @@
+//! When the dispatcher has ended rows removed. Each test's doc names the one-line change that turns it red.
+
+mod dispatcher_world;
+
+use dispatcher_world::*;
+use scheduler::dispatcher::{Config, Delivery, SessionId};
+use scheduler::lane::{Class, LaneId};
+use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
+
+/// Red when `ended_before` forgets rows that are ready: apply would be asked to drop a row nobody did.
+#[test]
+fn the_floor_stops_at_what_is_not_done() {
+    let mut w = World::new(Config::default());
+    let topic = w.topic("shop", "send");
+    let generations: Vec<_> = (0..10).map(|n| w.schedule(topic, Class::Normal, 2_000, &format!("{n}"), "")).collect();
+    let a = w.open("a", "shop", &["send"], 5);
+    w.advance(2_000);
+    let delivered = of(&w.settle(), a);
+    let floor = |w: &mut World| {
+        w.d.raise_floors();
+        w.settle();
+        w.store.marks[&LaneId::new(topic, Class::Normal)].floor.generation
+    };
+    w.report(a, &delivered[1..], success());
+    w.settle();
+    assert_eq!(floor(&mut w), generations[0]);
+    w.report(a, &delivered[..1], success());
+    w.settle();
+    assert_eq!(floor(&mut w), generations[5]);
+}
+
+/// A lane with more ended rows behind a slow first attempt than one command removes.
+///
+/// Red when a floor is raised in one step: the log refuses, and it never rises again.
+#[test]
+fn a_floor_catches_up_however_far_it_is_behind() {
+    let (mut w, lane, a, slow) = behind_a_slow_one(LEVEL_FIRST);
+    assert!(w.store.ended.len() > 2 * REMOVED_MAX, "{} rows", w.store.ended.len());
+    w.complete(a, &slow);
+    w.settle();
+    w.d.raise_floors();
+    w.settle();
+    assert!(w.store.ended.is_empty(), "{} rows are left", w.store.ended.len());
+    assert!(w.store.marks[&lane].floor > slow[0].row.position);
+}
+
+/// Red when only the floor removes rows: every new leader reads what ended behind one slow attempt.
+#[test]
+fn a_new_leader_reads_little_of_what_ended_behind_a_slow_attempt() {
+    let (mut w, _, _, slow) = behind_a_slow_one(LEVEL_CORRECTED);
+    w.d.raise_floors();
+    w.settle();
+    w.store.passed.set(0);
+    w.new_term();
+    let mut hello = w.hello("a", "shop", &["send"], 10);
+    hello.held = slow.iter().map(held).collect();
+    let a = w.open_with(hello).session;
+    let topic = slow[0].lane.topic();
+    w.schedule(topic, Class::Normal, 3_000, "new", "");
+    w.advance(3_000);
+    let delivered = w.settle();
+    assert_eq!(ids(&delivered), ["new"]);
+    assert!(w.store.passed.get() < 2 * w.config.floor_rows as usize, "read {} rows", w.store.passed.get());
+    // What lies between the slow ones goes when they have ended.
+    w.complete(a, &of(&delivered, a));
+    w.report(a, &slow, success());
+    w.settle();
+    w.d.raise_floors();
+    w.settle();
+    assert!(w.store.ended.is_empty() && w.store.rows.is_empty(), "{} rows are left", w.store.ended.len());
+}
+
+/// Red when a busy lane removes its rows at once, never does, or keeps them when the burst is over.
+#[test]
+fn in_a_burst_removal_waits_up_to_a_bound() {
+    let mut w = World::new(Config { floor_rows: 100, ..Config::default() });
+    let topic = w.topic("shop", "send");
+    for n in 0..1_200 {
+        w.schedule(topic, Class::Normal, 2_000, &format!("{n}"), "");
+    }
+    let a = w.open("a", "shop", &["send"], 200);
+    w.advance(2_000);
+    let mut delivered = of(&w.settle(), a);
+    let mut kept = Vec::new();
+    while !delivered.is_empty() {
+        w.complete(a, &delivered);
+        delivered = of(&w.settle(), a);
+        kept.push(w.store.ended.len());
+    }
+    assert_eq!(kept, [200, 400, 600, 0, 200, 0]);
+}
+
+/// One executor does all of 25,000 triggers but the first.
+fn behind_a_slow_one(level: u32) -> (World, LaneId, SessionId, Vec<Delivery>) {
+    let mut w = World::new(Config { floor_rows: 1_000, ..Config::default() });
+    w.d.set_level(level);
+    let topic = w.topic("shop", "send");
+    for n in 0..25_000 {
+        w.schedule(topic, Class::Normal, 2_000, &format!("{n}"), "");
+    }
+    let a = w.open("a", "shop", &["send"], 2_000);
+    w.advance(2_000);
+    let mut slow = Vec::new();
+    loop {
+        let mut delivered = of(&w.settle(), a);
+        if slow.is_empty() {
+            slow = vec![delivered.remove(0)];
+        }
+        if delivered.is_empty() {
+            return (w, LaneId::new(topic, Class::Normal), a, slow);
+        }
+        w.complete(a, &delivered);
+    }
+}
