@@ -22,6 +22,8 @@ const ERROR_CHARS_MAX: usize = 1_024;
 pub(super) struct Reported {
     success: Success,
     fired: Fired,
+    /// Its id, unless it was noted as late when it was handed out. The lease is gone by the time the run is decided.
+    in_time: Option<Arc<str>>,
     to: Origin,
     sequence: u64,
 }
@@ -72,12 +74,13 @@ impl Dispatcher {
                 let first = known.attempt == 1 && known.lane.class() != Class::Retry;
                 if plain && first && known.token.term == self.term.term && known.token.epoch == self.term.epoch {
                     let (lane, position, fired) = (known.lane, known.position, known.fired);
+                    let in_time = (!known.late).then(|| known.id.clone());
                     let success = Success { position, executor: executor.clone(), counter: known.token.counter };
                     self.stop_working(now, generation);
                     self.undecided += 1;
                     self.run_lanes.insert(lane);
                     if let Some(lane) = self.lane_mut(lane) {
-                        lane.successes.push(Reported { success, fired, to: from, sequence });
+                        lane.successes.push(Reported { success, fired, in_time, to: from, sequence });
                     }
                     return;
                 }
@@ -178,20 +181,23 @@ impl Dispatcher {
             let info = topic.info.clone();
             if let Some(lane) = topic.lane_mut(id) {
                 lane.runs -= 1;
-                lane.ended += successes.len() as u64;
-                for Reported { success: Success { position, .. }, .. } in &successes {
-                    if let Some(held) = self.leases.remove_at(id, *position) {
+                for Reported { success: Success { position, .. }, in_time, .. } in &successes {
+                    // The entry's effects have ended and counted those that they name.
+                    if self.leases.remove_at(id, *position).is_some() {
                         lane.held.remove(position);
-                        let is_late = self.lateness.is_late(time.since(position.due)) && !held.late;
-                        if is_late && rejected.binary_search(position).is_err() {
-                            self.lateness.late_completion(&info, held.id, position.due, time, "slow");
-                        }
+                        lane.ended += 1;
+                    }
+                    if let Some(trigger) = in_time
+                        && self.lateness.is_late(time.since(position.due))
+                        && rejected.binary_search(position).is_err()
+                    {
+                        self.lateness.late_completion(&info, trigger.clone(), position.due, time, "slow");
                     }
                 }
             }
         }
         let (epoch, term) = (self.term.epoch, self.term.term);
-        for Reported { success, fired, to, sequence } in successes {
+        for Reported { success, fired, to, sequence, .. } in successes {
             let Success { position, executor, counter } = success;
             if rejected.binary_search(&position).is_ok() {
                 self.answer(to, sequence, Verdict::AlreadyDecided, None);

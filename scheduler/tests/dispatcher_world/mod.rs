@@ -176,6 +176,7 @@ impl Store {
                         Some(_) => {
                             self.completed.push(item.position.generation);
                             self.ended.insert((lane, item.position));
+                            effects.push(Effect::Ended { lane, position: item.position });
                         }
                         None => rejected.push(item.position),
                     }

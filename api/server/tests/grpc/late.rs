@@ -55,3 +55,30 @@ async fn what_was_late_is_listed_with_its_cause() {
     assert_eq!(reason(many), (Code::InvalidArgument, "INVALID_FIELD".into()));
     one.stop().await;
 }
+
+/// Red when a plain success is judged by its lease, which the entry's effects have ended by then.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_executor_is_a_cause() {
+    let one = One::start_with(|config| (config.partitions, config.late_bound) = (1, Duration::from_millis(200))).await;
+    let mut work = one.work("worker", "t").await.remove(0);
+    let now_ms = || one.server.node().clock().wall().as_millis();
+    // A busy machine hands some out late, and those have another cause.
+    for number in 0..20 {
+        let id = format!("slow-{number}");
+        one.scheduler().schedule(after(&id, "t", Duration::ZERO)).await.expect("scheduled");
+        let deliveries = work.deliveries().await;
+        let late_at = now_ms() + 200;
+        until(async || (now_ms() > late_at).then_some(())).await;
+        work.report(deliveries.iter().map(success).collect()).await;
+        work.results().await;
+        let late = until(async || {
+            let listed = one.admin().list_late(admin::ListLateRequest::default()).await.expect("answered");
+            listed.into_inner().triggers.into_iter().find(|late| late.id == id)
+        })
+        .await;
+        if (late.cause(), late.detail.as_str()) == (admin::LateCause::Executor, "slow") {
+            return one.stop().await;
+        }
+    }
+    panic!("none was handed out in time");
+}
