@@ -90,6 +90,31 @@ fn in_a_burst_removal_waits_up_to_a_bound() {
     assert_eq!(kept, [200, 400, 600, 0, 200, 0]);
 }
 
+/// Red when removal also waits behind slow attempts: what is left there grows with the burst.
+#[test]
+fn removal_keeps_up_behind_many_slow_attempts() {
+    let mut w = World::new(Config { floor_rows: 1_000, ..Config::default() });
+    w.d.set_level(LEVEL_CORRECTED);
+    let topic = w.topic("shop", "send");
+    for n in 0..40_000 {
+        w.schedule(topic, Class::Normal, 2_000, &format!("{n}"), "");
+    }
+    let a = w.open("a", "shop", &["send"], 1_000);
+    w.advance(2_000);
+    let mut most = 0;
+    loop {
+        let mut delivered = of(&w.settle(), a);
+        most = most.max(w.store.ended.len());
+        delivered.retain(|delivery| !delivery.row.id.ends_with("00"));
+        if delivered.is_empty() {
+            break;
+        }
+        w.complete(a, &delivered);
+    }
+    assert_eq!(w.store.completed.len(), 39_601);
+    assert!(most < 12_000, "{most} rows");
+}
+
 /// One executor does all of 25,000 triggers but the first.
 fn behind_a_slow_one(level: u32) -> (World, LaneId, SessionId, Vec<Delivery>) {
     let mut w = World::new(Config { floor_rows: 1_000, ..Config::default() });

@@ -47,10 +47,11 @@ impl Removal {
 }
 
 impl Lane {
-    /// How many rows end before they are removed unasked.
-    fn ended_max(&self, floor_rows: u64) -> u64 {
+    /// How many rows end before they are removed unasked. Behind a slow attempt nothing waits: one look clears too little to catch up.
+    fn ended_max(&self, floor_rows: u64, watermark: Timestamp) -> u64 {
         let is_busy = self.backlog() || self.held.len() > OPEN_MAX;
-        if is_busy { floor_rows.saturating_mul(BUSY_FACTOR) } else { floor_rows }
+        let waits = is_busy && self.ended_before(watermark) > self.marks.floor;
+        if waits { floor_rows.saturating_mul(BUSY_FACTOR) } else { floor_rows }
     }
 
     /// What to remove next, at most `rows_max` rows.
@@ -127,7 +128,7 @@ impl Dispatcher {
             let Some(lane) = self.lane_mut(id) else {
                 continue;
             };
-            if lane.raising || !all && lane.ended < lane.ended_max(rows) {
+            if lane.raising || !all && (lane.ended < rows || lane.ended < lane.ended_max(rows, watermark)) {
                 continue;
             }
             let removal = lane.removal(watermark, clears, rows.max(1).try_into().unwrap_or(usize::MAX), source)?;
