@@ -77,7 +77,8 @@ async fn a_slow_executor_is_a_cause() {
         })
         .await;
         if (late.cause(), late.detail.as_str()) == (admin::LateCause::Executor, "slow") {
-            return one.stop().await;
+            one.stop().await;
+            return;
         }
     }
     panic!("none was handed out in time");
