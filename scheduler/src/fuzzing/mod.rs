@@ -69,7 +69,6 @@ fn values(bytes: &[u8]) -> bool {
     }
     if let Ok(run) = Run::decode(bytes) {
         assert_eq!(run_visible_until(bytes).expect("part of a run that was read"), run.visible_until);
-        assert!(crate::record::run_places(bytes).expect("part of a run that was read").eq(run.places()));
         for place in run.places().filter_map(|place| u16::try_from(place).ok()) {
             let (group, item) = run.find(place).expect("a place of the run");
             let _ = (group.executor(item), group.token(item), group.fired());

@@ -5,7 +5,7 @@ use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::planted::{self, Bug};
 use crate::read;
-use crate::record::{Lane, Run, RunGroup, encode_release, run_places, trigger_id};
+use crate::record::{Lane, Run, RunGroup, encode_release, trigger_id};
 use crate::reply::{Effect, Fired, Refusal, Reply};
 use crate::run_codec::{self, Item};
 use crate::sparse;
@@ -127,10 +127,11 @@ impl Step<'_, '_> {
         let mut completed: Vec<Completed> = vec![(Vec::new(), None); entries.len()];
         let index = self.index;
         sparse::visit(self.overlay, &ranges, |number, key, value| {
+            let run = Run::decode(value)?;
             let (places, own) = &mut completed[number];
-            places.extend(run_places(value)?);
+            places.extend(run.places());
             if keys::run_fields(key).is_some_and(|(_, _, completing)| completing == index) {
-                *own = Some(Run::decode(value)?);
+                *own = Some(run);
             }
             Ok(())
         })?;

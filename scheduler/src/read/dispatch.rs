@@ -205,7 +205,7 @@ pub(crate) fn completed(store: &dyn Read, lane: LaneId, positions: &[Position]) 
     }
     sparse::visit(store, &ranges, |number, _, value| {
         let (first, positions) = origins[number];
-        for place in crate::record::run_places(value)? {
+        for place in Run::decode(value)?.places() {
             if let Ok(at) = positions.binary_search_by_key(&place, |position| position.generation.place().into()) {
                 completed[first + at] = true;
             }

@@ -15,8 +15,8 @@ pub use meta::{Meta, Sweep};
 pub(crate) use meta::{decode_fired, decode_release, encode_fired, encode_release};
 pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TOPIC, pauses_with_namespace};
 pub use receipt::StoredReceipt;
+pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};
-pub(crate) use run::{run_places, run_visible_until};
 pub use topic::default_settings;
 pub use topic::{Lane, Topic};
 pub(crate) use topic::{decode_topic_number, encode_topic_number};
@@ -91,7 +91,6 @@ mod tests {
             let _ = IdRecord::decode(&bytes);
             let _ = Meta::from_value(&bytes);
             let _ = Run::decode(&bytes);
-            let _ = run_places(&bytes);
             let _ = Lane::decode(&bytes);
             let _ = Topic::decode(crate::lane::TopicId(1), &bytes);
             let _ = decode_trigger(&bytes);

@@ -148,21 +148,3 @@ impl RunGroup {
 pub(crate) fn run_visible_until(value: &[u8]) -> Result<Timestamp, StoreError> {
     Ok(Timestamp::from_millis(Fields::new("run", value)?.u64()?))
 }
-
-/// Every place in a run, as [`Run::places`] has them. Its ids and executors are not decoded, which is most of the cost.
-pub(crate) fn run_places(value: &[u8]) -> Result<impl Iterator<Item = u32> + use<>, StoreError> {
-    #[derive(prost::Message)]
-    struct Group {
-        #[prost(uint32, repeated, tag = "3")]
-        places: Vec<u32>,
-    }
-    #[derive(prost::Message)]
-    struct Places {
-        #[prost(message, repeated, tag = "1")]
-        groups: Vec<Group>,
-    }
-    let mut fields = Fields::new("run", value)?;
-    let (_visible_until, _decided) = (fields.u64()?, fields.u64()?);
-    let groups = Places::decode(fields.rest).map_err(|_| corrupt("run"))?.groups;
-    Ok(groups.into_iter().flat_map(|group| group.places))
-}
