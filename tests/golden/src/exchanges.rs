@@ -13,7 +13,7 @@ use serde_json::Value;
 pub struct Exchanges {
     path: PathBuf,
     /// Fields whose value is another one in every run, or a sentence for people: they are there, and of the same kind.
-    any: &'static [&'static str],
+    any: Vec<&'static str>,
     lines: Vec<String>,
     at: usize,
     wrong: Vec<String>,
@@ -26,11 +26,11 @@ impl Exchanges {
     /// # Panics
     ///
     /// If it cannot be read.
-    pub fn of(path: impl AsRef<Path>, any: &'static [&'static str]) -> Exchanges {
+    pub fn of(path: impl AsRef<Path>, any: &[&'static str]) -> Exchanges {
         let path = path.as_ref().to_owned();
         let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         let lines = text.lines().map(str::to_owned).collect();
-        Exchanges { path, any, lines, at: 0, wrong: Vec::new(), written: false }
+        Exchanges { path, any: any.to_vec(), lines, at: 0, wrong: Vec::new(), written: false }
     }
 
     /// The next request; its answer goes to [`answered`](Self::answered).
@@ -51,7 +51,7 @@ impl Exchanges {
             Some(kept) => {
                 let kept = self.lines.get(self.at + 1).and_then(|line| line.strip_prefix("! ")).unwrap_or(kept);
                 let kept = serde_json::from_str(kept).unwrap_or_else(|error| panic!("{request}: {error}"));
-                let wrong = differences(self.any, "", &kept, today);
+                let wrong = differences(&self.any, "", &kept, today);
                 self.wrong.extend(wrong.into_iter().map(|what| format!("{request}\n    {what}")));
             }
             None => {

@@ -25,17 +25,23 @@ pub fn tree(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// The files as text: a line for each, then its bytes by offset, without long runs of zeros, of which segments are full.
+/// A file with the same bytes as an earlier one has the line `copy PATH` instead.
 pub fn packed(dir: &Path) -> String {
     let mut text = String::new();
+    let mut earlier: BTreeMap<Vec<u8>, PathBuf> = BTreeMap::new();
     for (path, bytes) in tree(dir) {
         let path = path.strip_prefix(dir).expect("below it");
         let name = path.file_name().expect("a file").to_string_lossy();
-        // RocksDB's diagnostics, which it makes anew.
-        if name.starts_with("LOG") || name.starts_with("OPTIONS") {
+        // RocksDB's diagnostics, which it makes anew. Its OPTIONS files stay, because a backup's manifest lists them.
+        if name.starts_with("LOG") {
             continue;
         }
         // Writing to a String cannot fail.
         let _ = writeln!(text, "file {} {}", path.display(), bytes.len());
+        if let Some(original) = earlier.get(&bytes).filter(|_| !bytes.is_empty()) {
+            let _ = writeln!(text, "copy {}", original.display());
+            continue;
+        }
         let mut at = 0;
         while let Some(start) = bytes[at..].iter().position(|byte| *byte != 0).map(|zeros| at + zeros) {
             let run = &bytes[start..];
@@ -43,6 +49,7 @@ pub fn packed(dir: &Path) -> String {
             let _ = writeln!(text, "{start} {}", hex(&run[..length]).replace('\n', ""));
             at = start + length;
         }
+        earlier.insert(bytes, path.to_owned());
     }
     text
 }
@@ -54,6 +61,10 @@ pub fn unpack(text: &str, dir: &Path) {
         if let Some(file) = line.strip_prefix("file ") {
             let (path, length) = file.rsplit_once(' ').expect("a path and a length");
             files.push((dir.join(path), vec![0; length.parse().expect("a length")]));
+        } else if let Some(original) = line.strip_prefix("copy ") {
+            let (_, content) = files.iter().find(|(path, _)| *path == dir.join(original)).expect("an earlier file");
+            let content = content.clone();
+            files.last_mut().expect("a file").1 = content;
         } else {
             let (offset, bytes) = line.split_once(' ').expect("an offset and bytes");
             let (offset, bytes) = (offset.parse::<usize>().expect("an offset"), unhex(bytes).expect("bytes"));

@@ -3,6 +3,8 @@
 //! `../golden/business.1.txt` holds the directory, with gifts and triggers in every state (`life.rs`), `exchanges.1.txt` what was asked
 //! of the server that opened it, each with its answer. `GOLDEN=write cargo test … released` writes what is missing.
 
+mod release_2;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -83,7 +85,8 @@ struct Caller {
 }
 
 impl Caller {
-    /// One line: `VERB PATH [key=KEY] [BODY]` over HTTP, `SERVICE/METHOD BODY` over gRPC, `work` to start executors, `pass SECONDS`.
+    /// One line: `VERB PATH [key=KEY | session=TOKEN] [BODY]` over HTTP, `SERVICE/METHOD BODY` over gRPC, `work` to
+    /// start executors, `pass SECONDS`.
     async fn ask(&mut self, request: &str) -> Value {
         let request = self
             .said
@@ -125,16 +128,17 @@ impl Caller {
     /// The status and the body; of another body than JSON its type.
     async fn over_http(&self, verb: &str, rest: &str) -> Value {
         let (path, rest) = rest.split_once(' ').unwrap_or((rest, ""));
-        let (key, body) = match rest.strip_prefix("key=") {
-            Some(rest) => rest.split_once(' ').unwrap_or((rest, "")),
-            None => ("", rest),
-        };
+        let (key, rest) = option("key=", rest);
+        let (session, body) = option("session=", rest);
         let mut request = self.http.request(Method::from_bytes(verb.as_bytes()).expect("a verb"), path);
         if verb != "GET" {
             request = request.header("content-type", "application/json").body(body.to_owned());
         }
         if !key.is_empty() {
             request = request.header("idempotency-key", key);
+        }
+        if !session.is_empty() {
+            request = request.bearer_auth(session);
         }
         let mut response = within(request.send()).await.expect("answered");
         let kind = response.headers().get("content-type").map_or("", |value| value.to_str().expect("text"));
@@ -181,6 +185,14 @@ impl Caller {
                 json!({ "refused": format!("{:?}", status.code()), "reason": reason, "fields": fields })
             }
         }
+    }
+}
+
+/// Splits a leading `NAME=VALUE` off a line. Returns the value, which is empty if the option is absent, and the rest.
+fn option<'a>(prefix: &str, line: &'a str) -> (&'a str, &'a str) {
+    match line.strip_prefix(prefix) {
+        Some(rest) => rest.split_once(' ').unwrap_or((rest, "")),
+        None => ("", line),
     }
 }
 
