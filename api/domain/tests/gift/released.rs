@@ -6,9 +6,14 @@
 //! - `triggers`: what `triggers.sh` there did to a node.
 //! - `gifts-…`: the partitions of `bosingak-gift-demo`, over which every node died.
 //! - `random`: the first runs of `random.rs`.
+//! - `business-…`: the partitions of release 0.2.0 after `api/server/tests/golden/record.py`.
+//!
+//! Files named `*.1.txt` are from the first release. In later ones, a line ends with `=>` and a digest of each reply.
 //!
 //! `GOLDEN=write cargo test … released` gives tables to lines that have none; others are never edited. How a log is taken out of a data
-//! directory is said in `api/server/tests/golden.rs`.
+//! directory is said in `api/server/tests/golden/record.py`.
+
+mod replies;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -35,7 +40,7 @@ type Tables = BTreeMap<u8, (usize, u64)>;
 
 /// Red when apply does something else with an entry of a released build than that build did. The first such entry is named.
 #[test]
-fn released_logs_lead_to_the_same_rows() {
+fn released_logs_lead_to_the_same_rows_and_replies() {
     let writes = std::env::var("GOLDEN").is_ok_and(|value| value == "write");
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/log");
     let random = dir.join("random.1.txt");
@@ -45,13 +50,14 @@ fn released_logs_lead_to_the_same_rows() {
     let files = fs::read_dir(dir).expect("logs").map(|file| file.expect("a file").path());
     for path in files.filter(|path| path.extension().is_some_and(|extension| extension == "txt")) {
         let kept = fs::read_to_string(&path).expect("a log");
+        let has_replies = !path.to_string_lossy().ends_with(".1.txt");
         let mut replica = Replica::default();
         let mut today = String::new();
         for (number, line) in kept.lines().enumerate() {
             if line.is_empty() {
                 replica = Replica::default();
             } else {
-                today += &replica.line(&format!("{}:{}", path.display(), number + 1), line);
+                today += &replica.line(&format!("{}:{}", path.display(), number + 1), line, has_replies);
             }
             today.push('\n');
         }
@@ -87,7 +93,7 @@ impl Default for Replica {
 
 impl Replica {
     /// Applies an entry and compares the tables that are kept for it. Answers with the line as it would be kept today.
-    fn line(&mut self, place: &str, line: &str) -> String {
+    fn line(&mut self, place: &str, line: &str, has_replies: bool) -> String {
         let [index, entry, kept] = parts(line).unwrap_or_else(|| panic!("{place}: {line}"));
         let bytes = Bytes::from(::golden::unhex(entry).expect("an entry"));
         self.entries += 1;
@@ -96,19 +102,24 @@ impl Replica {
         }
         let mut overlay = Overlay::new(&self.store);
         let applied = self.machine.apply(index.parse().expect("an index"), bytes.clone(), &mut overlay);
-        applied.unwrap_or_else(|halt| panic!("{place}: {}", halt.reason));
+        let applied = applied.unwrap_or_else(|halt| panic!("{place}: {}", halt.reason));
         let writes = overlay.into_writes();
         let touched = touched(&self.store, &writes);
         let before = self.tables.clone();
         self.sum(&touched, |table, hash| *table = (table.0 - 1, table.1.wrapping_sub(hash)));
         self.store.write(writes);
         self.sum(&touched, |table, hash| *table = (table.0 + 1, table.1.wrapping_add(hash)));
-        let found = changed(&before, &self.tables);
+        let mut found = changed(&before, &self.tables);
+        if has_replies && !applied.replies.is_empty() {
+            let digests: Vec<String> = applied.replies.iter().map(replies::digest).collect();
+            found = format!("{found} => {}", digests.join(" "));
+        }
         assert!(
             kept.is_empty() || kept == found,
-            "{place}: other rows than those of the released build.\nthen:  {kept}\ntoday: {found}\n{}{:#?}",
+            "{place}: rows or replies differ from the release.\nthen:  {kept}\ntoday: {found}\n{}{:#?}\n{:?}",
             rows(&self.store, &touched),
             Entry::decode(bytes).expect("an entry"),
+            applied.replies,
         );
         format!("{index} {entry} {found}")
     }
