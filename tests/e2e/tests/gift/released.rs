@@ -2,16 +2,21 @@
 //!
 //! `../golden/commands.1.txt` holds the commands, each with its exit code and what it printed. `GOLDEN=write cargo test … released` writes
 //! what is missing.
+//!
+//! `commands.2.txt` holds the commands that release 0.2.0 added. To record a release, write the `> ` lines of a new
+//! file, and run its test with `GOLDEN=write` and with the programs of the release in `BOSINGAK_BIN_DIR`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
 
 use gifts::{Options, World};
 use golden::Exchanges;
 use jiff::SignedDuration;
 use serde_json::{Map, Value, json};
-
-use crate::cli::bosingak;
+use tokio::io::AsyncWriteExt;
+use tokio::process::Command;
 
 /// Fields whose value does not count.
 #[rustfmt::skip]
@@ -26,21 +31,58 @@ const ANY: &[&str] = &[
     "featureLevel", "tzdbVersion", "term", "intervalMs",
 ];
 
+/// Further such fields in `commands.2.txt`.
+#[rustfmt::skip]
+const ANY_2: &[&str] = &[
+    // Random, or derived from a log index.
+    "token", "triggerId", "etag", "number", "pollAfterMs",
+    // Depends on the real time.
+    "lastTriggerId", "schedulesPerSecondUsed",
+    // Sentences.
+    "description", "note", "text",
+];
+
 /// Red when a script that was written around the released build reads less, or something else.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_what_they_did() {
     let world = World::start(Options { nodes: 1, executors: 1, ..Options::default() }).await.expect("started");
+    replay(world, "commands.1.txt", ANY).await;
+}
+
+/// Fails if a script that was written for release 0.2.0 gets another exit code, or less or different output.
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_print_what_release_2_did() {
+    let keys = tempfile::tempdir().expect("a directory");
+    std::fs::write(keys.path().join("vault.key"), "5e".repeat(32)).expect("written");
+    let settings = vec![
+        ("payload.key_directory".into(), keys.path().display().to_string()),
+        ("canary.interval".into(), "0ms".into()),
+    ];
+    let options = Options { nodes: 1, executors: 1, settings, ..Options::default() };
+    replay(World::start(options).await.expect("started"), "commands.2.txt", &[ANY, ANY_2].concat()).await;
+}
+
+/// Runs the commands of a golden file. `echo 'TEXT' | bosingak …` gives a command its standard input, and
+/// `let NAME POINTER` makes `$NAME` stand for the text at a JSON pointer in the previous output.
+async fn replay(world: World, file: &str, any: &[&'static str]) {
     let now = world.clock().now().await.expect("a time");
     let tomorrow = format!("{:.0}", now + SignedDuration::from_hours(24));
     let mut said = BTreeMap::from([("tomorrow".to_owned(), tomorrow)]);
-    let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/commands.1.txt");
-    let mut exchanges = Exchanges::of(kept, ANY);
+    let kept = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file);
+    let mut exchanges = Exchanges::of(kept, any);
+    let mut previous = Value::Null;
     while let Some(request) = exchanges.next_request() {
         let request = said.iter().rev().fold(request, |text, (name, value)| text.replace(&format!("${name}"), value));
         let words = words(&request);
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let answer = match words[..] {
-            ["bosingak", ref arguments @ ..] => printed(&world, arguments).await,
+            ["bosingak", ref arguments @ ..] => printed(&world, arguments, "").await,
+            ["echo", input, "|", "bosingak", ref arguments @ ..] => printed(&world, arguments, input).await,
+            ["let", name, pointer] => {
+                let value = previous["printed"][0].pointer(pointer).and_then(Value::as_str);
+                said.insert(name.into(), value.unwrap_or_else(|| panic!("{request}: not in {previous}")).into());
+                Value::Null
+            }
             ["pay", gift, won] => {
                 let payment = world.pay(gift, won.parse().expect("won")).expect("paid");
                 said.insert("paymentKey".into(), payment.payment_key);
@@ -60,32 +102,50 @@ async fn commands_print_what_they_did() {
             _ => panic!("{request}"),
         };
         exchanges.answered(&answer);
+        previous = answer;
     }
     exchanges.done();
     world.end().await.expect("ends");
 }
 
 /// The exit code, and documents as they are; of text the words, for people find them wherever they stand.
-async fn printed(world: &World, arguments: &[&str]) -> Value {
-    let output = bosingak(world, arguments).await;
-    let documents = serde_json::Deserializer::from_str(&output.out).into_iter::<Value>();
+async fn printed(world: &World, arguments: &[&str], input: &str) -> Value {
+    let (code, out) = bosingak(world, arguments, input).await;
+    let documents = serde_json::Deserializer::from_str(&out).into_iter::<Value>();
     let printed: Value = match documents.collect::<Result<Vec<Value>, _>>() {
         Ok(documents) if arguments.contains(&"-o") => {
             documents.into_iter().map(timeless).collect::<Vec<Value>>().into()
         }
         _ => {
-            let words = output.out.split_whitespace().filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
+            let words = out.split_whitespace().filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
             let words: BTreeSet<&str> = words.collect();
             words.into_iter().map(|word| (word.to_owned(), json!(1))).collect::<Map<_, _>>().into()
         }
     };
-    json!({ "exit": output.code, "printed": printed })
+    json!({ "exit": code, "printed": printed })
 }
 
-/// Moments are others every time.
+/// Runs a command with `input` as its standard input. Returns its exit code and standard output.
+async fn bosingak(world: &World, arguments: &[&str], input: &str) -> (i32, String) {
+    let mut child = Command::new(harness::binary::find("bosingak").expect("built"))
+        .args(["--address", &world.addresses()[0].to_string()])
+        .args(arguments)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .expect("it starts");
+    child.stdin.take().expect("piped").write_all(input.as_bytes()).await.expect("written");
+    let output = tokio::time::timeout(Duration::from_secs(60), child.wait_with_output()).await;
+    let output = output.unwrap_or_else(|_| panic!("{arguments:?} hangs")).expect("it runs");
+    (output.status.code().unwrap_or(-1), String::from_utf8(output.stdout).expect("text"))
+}
+
+/// Replaces timestamps and generated user ids, which differ between runs.
 fn timeless(value: Value) -> Value {
     match value {
         Value::String(text) if text.parse::<jiff::Timestamp>().is_ok() => "a moment".into(),
+        Value::String(text) if text.starts_with("u_") => "a user id".into(),
         Value::Array(items) => Value::Array(items.into_iter().map(timeless).collect()),
         Value::Object(fields) => Value::Object(fields.into_iter().map(|(name, of)| (name, timeless(of))).collect()),
         value => value,
