@@ -9,8 +9,8 @@ use scheduler::read::{self, ListQuery};
 use scheduler::time::Timestamp;
 use scheduler::verify;
 
-use crate::harness::NAMESPACE;
-use crate::model::{Model, State};
+use crate::machine::harness::NAMESPACE;
+use crate::machine::model::{Model, State};
 
 /// Everything that can be read is what the model says, and the rows agree with each other.
 pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> {

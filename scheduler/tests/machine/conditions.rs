@@ -4,7 +4,7 @@ use bytes::Bytes;
 use scheduler::command::*;
 use scheduler::reply::{Outcome, Refusal, Reply};
 
-use crate::harness::*;
+use crate::machine::harness::*;
 
 const DAY: u64 = 86_400_000;
 

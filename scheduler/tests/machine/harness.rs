@@ -11,7 +11,7 @@ use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Receipt, Refusal, Reply};
 use scheduler::time::Timestamp;
 
-use crate::stock::Stock;
+use crate::machine::stock::Stock;
 
 pub const NAMESPACE: &str = "shop";
 

@@ -11,8 +11,8 @@ use scheduler::memory::MemoryStore;
 use scheduler::read;
 use scheduler::store::{Read, StoreError};
 
-use crate::harness::{NAMESPACE, Replica, at, run, schedule};
-use crate::named::normal;
+use crate::machine::harness::{NAMESPACE, Replica, at, run, schedule};
+use crate::machine::named::normal;
 
 /// Counts how often a run is read.
 struct Counting<'a> {

@@ -14,10 +14,10 @@ use scheduler::store::Read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
 
-use crate::harness::{
+use crate::machine::harness::{
     NAMESPACE, Replica, at, cancel, complete, entry, entry_at_level, receipt, report, request, retry, run, schedule,
 };
-use crate::stock::{COUNTED, GIVEN_UP, Stock};
+use crate::machine::stock::{COUNTED, GIVEN_UP, Stock};
 
 fn business(body: String) -> Kind {
     Kind::Business(Business { namespace: NAMESPACE.into(), body: body.into() })

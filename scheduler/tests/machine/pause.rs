@@ -6,7 +6,7 @@ use scheduler::reply::Outcome::{self, DeadLettered, Fired, Scheduled};
 use scheduler::reply::Reply;
 use scheduler::upgrade::LEVEL_FIRST;
 
-use crate::harness::{NAMESPACE, Replica, entry_at_level, retry, schedule};
+use crate::machine::harness::{NAMESPACE, Replica, entry_at_level, retry, schedule};
 
 fn namespace(name: &str, version: u64, paused: bool) -> Kind {
     Kind::SetNamespace(SetNamespace {

@@ -13,9 +13,9 @@ use scheduler::reply::{Effect, Outcome, Reply};
 use scheduler::retention;
 use scheduler::time::{Delay, Timestamp};
 
-use crate::agreement::same_as;
-use crate::harness::{NAMESPACE, Replica, cancel, complete, entry, retry, run, schedule, token, transact};
-use crate::model::{Model, plain};
+use crate::machine::agreement::same_as;
+use crate::machine::harness::{NAMESPACE, Replica, cancel, complete, entry, retry, run, schedule, token, transact};
+use crate::machine::model::{Model, plain};
 
 /// A command before its numbers are looked up: what is picked depends on what is there by then.
 #[derive(Clone, Debug)]

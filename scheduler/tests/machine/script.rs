@@ -17,8 +17,8 @@ use scheduler::reply::{Outcome, Receipt, Refusal, Reply};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
-use crate::harness::{NAMESPACE, entry_at_level, request};
-use crate::stock::Stock;
+use crate::machine::harness::{NAMESPACE, entry_at_level, request};
+use crate::machine::stock::Stock;
 
 macro_rules! scripts {
     ($($name:ident),* $(,)?) => { $(
@@ -278,7 +278,7 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
         "skip-late" => Kind::SkipLate(SkipLate { namespace, id: words.id(), generation: expected_generation }),
         "run" => {
             let positions: Vec<_> = words.bare[2..].iter().map(|value| words.position(value)).collect();
-            crate::harness::run(words.lane(machine).number(), &positions)
+            crate::machine::harness::run(words.lane(machine).number(), &positions)
         }
         "floor" => {
             let position = words.position(words.bare[2]);

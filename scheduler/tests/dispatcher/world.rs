@@ -1,13 +1,11 @@
 //! A world for the dispatcher: a store and a log simple enough to be obviously right, driven by hand.
 
-#![allow(dead_code, reason = "each test crate uses its part")]
-
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use scheduler::command::{Kind, Report, Token, TopicSettings};
+use scheduler::command::{Kind, Report, TopicSettings};
 use scheduler::dispatcher::{
     Action, Config, Decision, Delivery, Dispatcher, Done, HeldLease, Hello, Located, Marks, Origin, Outcome,
     OutcomeResult, Row, RowSource, Scanned, SessionId, Status, Term, Ticket, Topic, Welcome, shard_of,
@@ -643,8 +641,4 @@ pub fn of(deliveries: &[(SessionId, Delivery)], session: SessionId) -> Vec<Deliv
 /// Ids without repeats.
 pub fn distinct(deliveries: &[(SessionId, Delivery)]) -> BTreeSet<String> {
     deliveries.iter().map(|(_, delivery)| delivery.row.id.to_string()).collect()
-}
-
-pub fn token(term: u64, counter: u64) -> Token {
-    Token { epoch: EPOCH, term, counter }
 }

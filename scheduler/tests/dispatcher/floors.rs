@@ -1,8 +1,6 @@
 //! When the dispatcher has ended rows removed. Each test's doc names the one-line change that turns it red.
 
-mod dispatcher_world;
-
-use dispatcher_world::*;
+use super::world::*;
 use scheduler::dispatcher::{Config, Delivery, SessionId};
 use scheduler::lane::{Class, LaneId};
 use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};

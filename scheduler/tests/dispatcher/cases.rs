@@ -1,8 +1,6 @@
 //! The dispatcher by cases. Each test's doc names the one-line change that turns it red.
 
-mod dispatcher_world;
-
-use dispatcher_world::*;
+use super::world::*;
 use scheduler::command::TopicSettings;
 use scheduler::dispatcher::{Action, Cause, Config, Hello, Located, Row, RowSource, Scanned, Topic};
 use scheduler::lane::{Class, Generation, LaneId, Position};

@@ -1,8 +1,6 @@
 //! Executors that hang, have too much to do or are sick: how long they hold up others. Each test's doc names the one-line change that turns it red.
 
-mod dispatcher_world;
-
-use dispatcher_world::*;
+use super::world::*;
 use scheduler::dispatcher::{Config, shard_of};
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Uptime};

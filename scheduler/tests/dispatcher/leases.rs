@@ -1,9 +1,7 @@
 //! The dispatcher's leases and outcomes by cases. Each test's doc names the one-line change that turns it red.
 
-mod dispatcher_world;
-
+use super::world::*;
 use bytes::Bytes;
-use dispatcher_world::*;
 use scheduler::command::{Kind, TopicSettings};
 use scheduler::dispatcher::{Config, Done, Origin, SessionId, Verdict};
 use scheduler::lane::Class;

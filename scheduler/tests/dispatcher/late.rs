@@ -1,8 +1,6 @@
 //! Late triggers and their causes, as a dispatcher notes them.
 
-mod dispatcher_world;
-
-use dispatcher_world::*;
+use super::world::*;
 use scheduler::command::TopicSettings;
 use scheduler::dispatcher::{Config, Late, LateCause, Noted};
 use scheduler::lane::Class;

@@ -1,10 +1,8 @@
 //! The dispatcher under random events: executors come, go and lie, leaders change, the log refuses, time passes.
 
-mod dispatcher_world;
-
 use std::collections::{BTreeMap, BTreeSet};
 
-use dispatcher_world::*;
+use super::world::*;
 use proptest::prelude::*;
 use scheduler::command::TopicSettings;
 use scheduler::dispatcher::{Config, Delivery, Done, SessionId, Topic};

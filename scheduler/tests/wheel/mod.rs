@@ -1,0 +1,4 @@
+//! Tests of the timing wheel.
+
+mod cases;
+mod model;
