@@ -1,13 +1,12 @@
 //! What is measured: a cluster of our own, or one that is running.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use harness::cluster::{Cluster, Options};
 use harness::proc_stat::{self, Usage};
-use tokio::process::Command;
 
 use crate::arguments::Arguments;
 use crate::report::Report;
@@ -48,7 +47,6 @@ impl Target {
         let cluster = match arguments.nodes() {
             0 => None,
             nodes => {
-                provide(&["bosingakd"]).await?;
                 let mut options = Options {
                     nodes,
                     partitions: arguments.partitions,
@@ -142,77 +140,4 @@ pub fn disk(directory: &Path) -> anyhow::Result<(String, Duration)> {
 pub fn describe_disk(report: &mut Report, file_system: &str, sync_p50: Duration) {
     report.add("file_system", file_system);
     report.add("sync_p50_ms", sync_p50.as_secs_f64() * 1_000.0);
-}
-
-/// What can be built, and out of what.
-const BUILT: [(&str, &[&str]); 2] =
-    [("bosingakd", &["scheduler", "raft", "api"]), ("bosingak-executor", &["executor", "clients/rust", "api/proto"])];
-
-/// Builds the binaries that are absent or older than their sources, unless told where they are.
-///
-/// # Errors
-///
-/// When one is not there and does not build.
-pub async fn provide(binaries: &[&str]) -> anyhow::Result<()> {
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap_or(Path::new("."));
-    // Installed without the sources, what is there has to do.
-    let told = std::env::var_os(harness::binary::BINARIES).is_some() || !workspace.join("Cargo.toml").is_file();
-    for name in binaries {
-        if told {
-            harness::binary::find(name)?;
-        } else if let Some((name, sources)) = BUILT.iter().find(|(built, _)| built == name) {
-            build(workspace, name, sources).await?;
-        }
-    }
-    Ok(())
-}
-
-async fn build(workspace: &Path, name: &str, sources: &[&str]) -> anyhow::Result<()> {
-    let directory = harness::binary::directory()?;
-    let built = modified(&directory.join(name));
-    if built.is_some_and(|built| built >= newest_source(workspace, sources)) {
-        return Ok(());
-    }
-    let target = directory.parent().unwrap_or(&directory);
-    eprintln!("building {name}, which is absent or older than its sources (the first time takes 15 minutes)");
-    let status = Command::new("cargo")
-        // Selected as `./dev` does, or what is there already would be compiled again with other features.
-        .args(["build", "--release", "--workspace", "--example", "dev_features", "--bin", name])
-        .current_dir(workspace)
-        .env("CARGO_TARGET_DIR", target)
-        // A run that is interrupted does not leave a build behind.
-        .kill_on_drop(true)
-        .status()
-        .await
-        .context("cannot run cargo")?;
-    if !status.success() {
-        bail!("{name} does not build");
-    }
-    // Cargo leaves the file alone when nothing it looks at changed; then it is as new as it can be.
-    if let Ok(file) = std::fs::File::options().append(true).open(directory.join(name)) {
-        drop(file.set_modified(SystemTime::now()));
-    }
-    Ok(())
-}
-
-fn newest_source(workspace: &Path, sources: &[&str]) -> SystemTime {
-    let mut newest = SystemTime::UNIX_EPOCH;
-    let mut places: Vec<PathBuf> = sources.iter().map(|place| workspace.join(place)).collect();
-    while let Some(place) = places.pop() {
-        let entries = std::fs::read_dir(&place).into_iter().flatten().flatten();
-        for path in entries.map(|entry| entry.path()) {
-            let is_source =
-                path.extension().is_some_and(|ending| ["rs", "proto", "toml"].iter().any(|of| ending == *of));
-            if path.is_dir() {
-                places.push(path);
-            } else if is_source {
-                newest = newest.max(modified(&path).unwrap_or(SystemTime::UNIX_EPOCH));
-            }
-        }
-    }
-    newest
-}
-
-fn modified(path: &Path) -> Option<SystemTime> {
-    path.metadata().and_then(|metadata| metadata.modified()).ok()
 }

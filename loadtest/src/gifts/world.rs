@@ -17,7 +17,7 @@ use super::providers::Providers;
 use super::{SharedGifts, wish};
 use crate::arguments::Arguments;
 use crate::report::Report;
-use crate::target::{self, Target};
+use crate::target::Target;
 
 /// Processes of executors for messages, unless told.
 const MESSAGE_EXECUTORS: usize = 2;
@@ -63,7 +63,6 @@ impl World {
     ///
     /// When something is missing, or does not come up.
     pub async fn start(arguments: &Arguments, expected: u64) -> anyhow::Result<Self> {
-        target::provide(&["bosingakd", "bosingak-executor"]).await?;
         let place = tempfile::Builder::new().prefix("bosingak-gifts-").tempdir_in(&arguments.dir)?;
         let place_path = place.path().canonicalize()?;
         let key_file = place_path.join("gift.key");

@@ -21,12 +21,8 @@ pub fn find(name: &str) -> Result<PathBuf> {
         }
     }
     let looked: Vec<String> = places.iter().map(|place| place.display().to_string()).collect();
-    let build = match name {
-        // Built with features that no server that is meant to serve has.
-        "bosingakd-next" => "cargo build --release --workspace --features bosingak-server/next --bin bosingakd-next",
-        _ => "cargo build --release --workspace --bins",
-    };
-    Err(Error(format!("{name} is not in {}; build it with `{build}`", looked.join(" nor "))))
+    let release = if directory()?.ends_with("release") { " --release" } else { "" };
+    Err(Error(format!("{name} is not in {}; build it with `./dev build {name}{release}`", looked.join(" nor "))))
 }
 
 /// The directory of the running binary; test binaries live one level below.
