@@ -23,8 +23,6 @@ pub struct Form {
     pub text: bool,
     /// A written 0 or empty list becomes [`proto::NONE`].
     pub none: bool,
-    /// A written 0 is refused.
-    pub positive: bool,
 }
 
 /// Of fields that have the option, by their full names.
@@ -49,7 +47,6 @@ fn read(said: &DynamicMessage) -> Form {
         day: is("day"),
         text: is("text"),
         none: is("none"),
-        positive: is("positive"),
     }
 }
 

@@ -200,7 +200,6 @@ fn number(field: &FieldDescriptor, path: &str, value: &Value, max: u64) -> Resul
         _ => value.as_u64().or_else(|| value.as_f64().filter(is_whole).map(|number| number as u64)),
     };
     match number.filter(|number| *number <= max) {
-        Some(0) if form.positive => Err(expected(path, "1 or more, or nothing for the default", value)),
         Some(0) if form.none && !field.is_list() => Ok(proto::NONE.into()),
         Some(number) => Ok(number),
         None if form.number => Err(expected(path, "a whole number of won such as 4500", value)),

@@ -240,8 +240,9 @@ async fn json_is_taken_where_it_has_one_meaning() {
         client.put_product(PutProductRequest { product: read, ..Default::default() }).await.unwrap().remind_days,
         [0_u32; 0]
     );
-    let zero = refusal(&http.put(&tea, with(product, "/validDays", json!(0))).await);
-    assert!(zero.starts_with("400 validDays: expected 1 or more"), "{zero}");
+    // Java sends 0 for an `int` that was not set.
+    let zero = http.put(&tea, with(product, "/validDays", json!(0))).await;
+    assert_eq!((zero.status, &zero.json["validDays"]), (200, &json!(30)), "{zero:?}");
 
     let (shop, sale) = (format!("{ROOT}/shops/insa"), format!("{ROOT}/sales/noon"));
     http.put(&shop, json!({ "name": nfd("인사점") })).await;
