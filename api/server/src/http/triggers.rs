@@ -83,7 +83,7 @@ pub(super) fn of_query(field: &str) -> String {
     path = "/v1/namespaces/{namespace}/triggers",
     tag = "triggers",
     operation_id = "list_triggers",
-    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Which),
+    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Which, Deadline),
     responses(
         (status = 200, description = "A page.", body = ref("#/components/schemas/ListResponse")),
         (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),

@@ -63,7 +63,7 @@ async fn poll(
     path = "/v1/namespaces/{namespace}/work/extend",
     tag = "work",
     operation_id = "extend_work",
-    params(("namespace" = String, Path, description = "Tenant.", example = "default")),
+    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Deadline),
     request_body(content = ref("#/components/schemas/ExtendLeasesRequest"), content_type = "application/json"),
     responses(
         (status = 200, description = "Which were renewed.", body = ref("#/components/schemas/ExtendLeasesResponse")),
@@ -91,7 +91,7 @@ async fn extend(
     path = "/v1/namespaces/{namespace}/work/complete",
     tag = "work",
     operation_id = "complete_work",
-    params(("namespace" = String, Path, description = "Tenant.", example = "default")),
+    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Deadline),
     request_body(content = ref("#/components/schemas/CompleteRequest"), content_type = "application/json"),
     responses(
         (status = 200, description = "A result for each outcome.", body = ref("#/components/schemas/CompleteResponse")),

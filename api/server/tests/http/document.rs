@@ -137,6 +137,14 @@ async fn every_route_is_documented() {
                 let described = |one: &Value| one["name"] == name && one["in"] == "path" && one["required"] == true;
                 assert!(parameters.iter().any(described), "{name} in {path}");
             }
+            // An operation documents Request-Timeout exactly if it reads that header.
+            let verb = Method::from_bytes(method.to_uppercase().as_bytes()).expect("a method");
+            let request = http.request(verb, &path.replace(['{', '}'], "")).header("request-timeout", "soon");
+            let request = request.header("content-type", "application/json").body("{}");
+            let response = within(request.send()).await.expect("answered");
+            let is_read = response.status() == 400 && response.text().await.expect("whole").contains("Request-Timeout");
+            let is_documented = parameters.iter().any(|one| one["name"] == "Request-Timeout" && one["in"] == "header");
+            assert_eq!(is_documented, is_read, "{method} {path}");
             // And the route is there: it refuses for a reason of its own, or answers.
             let concrete = path.replace(['{', '}'], "");
             let request =

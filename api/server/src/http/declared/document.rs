@@ -11,6 +11,7 @@ use utoipa::openapi::OpenApi;
 
 use super::{fields_in_path, name_in_path, route, served};
 use crate::calls::Served;
+use crate::http::exchange::Deadline;
 
 /// What calls that are written by hand answer and refer to.
 const BY_HAND: &[&str] = &[
@@ -98,6 +99,7 @@ fn operation(served: &Served, method: &MethodDescriptor, tag: String, schemas: &
             "description": "Of your choice, best a UUID: a repeat is answered like the first.",
         }));
     }
+    parameters.push(json!(Deadline::parameter()));
     let whole = |message: &MessageDescriptor, field: &str| match field {
         "" | "*" => message.clone(),
         field => find(message, field).and_then(|field| field.kind().as_message().cloned()).unwrap_or(message.clone()),
