@@ -67,6 +67,11 @@ enum Command {
         /// Client port of the first node, the others in steps of ten; 0 takes free ones.
         #[arg(long, default_value_t = 7300, value_parser = clap::value_parser!(u16).range(0..=65_000))]
         port: u16,
+        /// Also accept requests for this host name; short for --set api.dev_hosts=NAME. May be repeated.
+        ///
+        /// IP addresses, localhost and names such as host.docker.internal are always accepted.
+        #[arg(long = "allow-host", value_name = "NAME")]
+        hosts: Vec<String>,
         /// Sets an option on every node: section.key=value. May be given often.
         #[arg(long = "set", value_name = "KEY=VALUE")]
         set: Vec<String>,
@@ -162,11 +167,15 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             logs::start(&config)?;
             runtime()?.block_on(serve(config, ready_file.as_deref()))
         }
-        Command::Dev { nodes, clock, secure, data, port, set, ready_file } => {
+        Command::Dev { nodes, clock, secure, data, port, hosts, set, ready_file } => {
             let mut values = Values::defaults();
             values.set("log.filter", "warn".into(), Origin::Default);
             values.read_environment(std::env::vars())?;
             set.iter().try_for_each(|text| values.read_flag(text))?;
+            if !hosts.is_empty() {
+                let hosts = [values.list("api.dev_hosts")?, hosts].concat();
+                values.set("api.dev_hosts", hosts.join(","), Origin::Flag);
+            }
             logs::start(&Config::check(&values)?)?;
             let forget = data.is_none();
             let data = data.map_or_else(temporary, Ok)?;

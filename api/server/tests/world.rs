@@ -72,8 +72,6 @@ impl World {
         let one = One::open(dir, clock, |config| {
             config.gift_key_file = Some(key);
             config.gift_link_base = "https://gift.test/g/".into();
-            // These executors are our own, and take any id.
-            config.gift_id_length_min = 1;
             change(config);
         })
         .await;

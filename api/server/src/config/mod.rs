@@ -135,8 +135,10 @@ pub struct Config {
     pub wallet_enabled: bool,
     /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
     pub trial_page: bool,
-    /// Whether requests for other hosts than loopback are refused. Only `bosingakd dev` sets it.
+    /// Whether the `Host` header is checked against DNS rebinding. Only `bosingakd dev` sets it.
     pub loopback_hosts_only: bool,
+    /// `api.dev_hosts`, in lower case and without ports.
+    pub dev_hosts: Vec<String>,
     /// `payload.key_directory`; `None`: no sealed payloads here.
     pub payload_key_directory: Option<PathBuf>,
     /// `gift.key_file`; `None`: no gifts here.
@@ -305,6 +307,7 @@ impl Config {
             wallet_enabled: values.text("wallet.enabled")? == "true",
             trial_page: false,
             loopback_hosts_only: false,
+            dev_hosts: dev_hosts(values)?,
             payload_key_directory: values.file("payload.key_directory")?,
             gift_key_file: values.file("gift.key_file")?,
             gift_link_base: link_base(values)?,
@@ -393,6 +396,19 @@ fn allowed_origins(values: &Values) -> Result<Vec<String>, Error> {
         }
     };
     values.list("api.allowed_origins")?.iter().map(origin).collect()
+}
+
+/// Also accepts a name with a port, and the URL of a site.
+fn dev_hosts(values: &Values) -> Result<Vec<String>, Error> {
+    let name = |given: &String| {
+        let uri = given.trim().parse::<http::Uri>().ok();
+        let host = uri.as_ref().and_then(http::Uri::host).unwrap_or_default().trim_end_matches('.');
+        if host.is_empty() || !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) {
+            return Err(values.refuse("api.dev_hosts", format!("host names such as \"bosingak.test\", not {given:?}")));
+        }
+        Ok(host.to_ascii_lowercase())
+    };
+    values.list("api.dev_hosts")?.iter().map(name).collect()
 }
 
 fn trusted_proxies(values: &Values) -> Result<Networks, Error> {
@@ -519,6 +535,13 @@ mod tests {
         assert!(
             ["*", "shop.example", "https://shop.example/a", "https://"].into_iter().all(|text| origins(text).is_err())
         );
+        let hosts = |text: &str| config(&format!("[api]\ndev_hosts = [{text:?}]\n")).map(|config| config.dev_hosts);
+        for text in ["My_Box.test", " my_box.test:7300", "http://my_box.test.:7300/"] {
+            assert_eq!(hosts(text).expect(text), ["my_box.test"]);
+        }
+        for text in ["*", "*.test", "two names", "/"] {
+            assert!(hosts(text).expect_err(text).to_string().contains("api.dev_hosts"));
+        }
         assert_eq!(config("[gift]\npage_rate = 0\n").expect("allowed").gift_page_rate, None);
         assert_eq!(config("[canary]\ninterval = \"0ms\"\n").expect("allowed").canary_interval, None);
         let error = config("[clock]\nkind = \"virtual\"\nbehind = \"1h\"\n").expect_err("refused").to_string();

@@ -298,6 +298,13 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "api.dev_hosts",
+        meaning: "host names that `bosingakd dev` accepts in addition to IP addresses, localhost and names that end in \
+                  .internal. `bosingakd serve` accepts every name",
+        kind: Kind::List,
+        default: "",
+    },
+    Opt {
         key: "api.public_namespaces",
         meaning: "namespaces in which products, sales, free seats, sign-up and login need no key, limited by gift.page_rate",
         kind: Kind::List,
@@ -336,9 +343,10 @@ pub const OPTIONS: &[Opt] = &[
     },
     Opt {
         key: "gift.id_length_min",
-        meaning: "shortest id of a new gift. Toss Payments refuses fewer than 6 characters; lower it only for payment executors of your own",
+        meaning: "minimum length of a new gift's id, which is also its order id at the payment provider. Toss Payments \
+                  needs 6 characters: set 6 to reject shorter ids at once, instead of declining their payments",
         kind: Kind::Integer(1, 64),
-        default: "6",
+        default: "1",
     },
     Opt {
         key: "gift.page_rate",

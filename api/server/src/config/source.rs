@@ -187,7 +187,12 @@ impl Values {
         Ok(Some(beside.filter(|beside| beside.exists()).unwrap_or(path)))
     }
 
-    pub(super) fn list(&self, key: &str) -> Result<Vec<String>, Error> {
+    /// Returns the items of an option that is a list.
+    ///
+    /// # Errors
+    ///
+    /// The value is not a list.
+    pub fn list(&self, key: &str) -> Result<Vec<String>, Error> {
         self.parsed(key, |text, _| {
             Some(text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(String::from).collect())
         })

@@ -6,8 +6,8 @@ use axum::extract::Request;
 use http::uri::Authority;
 use http::{Version, header};
 
-/// Whether a node on loopback answers this request.
-pub(super) fn is_allowed(request: &Request) -> bool {
+/// Returns whether a development node accepts this request. `names` are those of `api.dev_hosts`.
+pub(super) fn is_allowed(request: &Request, names: &[String]) -> bool {
     // Browsers speak HTTP/2 only over TLS, where the certificate does not fit another name.
     if request.version() == Version::HTTP_2 {
         return true;
@@ -17,12 +17,14 @@ pub(super) fn is_allowed(request: &Request) -> bool {
         return true;
     }
     let Some(host) = request.headers().get(header::HOST) else { return true };
-    Authority::try_from(host.as_bytes()).is_ok_and(|host| is_loopback(&host.host().to_ascii_lowercase()))
+    let Ok(authority) = Authority::try_from(host.as_bytes()) else { return false };
+    let host = authority.host().trim_end_matches('.').to_ascii_lowercase();
+    is_beyond_public_dns(&host) || names.contains(&host)
 }
 
-fn is_loopback(host: &str) -> bool {
-    match host.trim_matches(['[', ']']).parse::<IpAddr>() {
-        Ok(address) => address.to_canonical().is_loopback() || address.is_unspecified(),
-        Err(_) => host.trim_end_matches('.').rsplit('.').next() == Some("localhost"),
-    }
+/// Rebinding needs a name that the attacker's DNS server resolves. An IP address is not resolved, and no public server
+/// is responsible for `.localhost` or `.internal`. Container engines name their host in `.internal`.
+fn is_beyond_public_dns(host: &str) -> bool {
+    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || matches!(host.rsplit('.').next(), Some("localhost" | "internal"))
 }

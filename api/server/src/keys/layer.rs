@@ -58,12 +58,15 @@ impl Gate {
     }
 
     fn is_for_another_host(&self, request: &Request) -> bool {
-        self.services.node.config().loopback_hosts_only && !host::is_allowed(request)
+        let config = self.services.node.config();
+        config.loopback_hosts_only && !host::is_allowed(request, &config.dev_hosts)
     }
 
     async fn pass(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
         if self.is_for_another_host(&request) {
-            let why = "bosingakd dev answers only to the hosts localhost, 127.0.0.1 and [::1]".into();
+            let why = "bosingakd dev does not accept this Host header: use localhost or an IP address, or start it \
+                       with --allow-host NAME"
+                .into();
             return Ok(refuse(&request, Error::Forbidden { why }));
         }
         let (head, body) = request.into_parts();

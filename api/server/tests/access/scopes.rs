@@ -201,8 +201,8 @@ async fn streams_end_with_their_key(nodes: &Guarded) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn anonymous_callers_are_counted_and_dev_answers_only_to_loopback() {
-    let node = Guarded::start(1, &[("api.anonymous", "true")]).await;
+async fn anonymous_callers_are_counted_and_dev_rejects_unknown_host_names() {
+    let node = Guarded::start(1, &[("api.anonymous", "true"), ("api.dev_hosts", "my-box.test")]).await;
     for (key, status) in [("", 200), ("app.s", 200), ("app.wrong", 401), ("worker.s", 403)] {
         assert_eq!(node.call(0, key, "GET triggers", Null).await.status, status, "{key}");
     }
@@ -210,6 +210,12 @@ async fn anonymous_callers_are_counted_and_dev_answers_only_to_loopback() {
     for (host, line, status) in [
         ("LOCALHOST:7300", "GET /v1/cluster", 200),
         ("[::1]:7300", "GET /v1/cluster", 200),
+        ("host.docker.internal:7300", "GET /v1/cluster", 200),
+        ("host.testcontainers.internal", "GET /v1/cluster", 200),
+        ("192.0.2.7:7300", "GET /v1/cluster", 200),
+        ("My-Box.test.:7300", "GET /v1/cluster", 200),
+        ("other.my-box.test", "GET /v1/cluster", 403),
+        ("host.docker.internal.example", "GET /v1/cluster", 403),
         ("localhost.example", "GET /v1/cluster", 403),
         ("tunnel.example", "GET /g/none", 404),
     ] {

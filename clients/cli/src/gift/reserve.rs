@@ -14,7 +14,8 @@ use crate::{moment, money};
 /// Who gives what to whom, when, and how it was paid.
 #[derive(Args)]
 pub struct Options {
-    /// 6 to 64 characters of [A-Za-z0-9_-], also the order's id at the payment provider: the same again is answered like the first.
+    /// Up to 64 characters of [A-Za-z0-9_-]; Toss Payments needs at least 6. It is the idempotency key, and the order
+    /// id at the payment provider.
     id: String,
     /// Id of the product.
     #[arg(long, value_name = "ID")]
