@@ -1,5 +1,5 @@
 //! A small house of gifts, in memory, that serves every page over real HTTP: for the browser test, and for people who
-//! work on how the pages look (`cargo run --release -p bosingak-pages --example serve`).
+//! work on how the pages look (`cargo run -p bosingak-pages --example serve`).
 //!
 //! It keeps the rules that whoever mounts the pages has to keep: GET changes nothing, a nonce counts once, 303 after
 //! a change.

@@ -24,7 +24,7 @@ impl Tools {
             eprintln!("skipped: {WHERE}=skip, so no page was opened in a browser");
             return None;
         }
-        // Where ./dev puts them, beside the target directory: this test is target/release/deps/browser-….
+        // Where ./dev puts them, beside the target directory: this test is target/debug/deps/browser-….
         let beside = || std::env::current_exe().ok()?.ancestors().nth(4).map(|target| target.join("browser"));
         let modules = said.map(PathBuf::from).or_else(beside).filter(|dir| dir.join("node_modules/axe-core").is_dir());
         let missing = |what: &str| -> ! {

@@ -1,0 +1,22 @@
+# shellcheck shell=bash
+# Paths and output functions for ./dev and the scripts in this folder. Source it from the repository root.
+
+# Build output and downloaded tools live outside the clone, so that a second clone reuses them.
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/bosingak/target}
+CARGO_TARGET_DIR=$(realpath -m "$CARGO_TARGET_DIR")
+CACHE=$(dirname "$CARGO_TARGET_DIR")
+# Tools that scripts/install-tools downloads. Those of the system take precedence.
+export PATH=$PATH:$CACHE/tools/bin
+
+say() { printf '\033[1m==>\033[0m %s\n' "$*" >&2; }
+die() { printf 'error: %s\n' "$*" >&2; exit 1; }
+has() { command -v "$1" >/dev/null 2>&1; }
+
+# stage NAME COMMAND...: runs the command, then prints its elapsed time and CPU time.
+stage() {
+    local name=$1 TIMEFORMAT
+    shift
+    say "$name"
+    TIMEFORMAT="    $name: %0R s (CPU: %0U s user, %0S s system)"
+    time "$@"
+}
