@@ -1,8 +1,10 @@
 //! A cluster without TLS and keys gets both under load, as docs/tls.md says.
 //!
-//! If `BOSINGAK_RELEASED` names a folder, the cluster begins with the `bosingakd` in it and is upgraded first.
+//! `./dev upgrade-test` sets `BOSINGAK_RELEASED` to a folder with the programs of a release. The cluster then starts
+//! with those and is upgraded first, while the release's executor keeps working.
 
 use std::fs;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,6 +19,7 @@ use tokio::task::JoinSet;
 
 use crate::setup::Shell;
 
+const RELEASED: &str = "BOSINGAK_RELEASED";
 const FILES: [(&str, &str); 4] = [
     ("tls.ca_file", "'ca.pem'"),
     ("tls.certificate_file", "'node.pem'"),
@@ -99,15 +102,44 @@ async fn total(cluster: &Cluster, name: &str) -> u64 {
     lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
 }
 
+/// Returns the release's program if there is one to upgrade from, otherwise today's.
+fn first_program(name: &str) -> PathBuf {
+    match std::env::var_os(RELEASED) {
+        Some(folder) => std::path::absolute(folder).unwrap().join(name),
+        None => harness::binary::find(name).unwrap(),
+    }
+}
+
 async fn start() -> Cluster {
-    let released = std::env::var("BOSINGAK_RELEASED").map(|folder| std::path::absolute(folder).unwrap());
-    let first = released.unwrap_or_default().join("bosingakd");
     let mut cluster = Cluster::prepare(Options::default()).unwrap();
     for id in cluster.ids() {
-        cluster.spawn_build(id, first.to_str().unwrap()).unwrap();
+        cluster.spawn_build(id, first_program("bosingakd").to_str().unwrap()).unwrap();
     }
     cluster.ready().await.unwrap();
     cluster
+}
+
+async fn upgraded_nodes(cluster: &Cluster) -> usize {
+    let mut count = 0;
+    for id in cluster.ids() {
+        count += usize::from(cluster.status(id).await.unwrap().version == env!("CARGO_PKG_VERSION"));
+    }
+    count
+}
+
+async fn upgrade(cluster: &mut Cluster, load: &mut Load) {
+    assert_eq!(upgraded_nodes(cluster).await, 0, "{RELEASED} must hold an older version");
+    roll(cluster, load, "", &[]).await;
+    assert_eq!(upgraded_nodes(cluster).await, cluster.ids().len());
+    let is_at_new_level = || async {
+        let status = cluster.status(1).await.map_err(|status| status.to_string())?;
+        let level = status.nodes.iter().map(|node| node.feature_level).max().unwrap();
+        let is_raised = status.partitions.iter().all(|partition| partition.feature_level == level);
+        is_raised.then_some(()).ok_or(format!("{:?}", status.partitions))
+    };
+    until("the feature level of this build", PATIENCE, is_at_new_level).await.unwrap();
+    let status = format!("{} --address {} cluster status", first_program("bosingak").display(), cluster.node(1).client);
+    Shell(cluster.root()).until(&status, &[env!("CARGO_PKG_VERSION")]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -115,10 +147,11 @@ async fn a_running_cluster_gets_tls_keys_and_new_certificates_without_a_failed_c
     let mut cluster = start().await;
     let root = cluster.root().to_owned();
     let shell = Shell(&root);
-    let mut executor = shell.executor("--address", &cluster.endpoints().join(","));
+    let mut executor =
+        shell.executor_from(first_program("bosingak-executor"), "--address", &cluster.endpoints().join(","));
     let mut plain = Load::start(Client::builder().endpoints(cluster.endpoints())).await;
-    if std::env::var_os("BOSINGAK_RELEASED").is_some() {
-        roll(&mut cluster, &mut plain, "", &[]).await;
+    if std::env::var_os(RELEASED).is_some() {
+        upgrade(&mut cluster, &mut plain).await;
     }
 
     let nodes: Vec<_> = cluster.nodes().iter().map(|node| format!("--node {}={}", node.id, node.client)).collect();

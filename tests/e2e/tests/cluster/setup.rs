@@ -54,9 +54,14 @@ impl Shell<'_> {
 
     /// Starts an executor that completes the topic `t` at once.
     pub fn executor(&self, option: &str, value: &str) -> Process {
+        self.executor_from(binary::find("bosingak-executor").unwrap(), option, value)
+    }
+
+    /// Like [`Self::executor`], with another build of the program.
+    pub fn executor_from(&self, binary: PathBuf, option: &str, value: &str) -> Process {
         Process::start(Program {
             name: "executor".into(),
-            binary: binary::find("bosingak-executor").unwrap(),
+            binary,
             arguments: [option, value, "--topic", "t", "--exec", "true"].map(Into::into).into(),
             environment: Vec::new(),
             log: self.0.join("executor.log"),
