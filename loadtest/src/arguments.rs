@@ -75,7 +75,7 @@ pub struct Arguments {
     /// Triggers per second, where arrival is open loop; before the peaks of mixed.
     #[arg(long)]
     pub rate: Option<u64>,
-    /// Seconds between the start of a preload and the moment it is due.
+    /// Seconds between the start of a preload and the moment it is due. The demo chooses it by measuring.
     #[arg(long)]
     pub lead: Option<u64>,
     /// Times the gifts of an ordinary day, for valentine: 10 in December, 50 on 14 February.

@@ -67,14 +67,28 @@ fn cpu_s(target: &Target, executors: &Executors) -> [(&'static str, f64); 3] {
     ]
 }
 
-/// Stores `count` triggers due at one millisecond, and returns it.
+/// Returns the seconds that an optimized build needs to store `count` triggers on a slow machine.
+pub fn default_lead_s(count: u64) -> u64 {
+    4 + count / 10_000
+}
+
+/// Stores `count` triggers that are due at one millisecond, `--lead` seconds from now. Returns that millisecond.
 ///
 /// # Errors
 ///
 /// When storing takes longer than the time left until they are due.
 pub async fn store(run: &Run, target: &Target, load: &Arc<Load>, count: u64) -> anyhow::Result<i64> {
-    // A guess at a slow machine; --lead for a slower one.
-    let lead_s = run.arguments.lead.unwrap_or(4 + count / 10_000);
+    store_within(run, target, load, count, run.arguments.lead.unwrap_or(default_lead_s(count))).await
+}
+
+/// Like [`store`], with the triggers due in `lead_s` seconds.
+pub async fn store_within(
+    run: &Run,
+    target: &Target,
+    load: &Arc<Load>,
+    count: u64,
+    lead_s: u64,
+) -> anyhow::Result<i64> {
     let due_ms = harness::clock::now_ms() + i64::try_from(lead_s).unwrap_or(0) * 1_000;
     run.progress.say(&format!("storing {} triggers due at one millisecond", grouped(count)));
     let bar = run.progress.bar("stored", count);

@@ -2,9 +2,9 @@
 //! leader killed in the middle, and a verdict.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use super::burst::{PATIENCE, report_missing, store};
+use super::burst::{PATIENCE, default_lead_s, report_missing, store_within};
 use super::failover::{kill_leader, new_leaders};
 use super::{Run, drained, take, until_ms};
 use crate::executors::{Executors, lock};
@@ -21,11 +21,13 @@ const STREAM_AFTER_KILL_S: u64 = 6;
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let count = run.arguments.count.unwrap_or(100_000);
-    let rate = run.arguments.rate.unwrap_or(300);
     run.progress.say(&format!("starting {} nodes", run.arguments.nodes()));
     let mut target = Target::start(&run.arguments).await?;
     let mut report = target.report("demo");
     report.faults = true;
+    let pace = Pace::of(count, measure_stored_per_s(run, &target).await);
+    let rate = run.arguments.rate.unwrap_or(pace.stream_per_s);
+    let lead_s = run.arguments.lead.unwrap_or(pace.lead_s);
     let load = run.load("demo", target.router.partitions());
     let logs = tempfile::tempdir()?;
     let processes = run.arguments.executors.unwrap_or(2);
@@ -34,7 +36,6 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
             .await?;
     run.progress.say(&format!("{processes} executors connected; a stream of {rate} triggers per second begins"));
     let live = run.progress.live(&load.oracle);
-    let lead_s = run.arguments.lead.unwrap_or(4 + count / 10_000);
     let meter = Arc::new(Meter::new(Duration::ZERO, lead_s + STREAM_AFTER_KILL_S));
     let stream = tokio::spawn({
         let (router, load, meter) = (target.router.clone(), load.clone(), meter.clone());
@@ -46,8 +47,10 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
             generate::open_loop(&router, &load, &meter, rate, due_ms).await;
         }
     });
-    let due_ms = store(run, &target, &load, count).await?;
+    let due_ms = store_within(run, &target, &load, count, lead_s).await?;
     let idle = lock(&load.oracle).lateness().0.clone();
+    let wait_s = (due_ms - harness::clock::now_ms()) / 1_000;
+    run.progress.say(&format!("they are due in {wait_s} s"));
     until_ms(due_ms).await;
     run.progress.say(&format!("{} triggers are due now", grouped(count)));
     until_ms(due_ms + KILL_AFTER_MS).await;
@@ -84,4 +87,41 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     report.latency_ms = meter.latency().percentiles();
     target.account(&mut report);
     Ok(report)
+}
+
+/// Measures the cluster with triggers of another topic that fall due long after the demo.
+async fn measure_stored_per_s(run: &Run, target: &Target) -> u64 {
+    const COUNT: u64 = 5_000;
+    let load = run.load("demo-sample", target.router.partitions());
+    let due_ms = harness::clock::now_ms() + 86_400_000;
+    let began = Instant::now();
+    generate::preload(&target.router, &load, COUNT, false, move |_| due_ms, |_| ()).await;
+    COUNT * 1_000 / u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX).max(1)
+}
+
+/// A load that the cluster can carry. Machines and build profiles differ in speed by more than ten times.
+#[derive(Debug, PartialEq)]
+struct Pace {
+    stream_per_s: u64,
+    lead_s: u64,
+}
+
+impl Pace {
+    fn of(count: u64, stored_per_s: u64) -> Pace {
+        // Storing shares the processors with the stream, so it gets twice the time that the sample predicts.
+        let lead_s = default_lead_s(count).max(2 * count / stored_per_s.max(1));
+        Pace { stream_per_s: (stored_per_s / 80).clamp(10, 300), lead_s }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_cluster_gets_more_time_and_a_smaller_stream() {
+        for (stored_per_s, stream_per_s, lead_s) in [(60_000, 300, 14), (8_000, 100, 25), (500, 10, 400)] {
+            assert_eq!(Pace::of(100_000, stored_per_s), Pace { stream_per_s, lead_s });
+        }
+    }
 }
