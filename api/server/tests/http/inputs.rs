@@ -241,7 +241,7 @@ async fn json_is_taken_where_it_has_one_meaning() {
         [0_u32; 0]
     );
     // Java sends 0 for an `int` that was not set.
-    let zero = http.put(&tea, with(product, "/validDays", json!(0))).await;
+    let zero = http.put(&format!("{ROOT}/products/cake"), with(product, "/validDays", json!(0))).await;
     assert_eq!((zero.status, &zero.json["validDays"]), (200, &json!(30)), "{zero:?}");
 
     let (shop, sale) = (format!("{ROOT}/shops/insa"), format!("{ROOT}/sales/noon"));

@@ -104,8 +104,8 @@ async fn a_product_is_looked_for_at_its_leader(nodes: &[Http]) {
         assert_eq!(reserve(node, &format!("gift-{number}"), "nothing").await.reason(), (404, "NOT_FOUND"));
         assert_eq!(reserve(node, &format!("gift-{number}"), "tea").await.fields(), ["productId"]);
     }
-    // The payment provider would refuse it.
-    assert_eq!(reserve(&nodes[0], "abcd5", "tea").await.fields(), ["id"]);
+    // With default settings a short id is valid, so only the product is rejected.
+    assert_eq!(reserve(&nodes[0], "a", "tea").await.fields(), ["productId"]);
 }
 
 async fn changes_of_a_topic_at_once_all_count(nodes: &[Http]) {
