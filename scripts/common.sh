@@ -2,9 +2,9 @@
 # Paths and output functions for ./dev and the scripts in this folder. Source it from the repository root.
 
 # Build output and downloaded tools live outside the clone, so that a second clone reuses them.
-export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${XDG_CACHE_HOME:-$HOME/.cache}/bosingak/target}
-CARGO_TARGET_DIR=$(realpath -m "$CARGO_TARGET_DIR")
-CACHE=$(dirname "$CARGO_TARGET_DIR")
+CACHE=$(realpath -m "${XDG_CACHE_HOME:-$HOME/.cache}/bosingak")
+CARGO_TARGET_DIR=$(realpath -m "${CARGO_TARGET_DIR:-$CACHE/target}")
+export CARGO_TARGET_DIR
 # Tools that scripts/install-tools downloads. Those of the system take precedence.
 export PATH=$PATH:$CACHE/tools/bin
 
