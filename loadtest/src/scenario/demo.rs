@@ -14,6 +14,8 @@ use crate::meter::Meter;
 use crate::report::{Report, grouped};
 use crate::target::Target;
 
+/// The lateness before the burst is read this long before it, so that reading does not delay the kill.
+const QUIET_BEFORE_MS: i64 = 200;
 /// The leader is killed this long after the burst has begun.
 const KILL_AFTER_MS: i64 = 150;
 /// The stream goes on for this long after the kill.
@@ -34,9 +36,13 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let mut executors =
         Executors::start(processes, run.arguments.in_flight, &load.topic, &target.endpoints, logs.path(), &load.oracle)
             .await?;
-    run.progress.say(&format!("{processes} executors connected; a stream of {rate} triggers per second begins"));
+    run.progress.say(&format!("{processes} executors connected"));
+    // The stream starts afterwards: on two cores it would make the time for storing unpredictable.
+    let due_ms = store_within(run, &target, &load, count, lead_s).await?;
+    let wait_s = u64::try_from(due_ms - harness::clock::now_ms()).unwrap_or(0).div_ceil(1_000);
+    run.progress.say(&format!("they are due in {wait_s} s; a stream of {rate} triggers per second begins"));
     let live = run.progress.live(&load.oracle);
-    let meter = Arc::new(Meter::new(Duration::ZERO, lead_s + STREAM_AFTER_KILL_S));
+    let meter = Arc::new(Meter::new(Duration::ZERO, wait_s + STREAM_AFTER_KILL_S));
     let stream = tokio::spawn({
         let (router, load, meter) = (target.router.clone(), load.clone(), meter.clone());
         async move {
@@ -47,10 +53,8 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
             generate::open_loop(&router, &load, &meter, rate, due_ms).await;
         }
     });
-    let due_ms = store_within(run, &target, &load, count, lead_s).await?;
+    until_ms(due_ms - QUIET_BEFORE_MS).await;
     let idle = lock(&load.oracle).lateness().0.clone();
-    let wait_s = (due_ms - harness::clock::now_ms()) / 1_000;
-    run.progress.say(&format!("they are due in {wait_s} s"));
     until_ms(due_ms).await;
     run.progress.say(&format!("{} triggers are due now", grouped(count)));
     until_ms(due_ms + KILL_AFTER_MS).await;
@@ -108,9 +112,9 @@ struct Pace {
 
 impl Pace {
     fn of(count: u64, stored_per_s: u64) -> Pace {
-        // Storing shares the processors with the stream, so it gets twice the time that the sample predicts.
-        let lead_s = default_lead_s(count).max(2 * count / stored_per_s.max(1));
-        Pace { stream_per_s: (stored_per_s / 80).clamp(10, 300), lead_s }
+        // Storing gets three times as long as the sample predicts. The stream uses what is left of that time.
+        let lead_s = default_lead_s(count).max(3 * count / stored_per_s.max(1));
+        Pace { stream_per_s: (stored_per_s / 160).clamp(10, 300), lead_s }
     }
 }
 
@@ -120,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_slow_cluster_gets_more_time_and_a_smaller_stream() {
-        for (stored_per_s, stream_per_s, lead_s) in [(60_000, 300, 14), (8_000, 100, 25), (500, 10, 400)] {
+        for (stored_per_s, stream_per_s, lead_s) in [(60_000, 300, 14), (8_000, 50, 37), (500, 10, 600)] {
             assert_eq!(Pace::of(100_000, stored_per_s), Pace { stream_per_s, lead_s });
         }
     }
