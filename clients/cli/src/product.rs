@@ -43,7 +43,7 @@ pub struct PutOptions {
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     price: u64,
     /// Days for which a gift can be used, not counting the day it is sent; 0 means the default, 30.
-    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(0..=3_653))]
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(0..=3_650))]
     valid_days: Option<u32>,
     /// A picture, https://.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "URL")]

@@ -403,7 +403,10 @@ fn dev_hosts(values: &Values) -> Result<Vec<String>, Error> {
     let name = |given: &String| {
         let uri = given.trim().parse::<http::Uri>().ok();
         let host = uri.as_ref().and_then(http::Uri::host).unwrap_or_default().trim_end_matches('.');
-        if host.is_empty() || !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) {
+        let is_label = |label: &str| {
+            !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+        };
+        if !host.split('.').all(is_label) {
             return Err(values.refuse("api.dev_hosts", format!("host names such as \"bosingak.test\", not {given:?}")));
         }
         Ok(host.to_ascii_lowercase())
@@ -539,7 +542,7 @@ mod tests {
         for text in ["My_Box.test", " my_box.test:7300", "http://my_box.test.:7300/"] {
             assert_eq!(hosts(text).expect(text), ["my_box.test"]);
         }
-        for text in ["*", "*.test", "two names", "/"] {
+        for text in ["*", "*.test", ".test", "two names", "/"] {
             assert!(hosts(text).expect_err(text).to_string().contains("api.dev_hosts"));
         }
         assert_eq!(config("[gift]\npage_rate = 0\n").expect("allowed").gift_page_rate, None);

@@ -7,7 +7,7 @@ use std::time::Instant;
 use axum::Router;
 use axum::extract::Request;
 use axum::http::HeaderMap;
-use axum::http::header::AUTHORIZATION;
+use axum::http::header::{AUTHORIZATION, HOST};
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::Route;
@@ -64,9 +64,11 @@ impl Gate {
 
     async fn pass(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
         if self.is_for_another_host(&request) {
-            let why = "bosingakd dev does not accept this Host header: use localhost or an IP address, or start it \
-                       with --allow-host NAME"
-                .into();
+            let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+            let why = format!(
+                "bosingakd dev does not accept the host \"{host:.253}\": use localhost or an IP address, or start it \
+                 with --allow-host NAME"
+            );
             return Ok(refuse(&request, Error::Forbidden { why }));
         }
         let (head, body) = request.into_parts();

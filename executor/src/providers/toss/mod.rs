@@ -225,7 +225,8 @@ fn check_order_id(id: &str) -> Result<(), String> {
     if (6..=64).contains(&id.len()) && id.bytes().all(is_plain) {
         return Ok(());
     }
-    Err(format!("order_id: 6..=64 letters, digits, '-', '_' and '=' expected, not {:?}", super::cut(id)))
+    let id = super::cut(id);
+    Err(format!("order_id: Toss Payments needs an id of 6 to 64 letters, digits, '-', '_' or '=', not {id:?}"))
 }
 
 fn check_amount(field: &str, won: u64) -> Result<(), String> {
