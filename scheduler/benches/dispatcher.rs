@@ -87,9 +87,8 @@ fn dispatcher(source: &Source, in_flight_max: u32) -> Dispatcher {
             namespace: "shop".into(),
             topics: vec!["send".into()],
             in_flight_max,
-            held: Vec::new(),
             bytes_max: usize::MAX,
-            poll: false,
+            ..Hello::default()
         };
         d.open(now, hello, source).expect("a source that never fails");
     }
@@ -140,7 +139,7 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                     d.decided(NOW, ticket, Decision::Applied { index, time: DUE, reply: Reply::Done });
                 }
                 Action::Results { results, .. } => answered += results.len() as u64,
-                Action::Assigned { .. } => {}
+                Action::Assigned { .. } | Action::Revoke { .. } => {}
             }
         }
     }

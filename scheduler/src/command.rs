@@ -24,7 +24,7 @@ pub struct Entry {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21")]
     pub kind: Option<Kind>,
 }
 
@@ -88,6 +88,12 @@ pub enum Kind {
     /// Changes several triggers, all or none. Since feature level 2.
     #[prost(message, tag = "19")]
     Transact(Transact),
+    /// Stops a trigger that has fired. Since feature level 3.
+    #[prost(message, tag = "20")]
+    Abort(Abort),
+    /// Ends the wait for the next attempt. Since feature level 3.
+    #[prost(message, tag = "21")]
+    RetryNow(RetryNow),
 }
 
 /// When, before apply has resolved it.
@@ -208,6 +214,8 @@ pub enum IfExists {
     Keep = 1,
     /// Writes a new version, unless it has fired or ended.
     Replace = 2,
+    /// As `Replace`, and also after the trigger has ended. Since feature level 3.
+    Restart = 3,
 }
 
 /// Changes several triggers of a partition, all or none.
@@ -308,6 +316,43 @@ pub struct RunNow {
     pub request: Bytes,
 }
 
+/// Stops a trigger that has fired, or cancels one that has not.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Abort {
+    /// The trigger's namespace.
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// The trigger's id.
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0: any.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id in 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+    /// A generation that no leader has dispatched, and that the proposing leader withholds; 0 if there is none.
+    #[prost(uint64, tag = "5")]
+    pub undelivered_generation: u64,
+}
+
+/// Makes the next attempt of a trigger due at once.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RetryNow {
+    /// The trigger's namespace.
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// The trigger's id.
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0: any.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id in 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+}
+
 /// Grows with every delivery of a partition; compared field by field.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub struct Token {
@@ -371,6 +416,9 @@ pub struct Retry {
     /// True when the lease ran out rather than the executor saying so.
     #[prost(bool, tag = "4")]
     pub lease_expired: bool,
+    /// The handler postpones the work, which uses no attempt. Ignored below feature level 3.
+    #[prost(bool, tag = "5")]
+    pub snooze: bool,
 }
 
 /// One failure for good. Counts only when it is the attempt the record waits for.
@@ -491,6 +539,9 @@ pub struct TopicSettings {
     /// How late its work may be handed out; 0 is the server's default. Since feature level 2.
     #[prost(uint64, tag = "10")]
     pub target_ms: u64,
+    /// The longest that one attempt may take; 0 is unlimited. Since feature level 3.
+    #[prost(uint64, tag = "11")]
+    pub max_run_ms: u64,
 }
 
 /// Brings a dead letter back to delivery as a new generation.

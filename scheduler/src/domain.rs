@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use crate::command::{Cancel, Reschedule, Schedule};
+use crate::command::{Cancel, Drop, Reschedule, Schedule};
 use crate::keys;
 use crate::lane::Generation;
 use crate::machine::{Step, Stop};
@@ -183,6 +183,16 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// Cancels a trigger, by the rules of the command.
     pub fn cancel(&mut self, command: Cancel) -> Result<Result<Reply, Refusal>, DomainError> {
         answer(self.step.cancel(command))
+    }
+
+    /// Returns whether a trigger is a dead letter that can still be requeued.
+    pub fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, DomainError> {
+        Ok(self.step.is_dead_letter(namespace, id)?)
+    }
+
+    /// Drops a dead letter, by the rules of the command.
+    pub fn drop_dead_letter(&mut self, command: Drop) -> Result<Result<Reply, Refusal>, DomainError> {
+        answer(self.step.drop_dead(command))
     }
 
     /// Moves a trigger, by the rules of the command.

@@ -63,6 +63,7 @@ fn settings() -> TopicSettings {
         concurrency_total: 12,
         pause: None,
         target_ms: 0,
+        max_run_ms: 0,
     }
 }
 
@@ -141,6 +142,7 @@ fn values_of_every_table(golden: &mut Golden) {
         token: token(),
         decided: 6_000,
         log_index: 99,
+        ..Progress::default()
     };
     let trigger = Trigger {
         shard_key: "customer-9".into(),
@@ -177,6 +179,7 @@ fn values_of_every_table(golden: &mut Golden) {
         requests: vec![remembered],
         forgotten_before_ms: 17,
         replacement: None,
+        restarted: false,
     };
     let stages = [
         (Stage::Live, Class::Low),
@@ -271,7 +274,13 @@ fn commands_of_every_kind(golden: &mut Golden) {
         ("complete", Kind::Complete(Complete { report: report.clone(), business: Bytes::from_static(b"sold") })),
         (
             "retry",
-            Kind::Retry(Retry { report: report.clone(), error: "no".into(), retry_after_ms: 8, lease_expired: true }),
+            Kind::Retry(Retry {
+                report: report.clone(),
+                error: "no".into(),
+                retry_after_ms: 8,
+                lease_expired: true,
+                snooze: false,
+            }),
         ),
         ("fail", Kind::Fail(Fail { report, error: "never".into() })),
         (
@@ -399,6 +408,41 @@ fn quotas(golden: &mut Golden) {
     golden.value("entry-quotas", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 }
 
+fn control(golden: &mut Golden) {
+    use crate::command::{Abort, IfExists, RetryNow, SetTopic};
+    let (namespace, id, request) = (String::from("shop"), String::from("a"), Bytes::from_static(&[7; 16]));
+    let settings = Some(TopicSettings { max_run_ms: 60_000, ..settings() });
+    let kinds = [
+        Kind::Abort(Abort {
+            namespace: namespace.clone(),
+            id: id.clone(),
+            expected_generation: 4_097,
+            request: request.clone(),
+            undelivered_generation: 4_098,
+        }),
+        Kind::RetryNow(RetryNow { namespace, id: id.clone(), expected_generation: 4_097, request }),
+        Kind::Retry(Retry { snooze: true, retry_after_ms: 8, ..Retry::default() }),
+        Kind::Schedule(Schedule { if_exists: IfExists::Restart.into(), ..Schedule::default() }),
+        Kind::SetTopic(SetTopic { settings, ..SetTopic::default() }),
+    ];
+    let entry = Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), level: 3 };
+    golden.value("entry-control", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
+
+    let progress = Some(Progress { snoozes: 3, expired_leases: 2, ..Progress::default() });
+    let row = (id, Trigger { key_generation: 4_096, progress, ..Trigger::default() });
+    golden.value("trigger-snoozed", row, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
+    let record = IdRecord {
+        stage: Stage::Ended,
+        lane: LaneId::new(TopicId(7), Class::Low),
+        position: position(),
+        fingerprint: 8,
+        created: at(1_000),
+        visible_until: at(9_000),
+        tail: Tail { ended: Some(receipt(6)), restarted: true, ..Tail::default() },
+    };
+    golden.value("id-restarted-and-aborted", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
+}
+
 /// Red when any field of any record, key or command changes its place, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
@@ -409,5 +453,6 @@ fn what_was_written_is_read_and_written_the_same() {
     pauses(&mut golden);
     conditions(&mut golden);
     quotas(&mut golden);
+    control(&mut golden);
     golden.done();
 }

@@ -32,13 +32,13 @@ pub enum Reply {
         /// It answers a repeated request.
         replayed: bool,
     },
-    /// To Reschedule, RunNow, Requeue.
+    /// To Reschedule, RunNow, Requeue, RetryNow.
     Moved(Receipt),
     /// To Cancel, Drop, SkipLate.
     Ended(Receipt),
-    /// To Complete, Retry, Fail: this report decided.
+    /// To Complete, Retry, Fail, Abort: this command decided.
     Decided(Receipt),
-    /// To Complete, Retry, Fail: it had been decided before.
+    /// To Complete, Retry, Fail, Abort: it had been decided before.
     AlreadyDecided(Receipt),
     /// To Complete: the id has another generation now. To Retry, Fail: a newer attempt or generation exists.
     Superseded,
@@ -102,6 +102,8 @@ pub enum Outcome {
     DeadLettered,
     /// Failed, to be tried again.
     Retrying,
+    /// Stopped after it fired. The receipt's attempt is 0 if the work was certainly never delivered.
+    Aborted,
 }
 
 /// Why a command was refused.
@@ -114,7 +116,7 @@ pub enum Refusal {
     #[error("already exists with another content")]
     AlreadyExists(Receipt),
     /// Too late to cancel or move: it has fired.
-    #[error("already fired")]
+    #[error("already fired; use Abort to stop fired work")]
     AlreadyFired(Receipt),
     /// It has ended.
     #[error("already ended")]
@@ -122,6 +124,9 @@ pub enum Refusal {
     /// Not a dead letter.
     #[error("not a dead letter")]
     NotDeadLettered(Receipt),
+    /// No attempt has failed, so there is no retry to bring forward.
+    #[error("not waiting for a retry")]
+    NotRetrying(Receipt),
     /// The generation is another.
     #[error("generation is {found}, expected {expected}")]
     VersionMismatch {
@@ -201,6 +206,13 @@ pub enum Effect {
         /// Lane it left.
         lane: LaneId,
         /// Position it left.
+        position: Position,
+    },
+    /// A fired row was aborted: an executor that works on it should stop. [`Effect::Ended`] follows.
+    Aborted {
+        /// The lane of the row.
+        lane: LaneId,
+        /// Its position.
         position: Position,
     },
     /// Floor, released mark or settings of this lane's topic changed.

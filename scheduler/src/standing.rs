@@ -75,7 +75,7 @@ fn live_standing(
 }
 
 /// The run that has this position, with the index of the entry that reported it.
-fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Result<Option<(u64, Run)>, StoreError> {
+pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Result<Option<(u64, Run)>, StoreError> {
     let index = position.generation.index();
     let mut found = Ok(None);
     let (from, to) = (keys::run(lane, position.due, index, 0), keys::run(lane, position.due, index + 1, 0));

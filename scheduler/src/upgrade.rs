@@ -13,6 +13,9 @@ pub const LEVEL_FIRST: u32 = 1;
 /// `docs/adr/0009-feature-levels.md` lists them.
 pub const LEVEL_CORRECTED: u32 = 2;
 
+/// The level of release 0.3.0. It adds control over fired work: abort, retry now, snooze and restart.
+pub const LEVEL_CONTROL: u32 = 3;
+
 /// At which level a leader writes: the highest that its own build and all `others` know, never below the one in force.
 ///
 /// `None` is a member that has not said what its build knows; it may be an older one, so nothing changes while there is one.

@@ -4,13 +4,13 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use prost::Message;
-use scheduler::command::{Cancel, Reschedule, Schedule};
+use scheduler::command::{Cancel, Drop, Reschedule, Schedule};
 use scheduler::domain::{DomainContext, DomainError};
 use scheduler::lane::Generation;
 use scheduler::reply::{Receipt, Refusal as Refused, Reply};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use crate::refusal::Refusal;
 use crate::stored;
@@ -71,6 +71,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Whether what was corrected after the first release is in force.
     pub(crate) fn is_corrected(&self) -> bool {
         self.level() >= LEVEL_CORRECTED
+    }
+
+    /// Returns whether feature level 3 is in force.
+    pub(crate) fn has_control_level(&self) -> bool {
+        self.level() >= LEVEL_CONTROL
     }
 
     /// A name or note of so many characters, as it is kept: whole if the edge has let it pass.
@@ -151,6 +156,18 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// As [`DomainContext::has_ended`].
     pub(crate) fn has_ended(&self, id: &str) -> Result<Option<bool>, DomainError> {
         self.cx.has_ended(self.namespace, id)
+    }
+
+    /// As [`DomainContext::is_dead_letter`].
+    pub(crate) fn is_dead_letter(&self, id: &str) -> Result<bool, DomainError> {
+        self.cx.is_dead_letter(self.namespace, id)
+    }
+
+    /// Drops a trigger from the dead letters, if it is there.
+    pub(crate) fn drop_dead_letter(&mut self, id: &str) -> Result<(), DomainError> {
+        let command = Drop { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Drop::default() };
+        let _ = self.cx.drop_dead_letter(command)?;
+        Ok(())
     }
 
     /// Cancels a trigger: its receipt, or the one that says why it was too late.

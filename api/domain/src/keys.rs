@@ -83,6 +83,8 @@ pub const SERIES: u8 = 0xa8;
 pub const SERIES_NOT_RUN: u8 = 0xa9;
 /// (namespace, id) → the newest round of debounced calls.
 pub const DEBOUNCE: u8 = 0xab;
+/// Series that keep skipping occurrences because their work does not end.
+pub const SERIES_SKIPPING: u8 = 0xac;
 
 fn table(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
@@ -372,6 +374,11 @@ pub fn payment_outcomes(namespace: &str, provider: &str, outcome: &str) -> Vec<u
 /// A series.
 pub fn series(namespace: &str, id: &str) -> Vec<u8> {
     named(SERIES, namespace, id.as_bytes())
+}
+
+/// The mark of a series that keeps skipping.
+pub fn series_skipping(namespace: &str, id: &str) -> Vec<u8> {
+    named(SERIES_SKIPPING, namespace, id.as_bytes())
 }
 
 /// How many occurrences of series did not run for this reason.

@@ -129,7 +129,7 @@ impl Driver {
         if !answer.lost.is_empty() {
             // A session without topics adopts leases, and is handed nothing.
             let (held, topics) = (answer.lost.clone(), Vec::new());
-            let hello = Hello { executor, namespace, topics, in_flight_max: 1, bytes_max: 0, held, poll: true };
+            let hello = Hello { executor, namespace, topics, in_flight_max: 1, held, poll: true, ..Hello::default() };
             let welcome = self.dispatcher.open(now, hello, &Source(rows))?;
             self.dispatcher.close(welcome.session);
             answer.lost.retain(|lease| !welcome.adopted.contains(lease));

@@ -4,9 +4,9 @@ use crate::v1::operation::Operation as Kind;
 use crate::v1::{CancelRequest, IfExists, Operation, RescheduleRequest, RunNowRequest, ScheduleRequest};
 
 impl ScheduleRequest {
-    /// Whether it replaces a trigger with the same id. Only then does its `request_id` count.
+    /// Whether it replaces or restarts a trigger with the same id. Only then does its `request_id` count.
     pub fn replaces(&self) -> bool {
-        self.if_exists() == IfExists::Replace
+        matches!(self.if_exists(), IfExists::Replace | IfExists::Restart)
     }
 }
 

@@ -199,9 +199,8 @@ impl Term<'_> {
             namespace: NAMESPACE.into(),
             topics: vec![TOPIC.into()],
             in_flight_max: 2 * IDS as u32,
-            held: Vec::new(),
             bytes_max: usize::MAX,
-            poll: false,
+            ..Hello::default()
         };
         if dispatcher.tell(number, Event::Open { hello, outbound, reply }).await.is_err() {
             return;

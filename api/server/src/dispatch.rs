@@ -15,11 +15,12 @@ use futures::stream::FuturesUnordered;
 use leader::driver::{Driver, LEASE_PAUSE, Proposal};
 use leader::dues::Fed;
 use leader::rows::Source;
+use scheduler::command::{Abort, Kind};
 use scheduler::dispatcher::{
     Action, Config, Decision, Delivery, Extended, HeldLease, Hello, Origin, Outcome, OutcomeResult, SessionId, Status,
     Term, Welcome,
 };
-use scheduler::lane::{Class, LaneId, Position};
+use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::read;
 use scheduler::reply::{Effect, Refusal, Reply};
 use scheduler::store::StoreError;
@@ -100,8 +101,17 @@ pub enum Event {
     Drain(SessionId),
     /// It is gone.
     Close(SessionId),
+    /// The caller of a poll hung up before the response, so none of its deliveries has arrived.
+    Abandon(SessionId),
     /// It needs longer.
-    Extend(SessionId, Vec<HeldLease>),
+    Extend {
+        /// The executor's session.
+        session: SessionId,
+        /// The leases to extend.
+        leases: Vec<HeldLease>,
+        /// Their handlers have not started before now.
+        not_started: bool,
+    },
     /// Somebody needs longer, and has no stream.
     ExtendByCall {
         /// Who.
@@ -110,6 +120,8 @@ pub enum Event {
         namespace: Arc<str>,
         /// Of this term or an earlier one.
         leases: Vec<HeldLease>,
+        /// Their handlers have not started before now.
+        not_started: bool,
         /// The answer.
         reply: oneshot::Sender<Extended>,
     },
@@ -122,6 +134,15 @@ pub enum Event {
         /// What.
         outcomes: Vec<Outcome>,
         /// The verdicts, in any order.
+        reply: oneshot::Sender<Vec<OutcomeResult>>,
+    },
+    /// A caller aborts a trigger.
+    Abort {
+        /// The command to propose.
+        command: Abort,
+        /// The trigger's generation as the caller read it.
+        generation: Generation,
+        /// Receives one result.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
     /// Somebody wants to know how it goes.
@@ -238,6 +259,8 @@ struct Runner {
 }
 
 struct Call {
+    /// False for an abort, which the metrics of outcomes do not count.
+    is_report: bool,
     missing: usize,
     results: Vec<OutcomeResult>,
     reply: oneshot::Sender<Vec<OutcomeResult>>,
@@ -399,6 +422,8 @@ impl Runner {
                 }
                 self.send(session, Outbound::Deliveries(deliveries));
             }
+            // In a later term of this node, another dispatcher may have delivered what this one withheld.
+            Action::Propose { command: Kind::Abort(_), .. } if !self.is_in_term() => {}
             Action::Propose { ticket, command } => {
                 let proposal = Proposal::of(ticket, &command);
                 let proposed = self.context.proposer.propose_internal(command);
@@ -413,7 +438,9 @@ impl Runner {
                 self.send(session, Outbound::Results(results));
             }
             Action::Results { to: Origin::Call(number), results } => {
-                crate::metrics::outcomes(&results);
+                if self.calls.get(&number).is_none_or(|call| call.is_report) {
+                    crate::metrics::outcomes(&results);
+                }
                 let Some(mut call) = self.calls.remove(&number) else { return };
                 call.missing = call.missing.saturating_sub(results.len());
                 call.results.extend(results);
@@ -422,6 +449,9 @@ impl Runner {
                 } else {
                     self.calls.insert(number, call);
                 }
+            }
+            Action::Revoke { session, lease } => {
+                self.send(session, Outbound::Extended(Extended { extended: Vec::new(), lost: vec![lease] }));
             }
             Action::Assigned { session, topic, owned, version } => {
                 self.send(session, Outbound::Assigned { topic, owned, version });
@@ -466,11 +496,21 @@ impl Runner {
             Event::Credit(session, credit) => self.driver.dispatcher.credit(now, session, credit),
             Event::Drain(session) => self.driver.dispatcher.drain(session),
             Event::Close(session) => self.close(session),
-            Event::Extend(session, leases) => {
+            Event::Abandon(session) => {
+                self.sessions.remove(&session);
+                self.driver.dispatcher.abandon(now, session);
+            }
+            Event::Extend { session, leases, not_started } => {
+                if not_started {
+                    self.driver.dispatcher.not_started(now, &leases);
+                }
                 let extended = self.driver.dispatcher.extend(now, leases);
                 self.send(session, Outbound::Extended(extended));
             }
-            Event::ExtendByCall { executor, namespace, leases, reply } => {
+            Event::ExtendByCall { executor, namespace, leases, not_started, reply } => {
+                if not_started {
+                    self.driver.dispatcher.not_started(now, &leases);
+                }
                 let rows = self.store()?.snapshot();
                 let _ = reply.send(self.driver.extend_by_call(now, executor, namespace, leases, &Rows(&rows))?);
             }
@@ -478,11 +518,14 @@ impl Runner {
                 self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
             }
             Event::Call { executor, outcomes, reply } => {
-                self.calls_made += 1;
-                self.calls.retain(|_, call| !call.reply.is_closed());
-                let call = Call { missing: outcomes.len(), results: Vec::new(), reply };
-                self.calls.insert(self.calls_made, call);
-                self.driver.dispatcher.report(now, Origin::Call(self.calls_made), &executor, outcomes);
+                let origin =
+                    self.begin_call(Call { is_report: true, missing: outcomes.len(), results: Vec::new(), reply });
+                self.driver.dispatcher.report(now, origin, &executor, outcomes);
+            }
+            Event::Abort { command, generation, reply } => {
+                let origin = self.begin_call(Call { is_report: false, missing: 1, results: Vec::new(), reply });
+                let rows = self.store()?.snapshot();
+                self.driver.dispatcher.abort(origin, command, generation, &Source(&Rows(&rows)))?;
             }
             Event::Status(reply) => {
                 let _ = reply.send(Standing {
@@ -497,6 +540,13 @@ impl Runner {
             }
         }
         Ok(())
+    }
+
+    fn begin_call(&mut self, call: Call) -> Origin {
+        self.calls_made += 1;
+        self.calls.retain(|_, call| !call.reply.is_closed());
+        self.calls.insert(self.calls_made, call);
+        Origin::Call(self.calls_made)
     }
 
     fn begin(&mut self, watermark: Timestamp) -> Result<(), StoreError> {

@@ -108,9 +108,8 @@ async fn session<F: Future<Output = Done>>(
         namespace: namespace.clone(),
         topics: vec![topic.into()],
         in_flight_max: IN_FLIGHT_MAX,
-        held: Vec::new(),
         bytes_max: usize::MAX,
-        poll: false,
+        ..Hello::default()
     };
     if dispatcher.tell(partition, Event::Open { hello, outbound, reply }).await.is_err() {
         return;

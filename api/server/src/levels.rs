@@ -30,7 +30,12 @@ impl Levels {
 
     /// Whether another node is known to run the first release.
     pub fn has_first_release(&self) -> bool {
-        self.lock().values().any(|level| *level == LEVEL_FIRST)
+        self.has_build_below(LEVEL_FIRST + 1)
+    }
+
+    /// Returns whether another node is known to run a build that does not have this feature level.
+    pub fn has_build_below(&self, level: u32) -> bool {
+        self.lock().values().any(|known| *known < level)
     }
 
     /// The level at which this node's entries may be written in a partition of these other members.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use scheduler::command::{Kind, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::record::Namespace;
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use crate::convert;
 use crate::error::Error;
@@ -35,13 +35,18 @@ impl From<Namespace> for Change {
 impl Change {
     /// Proposes it in a partition that this node leads. A low disk does not refuse it: operators must be able to pause then.
     pub fn propose(self, partition: &Partition) -> Result<Awaited, Error> {
-        let (is_new, kind) = match self {
+        let (level, kind) = match self {
             Change::Topic(command) => {
-                (command.settings.as_ref().is_some_and(|it| it.target_ms > 0), Kind::SetTopic(command))
+                let level = match &command.settings {
+                    Some(settings) if settings.max_run_ms > 0 => LEVEL_CONTROL,
+                    Some(settings) if settings.target_ms > 0 => LEVEL_CORRECTED,
+                    _ => 0,
+                };
+                (level, Kind::SetTopic(command))
             }
-            Change::Namespace(command) => (true, Kind::SetNamespace(command)),
+            Change::Namespace(command) => (LEVEL_CORRECTED, Kind::SetNamespace(command)),
         };
-        if is_new && partition.writes_at() < LEVEL_CORRECTED {
+        if partition.writes_at() < level {
             return Err(Error::UpgradeUnfinished { partition: partition.number() });
         }
         partition.proposer().propose_internal(kind)

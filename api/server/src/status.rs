@@ -42,12 +42,14 @@ reasons! {
     NotFound = "NOT_FOUND", NotFound;
     /// The id is taken by a trigger with another content.
     AlreadyExists = "ALREADY_EXISTS", AlreadyExists;
-    /// Too late: the trigger has fired.
+    /// Too late: the trigger has fired. Abort can still stop it.
     AlreadyFired = "ALREADY_FIRED", FailedPrecondition;
     /// Too late: the trigger has ended.
     AlreadyEnded = "ALREADY_ENDED", FailedPrecondition;
     /// Only dead letters can be requeued or dropped.
     NotDeadLettered = "NOT_DEAD_LETTERED", FailedPrecondition;
+    /// No attempt of the trigger has failed, so there is no retry to bring forward.
+    NotRetrying = "NOT_RETRYING", FailedPrecondition;
     /// The trigger or topic has another version than expected.
     VersionMismatch = "VERSION_MISMATCH", Aborted;
     /// The request id is older than the window in which repeats are known: the outcome is unknown, read it.
@@ -402,6 +404,10 @@ fn refused(partition: u32, refusal: Refusal, details: &mut Details) -> Reason {
             details.receipt(partition, &receipt);
             Reason::NotDeadLettered
         }
+        Refusal::NotRetrying(receipt) => {
+            details.receipt(partition, &receipt);
+            Reason::NotRetrying
+        }
         Refusal::VersionMismatch { expected, found } => {
             details.metadata("expected", expected);
             details.metadata("found", found);
@@ -585,6 +591,7 @@ mod tests {
             (refused(Refusal::AlreadyFired(receipt())), Code::FailedPrecondition, "ALREADY_FIRED"),
             (refused(Refusal::AlreadyEnded(receipt())), Code::FailedPrecondition, "ALREADY_ENDED"),
             (refused(Refusal::NotDeadLettered(receipt())), Code::FailedPrecondition, "NOT_DEAD_LETTERED"),
+            (refused(Refusal::NotRetrying(receipt())), Code::FailedPrecondition, "NOT_RETRYING"),
             (refused(Refusal::VersionMismatch { expected: 1, found: 2 }), Code::Aborted, "VERSION_MISMATCH"),
             (refused(Refusal::RequestTooOld { window_ms: 9 }), Code::FailedPrecondition, "REQUEST_TOO_OLD"),
             (

@@ -103,6 +103,7 @@ pub fn of(node: &Node) -> Vec<String> {
     }
     let mut all = differences(node, |other| &other.keys, "api.keys_file", "copy one file to all nodes");
     all.extend(zone_difference(node));
+    all.extend(crate::series::warnings(node));
     for (text, ids) in by_text {
         all.push(format!("{} {}: {text}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", ")));
     }

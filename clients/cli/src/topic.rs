@@ -154,6 +154,7 @@ impl Update {
         UpdateTopicRequest {
             name: self.name,
             limits: Some(TopicLimits {
+                max_run_time: None,
                 lease: self.lease.map(duration::proto),
                 retry,
                 rate_per_second: self.rate,

@@ -406,7 +406,7 @@ impl Engine {
             }
             let leases = std::mem::take(&mut partition.extend);
             if !leases.is_empty() {
-                send(Message::Extend(Extend { leases }));
+                send(Message::Extend(Extend { leases, not_started: false }));
             }
         }
     }
@@ -434,7 +434,7 @@ impl Engine {
             client: concat!("bosingak-rust/", env!("CARGO_PKG_VERSION")).to_owned(),
             max_in_flight: self.share(),
             direct: true,
-            polled: None,
+            ..Hello::default()
         }
     }
 

@@ -134,7 +134,7 @@ fn sent(request: &WorkRequest) -> String {
                     Some(delivery_outcome::Outcome::Success(_)) => "success".to_owned(),
                     Some(delivery_outcome::Outcome::Retry(f)) => format!("retry({})", f.error),
                     Some(delivery_outcome::Outcome::Fail(f)) => format!("fail({})", f.error),
-                    None => "nothing".to_owned(),
+                    _ => "nothing".to_owned(),
                 };
                 let counter = o.token.map_or(0, |token| token.counter);
                 format!("{}:{} {kind} token {counter}", o.sequence, o.id)

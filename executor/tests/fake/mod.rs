@@ -209,7 +209,7 @@ impl ExecutorService for Node {
 
     async fn leaders(&self, _: Request<LeadersRequest>) -> Result<Response<LeadersResponse>, Status> {
         let leaders = self.leaders.lock().unwrap().clone();
-        Ok(Response::new(LeadersResponse { leaders, endpoints: self.endpoints.clone() }))
+        Ok(Response::new(LeadersResponse { leaders, endpoints: self.endpoints.clone(), epoch: None }))
     }
 
     async fn poll(&self, _: Request<PollRequest>) -> Result<Response<PollResponse>, Status> {

@@ -121,7 +121,10 @@ pub fn found(read: Result<v1::Trigger, Problem>) -> anyhow::Result<Found> {
         Ok(trigger) => Ok(match trigger.state() {
             v1::TriggerState::Scheduled | v1::TriggerState::Unspecified => Found::Scheduled,
             v1::TriggerState::Cancelled => Found::Cancelled,
-            v1::TriggerState::Fired | v1::TriggerState::Completed | v1::TriggerState::DeadLettered => Found::Fired,
+            v1::TriggerState::Fired
+            | v1::TriggerState::Completed
+            | v1::TriggerState::DeadLettered
+            | v1::TriggerState::Aborted => Found::Fired,
         }),
         Err(problem) if problem.reason == "NOT_FOUND" => Ok(Found::Nothing),
         Err(problem) => Err(problem.into()),

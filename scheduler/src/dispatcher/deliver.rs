@@ -10,10 +10,11 @@ use std::sync::Arc;
 
 use super::lanes::Lane;
 use super::leases::{Held, Phase};
+use super::limits;
 use super::types::{Action, Cause, Delivery, Row, RowSource, SessionId};
 use super::{Dispatcher, TopicState};
 use crate::command::{Kind, SkipLate, Token};
-use crate::lane::{Generation, Position, TopicId};
+use crate::lane::{Class, Generation, Position, TopicId};
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Uptime};
 
@@ -149,7 +150,9 @@ impl Dispatcher {
             0 => usize::MAX,
             bound => bound.saturating_sub(topic.working) as usize,
         };
-        let max = visit.max.min(concurrency);
+        let rate = limits::rate(&topic.info.settings);
+        let paced = rate.map_or(usize::MAX, |rate| topic.delivery_bucket.fill(visit.now.up, rate) as usize);
+        let max = visit.max.min(concurrency).min(paced);
         let members = topic.shards.members();
         let mut rooms: Vec<u32> =
             members.iter().map(|m| self.sessions.get(&m.session).map_or(0, |session| session.room())).collect();
@@ -222,14 +225,16 @@ impl Dispatcher {
                 taken += 1;
                 let present = visit.now.time.max(self.watermark);
                 let overdue = present.since(row.position.due);
-                let is_late = row.attempt == 1 && self.lateness.is_late(overdue);
+                // A row that was snoozed or taken back keeps its attempt number.
+                let is_first_attempt = row.attempt == 1 && topic.lanes[place].id.class() != Class::Retry;
+                let is_late = is_first_attempt && self.lateness.is_late(overdue);
                 if is_late {
                     let lane = &topic.lanes[place];
                     let mostly_paused = topic.resumed.since(row.fired.time) > present.since(topic.resumed);
                     let waited = if mostly_paused { Some(Cause::Paused) } else { lane.cause };
                     self.lateness.late_delivery(&topic.info, &row, present, lane.behind, waited);
                 }
-                if row.attempt == 1 && row.skip_when_later > Delay::ZERO && overdue > row.skip_when_later {
+                if is_first_attempt && row.skip_when_later > Delay::ZERO && overdue > row.skip_when_later {
                     late.push((place, row));
                 } else {
                     self.counter += 1;
@@ -241,7 +246,7 @@ impl Dispatcher {
                         continue;
                     };
                     let mut held = held(topic, place, &row, token, &open.executor, session, open.poll, deadline);
-                    held.late = is_late;
+                    (held.late, held.instance, held.started) = (is_late, open.instance, visit.now.up);
                     topic.lanes[place].hold(row.position);
                     topic.begins(&held);
                     self.leases.insert(held);
@@ -261,8 +266,9 @@ impl Dispatcher {
                     }
                     open.outbox_bytes += row.value.len();
                     let (lane, lease) = (topic.lanes[place].id, topic.lease());
-                    // A term hands out an attempt once; one before may have handed out what was there by then.
-                    let first = row.attempt == 1 && row.position.generation.index() >= self.term.first_index;
+                    // An earlier term may have handed out what was there by then.
+                    let first = topic.lanes[place].is_first_delivery(row.position)
+                        && row.position.generation.index() >= self.term.first_index;
                     open.outbox.push(Delivery { topic: topic.info.clone(), lane, row, token, lease, waited, first });
                     if open.outbox.len() >= self.config.batch_rows_max
                         || open.outbox_bytes >= self.config.batch_bytes_max
@@ -282,8 +288,15 @@ impl Dispatcher {
         if taken < visit.max {
             topic.drained[priority] = self.round;
         }
+        if let Some(rate) = rate {
+            topic.delivery_bucket.take(taken as u64);
+            if taken == paced && visit.lanes.iter().any(|&lane| topic.lanes[lane].backlog()) {
+                self.stall_at = earlier(self.stall_at, Some(topic.delivery_bucket.ready_at(rate)));
+            }
+        }
         let cause = match () {
             () if taken == concurrency => Cause::Concurrency,
+            () if taken == paced => Cause::RateLimit,
             () if taken == visit.max => Cause::Queued,
             () if graced => Cause::Grace,
             () => Cause::NoCredit,
@@ -372,6 +385,8 @@ fn held(
         executor: executor.clone(),
         session,
         poll,
+        instance: 0,
+        started: Uptime::MAX,
         deadline,
         phase: Phase::Working,
         late: false,

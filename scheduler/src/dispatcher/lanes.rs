@@ -28,6 +28,8 @@ pub(super) struct Lane {
     pub unread: bool,
     /// Before this position a row that is read may be known already: the cursor was set back, or a lease was adopted.
     known_until: Position,
+    /// The last position whose row was dispatched and then taken back.
+    taken_back_until: Option<Position>,
     /// Rows ready for each member of the topic, in order of position.
     queues: Vec<VecDeque<Row>>,
     pub ready: usize,
@@ -68,6 +70,7 @@ impl Lane {
             cursor: Position::MIN,
             unread: true,
             known_until: Position::MIN,
+            taken_back_until: None,
             queues: Vec::new(),
             ready: 0,
             ready_bytes: 0,
@@ -113,6 +116,22 @@ impl Lane {
             self.cursor = position;
             self.unread = true;
         }
+    }
+
+    /// Puts a dispatched row back. The rows that are ready are dropped and read again, so that it keeps its place.
+    pub fn rewind(&mut self, position: Position) {
+        let first = self.first_waiting().map_or(position, |first| first.min(position));
+        self.queues.iter_mut().for_each(VecDeque::clear);
+        self.hot.clear();
+        (self.ready, self.ready_bytes) = (0, 0);
+        self.set_back(first);
+        self.unread = true;
+        self.taken_back_until = self.taken_back_until.max(Some(position));
+    }
+
+    /// Returns true only if this term has never dispatched the row at this position, provided that it is not held.
+    pub fn is_first_delivery(&self, position: Position) -> bool {
+        self.id.class() != Class::Retry && self.taken_back_until < Some(position)
     }
 
     /// A row was handed out, maybe by an earlier leader and ahead of the cursor.

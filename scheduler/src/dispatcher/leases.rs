@@ -7,7 +7,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
 use super::Dispatcher;
-use super::types::{Cause, Extended, HeldLease, SessionId};
+use super::types::{Extended, HeldLease, SessionId};
 use crate::command::{Kind, Report, Retry, Token};
 use crate::lane::{Generation, LaneId, Position};
 use crate::reply::Fired;
@@ -28,6 +28,10 @@ pub(super) struct Held {
     pub session: SessionId,
     /// Handed out by a unary poll, which no hello follows.
     pub poll: bool,
+    /// As in the hello of its session.
+    pub instance: u64,
+    /// The time from which the topic's maximum run time counts.
+    pub started: Uptime,
     pub deadline: Uptime,
     pub phase: Phase,
     /// It was handed out late, for the first time, and has been noted for that.
@@ -40,6 +44,17 @@ pub(super) enum Phase {
     Working,
     /// What became of it is known here and not yet decided by the log.
     Deciding,
+}
+
+/// The reason why no report on a delivery will come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// The lease was not extended in time.
+    Expired,
+    /// The topic's maximum run time has passed.
+    Overran,
+    /// The executor has a new process.
+    Restarted,
 }
 
 /// All of them, by generation, which is unique in a partition.
@@ -165,14 +180,9 @@ impl Dispatcher {
     pub fn extend(&mut self, now: Now, leases: Vec<HeldLease>) -> Extended {
         let mut answer = Extended::default();
         for lease in leases {
-            let held = self.leases.get(lease.generation);
-            let lane = held
-                .filter(|held| held.phase == Phase::Working && held.token == lease.token && held.id == lease.id)
-                .map(|held| held.lane)
-                .filter(|&lane| self.namespace_of(lane).is_some_and(|namespace| *namespace == lease.namespace));
-            match lane {
-                Some(lane) => {
-                    let deadline = self.deadline(now, lane);
+            match self.working(&lease) {
+                Some(held) => {
+                    let deadline = self.deadline(now, held.lane, held.started);
                     self.leases.extend(lease.generation, deadline);
                     answer.extended.push(lease);
                 }
@@ -182,16 +192,55 @@ impl Dispatcher {
         answer
     }
 
-    pub(super) fn deadline(&self, now: Now, lane: LaneId) -> Uptime {
+    /// Lets the maximum run time of this work count from now, because its handlers have not started before. Call it
+    /// before [`extend`](Self::extend).
+    pub fn not_started(&mut self, now: Now, leases: &[HeldLease]) {
+        for lease in leases {
+            if self.working(lease).is_some()
+                && let Some(held) = self.leases.get_mut(lease.generation)
+            {
+                held.started = now.up;
+            }
+        }
+    }
+
+    /// Returns the delivery that a lease names, if it is still in flight.
+    pub(super) fn working(&self, lease: &HeldLease) -> Option<&Held> {
+        let held = self.leases.get(lease.generation)?;
+        let is_same = held.token == lease.token && held.id == lease.id;
+        let is_own = self.namespace_of(held.lane).is_some_and(|namespace| *namespace == lease.namespace);
+        (held.phase == Phase::Working && is_same && is_own).then_some(held)
+    }
+
+    /// Returns when a lease that is granted now expires, for work that started at `started`.
+    pub(super) fn deadline(&self, now: Now, lane: LaneId, started: Uptime) -> Uptime {
         let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease());
-        now.up.after(lease).after(self.config.lease_slack)
+        now.up.after(lease).min(self.run_until(lane, started)).after(self.config.lease_slack)
+    }
+
+    fn run_until(&self, lane: LaneId, started: Uptime) -> Uptime {
+        let max_run = self.topics.get(&lane.topic()).and_then(|topic| topic.max_run());
+        max_run.map_or(Uptime::MAX, |max_run| started.after(max_run))
+    }
+
+    /// Keeps a row that has fired from being dispatched.
+    pub(super) fn hold_row(&mut self, id: LaneId, position: Position) {
+        if let Some(lane) = self.lane_mut(id) {
+            let bytes = lane.ready_bytes;
+            lane.remove_ready(position);
+            lane.hold(position);
+            let freed = bytes - lane.ready_bytes;
+            self.ready_bytes -= freed;
+        }
     }
 
     /// Gives up leases that have run out: each is logged as an attempt.
     pub(super) fn expire(&mut self, now: Now) {
         while let Some(generation) = self.leases.expired(now.up) {
-            let session = self.leases.get(generation).map(|held| held.session);
-            self.give_up(now, generation, "lease expired");
+            let held = self.leases.get(generation);
+            let session = held.map(|held| held.session);
+            let overran = held.is_some_and(|held| self.run_until(held.lane, held.started) <= now.up);
+            self.give_up(now, generation, if overran { Loss::Overran } else { Loss::Expired });
             // An executor that lets leases run out and takes nothing new is likely gone: its shards move until it
             // shows life. One that still has credit would be offered the shards back at once, so it keeps them.
             if let Some(session) = session.filter(|&session| self.room(session) == 0) {
@@ -201,7 +250,7 @@ impl Dispatcher {
     }
 
     /// Proposes a failed attempt for work under way that nobody will report on.
-    pub(super) fn give_up(&mut self, now: Now, generation: Generation, why: &str) {
+    pub(super) fn give_up(&mut self, now: Now, generation: Generation, loss: Loss) {
         self.stop_working(now, generation);
         let Some(held) = self.leases.get(generation) else {
             return;
@@ -221,7 +270,14 @@ impl Dispatcher {
         if let Some(session) = self.sessions.get_mut(&session) {
             session.expired += 1;
         }
-        let retry = Retry { report: Some(report), error: why.to_owned(), retry_after_ms: 0, lease_expired: true };
+        let error = match loss {
+            Loss::Expired => "lease expired",
+            Loss::Overran => "exceeded the topic's maximum run time",
+            Loss::Restarted => "executor came back without it",
+        };
+        // Work that overruns has not crashed its executor, so it need not run alone.
+        let lease_expired = loss != Loss::Overran;
+        let retry = Retry { report: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
         self.propose_single(Kind::Retry(retry), Some(generation), None);
     }
 
@@ -243,8 +299,8 @@ impl Dispatcher {
 
     /// What was known of it came to nothing: the executor works on it for another lease.
     pub(super) fn resume(&mut self, now: Now, generation: Generation) {
-        let Some(lane) = self.leases.get(generation).map(|held| held.lane) else { return };
-        let deadline = self.deadline(now, lane);
+        let Some((lane, started)) = self.leases.get(generation).map(|held| (held.lane, held.started)) else { return };
+        let deadline = self.deadline(now, lane, started);
         let Some(held) = self.leases.get_mut(generation).filter(|held| held.phase == Phase::Deciding) else { return };
         held.phase = Phase::Working;
         if let Some(session) = self.sessions.get_mut(&held.session) {
@@ -264,18 +320,6 @@ impl Dispatcher {
         };
         if let Some(lane) = self.lane_mut(held.lane) {
             lane.held.remove(&held.position);
-        }
-    }
-
-    /// The log did not do with a row what was proposed: it is read again, and treated as what it is then.
-    pub(super) fn look_again(&mut self, now: Now, generation: Generation) {
-        let Some((id, position)) = self.leases.get(generation).map(|held| (held.lane, held.position)) else {
-            return;
-        };
-        self.forget(now, generation);
-        if let Some(lane) = self.lane_mut(id) {
-            lane.set_back(position);
-            lane.cause = Some(Cause::Queued);
         }
     }
 }
@@ -299,6 +343,8 @@ mod tests {
             executor: "e".into(),
             session: SessionId(1),
             poll: false,
+            instance: 0,
+            started: Uptime::default(),
             deadline: Uptime::from_millis(deadline),
             phase: Phase::Working,
             late: false,

@@ -1,4 +1,5 @@
-//! Rates: a limited lane fires only as far as the log says, and this says when it may.
+//! Rates: a limited lane fires only as far as the log says, and this says when it may. Deliveries have a bucket of
+//! their own, with the same rate.
 
 use super::lanes::{Lane, next};
 use super::outcomes::Proposal;
@@ -36,7 +37,7 @@ impl Bucket {
     }
 
     /// Fills it up to `now` and says how many triggers it holds.
-    fn fill(&mut self, now: Uptime, rate: u64) -> u64 {
+    pub fn fill(&mut self, now: Uptime, rate: u64) -> u64 {
         let gained = rate.saturating_mul(now.since(self.at).as_millis());
         self.at = self.at.max(now);
         let full = Self::capacity(rate).saturating_mul(TRIGGER);
@@ -44,7 +45,7 @@ impl Bucket {
         self.level / TRIGGER
     }
 
-    fn take(&mut self, triggers: u64) {
+    pub fn take(&mut self, triggers: u64) {
         self.level = self.level.saturating_sub(triggers.saturating_mul(TRIGGER));
     }
 
@@ -54,7 +55,7 @@ impl Bucket {
     }
 
     /// When it holds a trigger.
-    fn ready_at(&self, rate: u64) -> Uptime {
+    pub fn ready_at(&self, rate: u64) -> Uptime {
         let missing = TRIGGER.saturating_sub(self.level);
         self.at.after(Delay::from_millis(missing.div_ceil(rate.max(1))))
     }

@@ -6,7 +6,8 @@
 //! jump or stand still; whatever lasts (leases, grace, rates, repeats) follows from the monotonic clock.
 //!
 //! What it promises, whatever happens: in flight never exceeds an executor's credit · a row is handed out again only
-//! when its lease has run out and the log has counted that as an attempt, or under a new leader · in one lane the rows
+//! when its lease has run out and the log has counted that as an attempt, when it was snoozed or never started, or
+//! under a new leader · in one lane the rows
 //! of a shard are first handed out in order of position · every row that has fired and not ended is handed out once
 //! its topic is not paused and
 //! there is an executor with credit for it, if need be another one than its shard's · memory is bounded by credit,
@@ -15,6 +16,7 @@
 //! What is lost with a term is memory alone. The next leader reads what has not ended; executors' hellos say what they
 //! work on, and that is adopted.
 
+mod abort;
 mod assign;
 mod deliver;
 mod floors;
@@ -27,6 +29,7 @@ mod outcomes;
 mod relieve;
 mod sessions;
 mod status;
+mod take_back;
 mod types;
 
 use std::collections::btree_map::Entry;
@@ -78,7 +81,7 @@ pub struct Dispatcher {
     expired_count: u64,
     proposals: BTreeMap<Ticket, Proposal>,
     last_ticket: u64,
-    /// Proposals to be handed out.
+    /// Proposals and revocations for the next poll to return.
     proposed: Vec<Action>,
     /// What could not be proposed, by the moment to try again.
     repeats: VecDeque<(Uptime, Proposal)>,
@@ -119,7 +122,10 @@ struct TopicState {
     working: u32,
     /// and how many of them are first attempts, by shard.
     in_flight: BTreeMap<u16, u32>,
+    /// Paces firing under a rate limit.
     bucket: limits::Bucket,
+    /// Paces deliveries, which matters when work fired before the limit was set or while no executor took it.
+    delivery_bucket: limits::Bucket,
     /// The poll in which each priority was found to have no more to hand out.
     drained: [u64; 3],
     /// When its last pause ended in this term.
@@ -128,10 +134,16 @@ struct TopicState {
 
 impl TopicState {
     fn lease(&self) -> Delay {
-        match self.info.settings.lease_ms {
+        let lease = match self.info.settings.lease_ms {
             0 => LEASE_DEFAULT,
             ms => Delay::from_millis(ms),
-        }
+        };
+        self.max_run().map_or(lease, |max_run| lease.min(max_run))
+    }
+
+    fn max_run(&self) -> Option<Delay> {
+        let ms = self.info.settings.max_run_ms;
+        (ms > 0).then(|| Delay::from_millis(ms))
     }
 
     fn lane_mut(&mut self, id: LaneId) -> Option<&mut Lane> {
@@ -270,6 +282,7 @@ impl Dispatcher {
             working: 0,
             in_flight: BTreeMap::new(),
             bucket: limits::Bucket::new(now.up),
+            delivery_bucket: limits::Bucket::new(now.up),
             drained: [0; 3],
             resumed: Timestamp::MIN,
         };
@@ -343,6 +356,7 @@ impl Dispatcher {
                     self.ready_bytes -= freed;
                     self.ended_lanes.insert(id);
                 }
+                Effect::Aborted { lane, position } => self.revoke(lane, position),
                 Effect::Inserted { .. }
                 | Effect::Removed { .. }
                 | Effect::LaneChanged { .. }

@@ -12,7 +12,7 @@ use crate::command::{Complete, Fail, Kind, Report, Retry, Token};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::reply::{self, Fired, Receipt, Refusal, Reply};
 use crate::run_codec::{self, Success};
-use crate::time::{Now, Timestamp, Uptime};
+use crate::time::{Delay, Now, Timestamp, Uptime};
 
 /// Characters kept of an error.
 const ERROR_CHARS_MAX: usize = 1_024;
@@ -53,6 +53,13 @@ impl Dispatcher {
     fn report_one(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcome: Outcome) {
         let Outcome { sequence, lease, result } = outcome;
         let generation = lease.generation;
+        if result == Done::Release {
+            let is_current = self.working(&lease).is_some();
+            if is_current {
+                self.take_back(now, generation);
+            }
+            return self.answer(from, sequence, if is_current { Verdict::Accepted } else { Verdict::Superseded }, None);
+        }
         let known = self.leases.get(generation).filter(|held| {
             held.id == lease.id && self.namespace_of(held.lane).is_some_and(|namespace| *namespace == lease.namespace)
         });
@@ -97,10 +104,9 @@ impl Dispatcher {
         });
         let command = match result {
             Done::Success { business } | Done::Nothing { business } => Kind::Complete(Complete { report, business }),
-            Done::Retry { error, after } => {
-                let retry_after_ms = after.as_millis();
-                Kind::Retry(Retry { report, error: shortened(error), retry_after_ms, lease_expired: false })
-            }
+            Done::Retry { error, after } => retry(report, error, after, false),
+            Done::Snooze { reason, after } => retry(report, reason, after, true),
+            Done::Release => unreachable!("a release was answered above"),
             Done::Fail { error } => Kind::Fail(Fail { report, error: shortened(error) }),
         };
         self.propose_single(command, held, Some((from, sequence)));
@@ -136,7 +142,7 @@ impl Dispatcher {
                     } else if ended {
                         self.forget(now, generation);
                     } else {
-                        self.look_again(now, generation);
+                        self.take_back(now, generation);
                     }
                 }
                 if let Some((to, sequence)) = to {
@@ -229,7 +235,7 @@ impl Dispatcher {
         };
         for Reported { success, to, sequence, .. } in successes {
             if self.leases.at(id, success.position).is_some() {
-                self.look_again(now, success.position.generation);
+                self.take_back(now, success.position.generation);
             }
             self.answer(to, sequence, Verdict::Refused(refusal.clone()), None);
         }
@@ -323,6 +329,11 @@ impl Dispatcher {
         }
         self.results.entry(to).or_default().push(OutcomeResult { sequence, verdict, receipt });
     }
+}
+
+fn retry(report: Option<Report>, error: String, after: Delay, snooze: bool) -> Kind {
+    let retry_after_ms = after.as_millis();
+    Kind::Retry(Retry { report, error: shortened(error), retry_after_ms, lease_expired: false, snooze })
 }
 
 fn verdict(reply: Reply) -> (Verdict, Option<Receipt>) {

@@ -1,11 +1,12 @@
 //! Executors that ask for work: their credit, and what they say they hold.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Dispatcher;
-use super::leases::{Held, Phase};
+use super::leases::{Held, Loss, Phase};
 use super::types::{Cause, Delivery, HeldLease, Hello, Located, Origin, RowSource, SessionId, Welcome};
-use crate::lane::TopicId;
+use crate::lane::{Generation, TopicId};
 use crate::store::StoreError;
 use crate::time::{Now, Uptime};
 
@@ -17,6 +18,8 @@ pub(super) struct Session {
     /// Those of its topics that exist.
     pub topics: Vec<TopicId>,
     pub poll: bool,
+    /// As in its hello.
+    pub instance: u64,
     /// Deliveries it still allows.
     pub credit: u32,
     pub in_flight: u32,
@@ -56,7 +59,8 @@ impl Dispatcher {
     /// A lease is adopted when its token is the newest known of a row that waits for that attempt; it then runs for
     /// the topic's lease from now. A stream replaces an older one of the same executor, and what the executor was
     /// given but does not list is given up at once: it counts as a failed attempt, so that work that kills its
-    /// executor before it can say so still comes to an end.
+    /// executor before it can say so still comes to an end. If it was given to the same instance, it never arrived,
+    /// and is dispatched again without using an attempt.
     ///
     /// # Errors
     ///
@@ -79,6 +83,7 @@ impl Dispatcher {
             executor: hello.executor,
             namespace: hello.namespace,
             poll: hello.poll,
+            instance: hello.instance,
             credit: hello.in_flight_max,
             in_flight: 0,
             in_flight_max: hello.in_flight_max,
@@ -102,6 +107,8 @@ impl Dispatcher {
                 return Err(error);
             }
         };
+        // Started, even if it cannot be adopted.
+        let listed: BTreeSet<Generation> = held.iter().map(|lease| lease.generation).collect();
         let mut adopted = Vec::new();
         for (lease, located) in held.into_iter().zip(located) {
             if self.adopt(now, id, &executor, hello.poll, &lease, located) {
@@ -110,15 +117,22 @@ impl Dispatcher {
         }
         if let Some(session) = self.sessions.get_mut(&id) {
             session.credit = session.in_flight_max.saturating_sub(adopted.len().try_into().unwrap_or(u32::MAX));
+            if hello.credit > 0 {
+                session.credit = session.credit.min(hello.credit);
+            }
         }
+        self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_polls);
         if !hello.poll {
             let lost = self.leases.select(|held| {
                 held.phase == Phase::Working && !held.poll && held.session != id && held.executor == executor
             });
             for generation in lost {
                 let of_tenant = |held: &Held| self.namespace_of(held.lane).is_some_and(|n| *n == namespace);
-                if self.leases.get(generation).is_some_and(of_tenant) {
-                    self.give_up(now, generation, "executor came back without it");
+                let Some(held) = self.leases.get(generation).filter(|held| of_tenant(held)) else { continue };
+                if hello.instance != 0 && held.instance == hello.instance && !listed.contains(&generation) {
+                    self.take_back(now, generation);
+                } else {
+                    self.give_up(now, generation, Loss::Restarted);
                 }
             }
         }
@@ -182,18 +196,18 @@ impl Dispatcher {
         if self.namespace_of(lane).is_none_or(|namespace| *namespace != lease.namespace) {
             return false;
         }
+        // A new leader does not know when the work started, so its maximum run time counts from the adoption.
+        let started = self.leases.get(lease.generation).map_or(now.up, |held| held.started);
         self.forget(now, lease.generation);
-        let deadline = self.deadline(now, lane);
+        let deadline = self.deadline(now, lane, started);
+        if self.lane(lane).is_none() {
+            return false;
+        }
+        self.hold_row(lane, position);
+        let instance = self.sessions.get(&session).map_or(0, |session| session.instance);
         let Some(topic) = self.topics.get_mut(&lane.topic()) else {
             return false;
         };
-        let Some(place) = topic.lane_mut(lane) else {
-            return false;
-        };
-        let bytes = place.ready_bytes;
-        place.remove_ready(position);
-        self.ready_bytes -= bytes - place.ready_bytes;
-        place.hold(position);
         let held = Held {
             lane,
             position,
@@ -205,6 +219,8 @@ impl Dispatcher {
             executor: executor.clone(),
             session,
             poll,
+            instance,
+            started,
             deadline,
             phase: Phase::Working,
             // What the leader before noted of it is gone with its term.

@@ -186,7 +186,7 @@ pub trait RowSource {
 }
 
 /// An executor that asks for work.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Hello {
     /// Its stable name.
     pub executor: Arc<str>,
@@ -202,6 +202,12 @@ pub struct Hello {
     pub held: Vec<HeldLease>,
     /// True for the time of one unary poll: its leases outlive it, and it replaces no stream of the same name.
     pub poll: bool,
+    /// The first credit, if it is less than `in_flight_max`; else 0.
+    pub credit: u32,
+    /// Identifies the executor process, or the poll; 0 if the executor gives none.
+    pub instance: u64,
+    /// The instances of earlier polls whose responses never arrived.
+    pub lost_polls: Vec<u64>,
 }
 
 /// A delivery an executor says it works on.
@@ -281,6 +287,15 @@ pub enum Done {
         /// Why.
         error: String,
         /// Replaces the policy's backoff when not zero.
+        after: Delay,
+    },
+    /// The work has not started: dispatch it again, with the same attempt number.
+    Release,
+    /// Postpone the work without using an attempt.
+    Snooze {
+        /// The handler's reason.
+        reason: String,
+        /// The delay.
         after: Delay,
     },
     /// Give up.
@@ -384,6 +399,13 @@ pub enum Action {
         to: Origin,
         /// What.
         results: Vec<OutcomeResult>,
+    },
+    /// Notify an executor that its work was aborted.
+    Revoke {
+        /// The executor's session.
+        session: SessionId,
+        /// The lease that it has lost.
+        lease: HeldLease,
     },
     /// Tell an executor what share of a topic's shards it owns.
     Assigned {

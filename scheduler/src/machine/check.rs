@@ -104,6 +104,8 @@ pub(super) fn settings(settings: &TopicSettings) -> Result<(), Refusal> {
     let policy =
         settings.retry.as_ref().ok_or(Refusal::Invalid { field: "limits.retry", expected: "every field set" })?;
     retry(policy, false)?;
+    let max_run = settings.max_run_ms;
+    require(max_run == 0 || (1_000..=7 * DAY_MS).contains(&max_run), "limits.max_run_time", "0, or 1 s..7 d")?;
     require(settings.rate_milli_per_second <= 1_000_000_000, "limits.rate_per_second", "at most 1,000,000")?;
     require((1_000..=400 * DAY_MS).contains(&settings.retention_ms), "limits.retention", "1 s..400 d")
 }

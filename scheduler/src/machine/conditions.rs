@@ -1,4 +1,4 @@
-//! Schedule with a condition: keep or replace the trigger that has the id.
+//! Schedule with a condition: keep, replace or restart the trigger that has the id.
 
 use std::mem::take;
 
@@ -10,6 +10,7 @@ use crate::lane::{LaneId, Position};
 use crate::record::{Remembered, StoredReceipt};
 use crate::reply::{Refusal, Reply};
 use crate::standing::{Standing, scheduled_receipt};
+use crate::upgrade::LEVEL_CONTROL;
 
 use super::idempotency::Asked;
 use super::step::{Found, keep_origin};
@@ -20,9 +21,14 @@ impl Step<'_, '_> {
     pub(super) fn schedule_if(&mut self, found: Option<Found>, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         match (IfExists::try_from(command.if_exists), found) {
             (Ok(IfExists::Replace), found) => self.create_or_replace(found, command, hash),
+            (Ok(IfExists::Restart), found) if self.level >= LEVEL_CONTROL => {
+                self.create_or_replace(found, command, hash)
+            }
             (Ok(IfExists::Keep), Some(found)) => self.keep(&found, &command),
             (Ok(IfExists::Keep | IfExists::Same), found) => self.schedule_beside(found, command, hash, false),
-            (Err(_), _) => Err(Refusal::Invalid { field: "if_exists", expected: "same, keep or replace" }.into()),
+            (Ok(IfExists::Restart) | Err(_), _) => {
+                Err(Refusal::Invalid { field: "if_exists", expected: "same, keep or replace" }.into())
+            }
         }
     }
 
@@ -59,7 +65,10 @@ impl Step<'_, '_> {
     /// The id keeps the fingerprint and the answer of its first request, which may still be repeated.
     fn replace_found(&mut self, found: Found, mut command: Schedule) -> Result<Reply, Stop> {
         let (class, when) = check::schedule(&command, self.level)?;
-        let Found { hash, mut record, .. } = self.waiting(found)?;
+        let has_ended = matches!(found.standing, Standing::Completed(_) | Standing::Dead | Standing::Ended);
+        let restarts = has_ended && command.if_exists() == IfExists::Restart && self.level >= LEVEL_CONTROL;
+        let hash = found.hash;
+        let mut record = if restarts { self.retire(&command.id, found)? } else { self.waiting(found)?.record };
         let due = self.resolve(when)?;
         let lane = LaneId::new(self.topic_named(&command.namespace, &command.topic, false)?, class);
         let mut trigger = self.content(&mut command, &due, record.created);
@@ -72,7 +81,9 @@ impl Step<'_, '_> {
             let (fingerprint, receipt) = (command.fingerprint, Some(StoredReceipt::from(&receipt)));
             Box::new(Remembered { fingerprint, receipt, ..Remembered::default() })
         });
-        self.remove_row(record.lane, before);
+        if !restarts {
+            self.remove_row(record.lane, before);
+        }
         self.new_version(hash, &command.id, record, trigger, lane, due, &Bytes::new(), Asked::Replace)?;
         self.changed(&command.namespace, &command.id);
         Ok(Reply::Existed { receipt, replayed: false, local: command.local })

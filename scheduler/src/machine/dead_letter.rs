@@ -7,6 +7,7 @@ use crate::lane::{Class, LaneId};
 use crate::record::{Progress, Trigger, corrupt};
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
 use crate::standing::{self, Standing};
+use crate::upgrade::LEVEL_CONTROL;
 
 use super::cancel::expect;
 use super::idempotency::Asked;
@@ -39,6 +40,9 @@ impl Step<'_, '_> {
         };
         let DeadLetter { found, id, mut trigger, lane, .. } = letter;
         trigger.local = None;
+        if self.level >= LEVEL_CONTROL && trigger.key_generation == 0 {
+            trigger.key_generation = found.record.position.generation.number();
+        }
         self.remove_row(found.record.lane, found.record.position);
         let due = Due { due: self.now, requested_plus_one: 0 };
         let receipt =
@@ -49,7 +53,7 @@ impl Step<'_, '_> {
 
     /// Gives a dead letter up. It stays what it was, dead-lettered: a trigger that fired is never told to have been
     /// cancelled. It leaves the list of dead letters and is kept for its retention.
-    pub(super) fn drop_dead(&mut self, command: Drop) -> Result<Reply, Stop> {
+    pub(crate) fn drop_dead(&mut self, command: Drop) -> Result<Reply, Stop> {
         let letter = match self.dead_letter(
             &command.namespace,
             &command.id,

@@ -34,6 +34,8 @@ pub(super) enum Asked {
     Requeue = 12,
     Drop = 13,
     Transact = 19,
+    Abort = 20,
+    RetryNow = 21,
 }
 
 /// What a request was answered the first time.

@@ -2,6 +2,7 @@
 //!
 //! Total over any bytes: an entry either applies, or halts the replica with a reason. It is never skipped.
 
+mod abort;
 mod cancel;
 mod check;
 mod conditions;
@@ -11,6 +12,8 @@ mod internal;
 mod outcome;
 mod plain;
 mod reschedule;
+mod restart;
+mod retry_now;
 mod run;
 mod schedule;
 mod step;
@@ -34,19 +37,22 @@ use crate::reply::{Effect, Fired, Outcome, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
-use crate::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
+use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 
 use plain::Plain;
 pub(crate) use step::Step;
 
 /// The highest [`Entry::level`](crate::command::Entry::level) this build applies; it writes at it once all members know it ([`crate::upgrade`]).
-pub const FEATURE_LEVEL: u32 = if cfg!(feature = "next-level") { LEVEL_CORRECTED + 1 } else { LEVEL_CORRECTED };
+pub const FEATURE_LEVEL: u32 = if cfg!(feature = "next-level") { LEVEL_CONTROL + 1 } else { LEVEL_CONTROL };
 
 /// How far ahead a trigger may be due: ten years.
 pub const HORIZON: Delay = Delay::from_days(3_653);
 
 /// How long the answer to a request id is remembered, by the time in the id.
 pub const REQUEST_WINDOW: Delay = Delay::from_days(1);
+
+/// How often a trigger can be postponed without using an attempt.
+pub const SNOOZES_MAX: u32 = 1_000;
 
 /// Topics a partition has room for.
 pub const TOPICS_MAX: u32 = 4_096;
@@ -307,7 +313,7 @@ fn undecodable(error: prost::DecodeError) -> String {
 /// What this level does and the one before does not: it keeps the index of the last entry in a row of its own.
 #[cfg(feature = "next-level")]
 fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
-    if level > LEVEL_CORRECTED {
+    if level > LEVEL_CONTROL {
         overlay.put(&[keys::DOMAIN_FIRST, b'n'], index.to_be_bytes().to_vec());
     }
 }
@@ -404,10 +410,15 @@ fn run(domain: &dyn Domain, step: &mut Step<'_, '_>, kind: Kind, hash: Option<Id
             given_up(domain, step, of, reply)
         }
         Kind::Transact(command) if step.level >= LEVEL_CORRECTED => step.transact(command),
+        Kind::Abort(command) if step.level >= LEVEL_CONTROL => step.abort(command),
+        Kind::RetryNow(command) if step.level >= LEVEL_CONTROL => step.retry_now(command),
         // What a build that knows no more than this level says.
-        Kind::Clear(_) | Kind::SetNamespace(_) | Kind::Skip(_) | Kind::Transact(_) => {
-            Err(Stop::Halt("of a kind that this feature level does not have".into()))
-        }
+        Kind::Clear(_)
+        | Kind::SetNamespace(_)
+        | Kind::Skip(_)
+        | Kind::Transact(_)
+        | Kind::Abort(_)
+        | Kind::RetryNow(_) => Err(Stop::Halt("of a kind that this feature level does not have".into())),
         Kind::Business(command) => {
             let body = domain.apply(&mut DomainContext::new(step), &command.namespace, &command.body).map_err(stop)?;
             Ok(Reply::Business(body))

@@ -9,9 +9,10 @@ use crate::reply::{Fired, Outcome, Receipt, Refusal, Reply};
 use crate::retry;
 use crate::standing::{self, Standing, first_fired};
 use crate::time::{Delay, Timestamp};
+use crate::upgrade::LEVEL_CONTROL;
 
 use super::step::{Found, keep_origin};
-use super::{Step, Stop, check};
+use super::{SNOOZES_MAX, Step, Stop, check};
 
 /// What an attempt that did not end well left behind.
 struct Failure {
@@ -29,6 +30,10 @@ struct Attempted {
     first: First,
     /// Attempts that failed so far.
     failed: u32,
+    /// As in [`Progress`].
+    snoozes: u32,
+    /// As in [`Progress`].
+    expired_leases: u32,
 }
 
 /// The first attempt of a fired trigger, which its outcome is told by however many follow.
@@ -85,7 +90,8 @@ impl Step<'_, '_> {
         Ok(Reply::Decided(receipt))
     }
 
-    /// One failed attempt: to the retry lane, or to the dead letters when it was the last.
+    /// One failed attempt: to the retry lane, or to the dead letters when it was the last. A snooze goes to the retry
+    /// lane without counting.
     pub(super) fn retry(&mut self, command: Retry) -> Result<Reply, Stop> {
         let report = check::report(command.report)?;
         check::retry_after(command.retry_after_ms)?;
@@ -93,7 +99,10 @@ impl Step<'_, '_> {
             Ok(found) => found,
             Err(reply) => return Ok(reply),
         };
-        let attempted = self.attempted(&found)?;
+        let mut attempted = self.attempted(&found)?;
+        let snoozes = command.snooze && self.level >= LEVEL_CONTROL && attempted.snoozes < SNOOZES_MAX;
+        attempted.snoozes += u32::from(snoozes);
+        attempted.expired_leases += u32::from(command.lease_expired && self.level >= LEVEL_CONTROL);
         let topic = self.topic_of(attempted.first.lane)?;
         let policy = topic.settings.retry.as_ref().ok_or_else(|| corrupt("topic"))?;
         let policy = retry::effective(attempted.trigger.retry.as_ref(), policy);
@@ -101,8 +110,9 @@ impl Step<'_, '_> {
             (true, true) => "lease expired".to_owned(),
             _ => check::kept_error(command.error),
         };
-        let failure = Failure { error, executor: report.executor, token: report.token, attempt: report.attempt };
-        if report.attempt >= policy.max_attempts {
+        let attempt = if snoozes { attempted.failed } else { report.attempt };
+        let failure = Failure { error, executor: report.executor, token: report.token, attempt };
+        if !snoozes && report.attempt >= policy.max_attempts {
             return self.give_up(&report.namespace, found, attempted, failure).map(Reply::Decided);
         }
         let delay = match command.retry_after_ms {
@@ -181,8 +191,13 @@ impl Step<'_, '_> {
             Standing::Retrying => {
                 let (_, trigger) = self.row(&found.record)?;
                 let progress = standing::progress(&trigger)?;
-                if progress.attempt == report.attempt && progress.token == report.token {
+                // After a snooze, several deliveries have one attempt number, and only the token tells them apart.
+                let is_snoozed = progress.snoozes > 0;
+                if (is_snoozed || progress.attempt == report.attempt) && progress.token == report.token {
                     return Ok(Err(Reply::AlreadyDecided(self.receipt(&found)?)));
+                }
+                if is_snoozed && report.token < progress.token {
+                    return Ok(Err(Reply::Superseded));
                 }
                 if !self.topics.lane(found.record.lane).has_fired(position, self.now) {
                     return Ok(Err(Reply::Superseded));
@@ -194,11 +209,23 @@ impl Step<'_, '_> {
         Ok(if awaited { Ok(found) } else { Err(Reply::Superseded) })
     }
 
+    /// Returns the lane in which a fired trigger had its first attempt.
+    pub(super) fn first_lane(&self, found: &Found) -> Result<LaneId, Stop> {
+        Ok(self.attempted(found)?.first.lane)
+    }
+
     fn attempted(&self, found: &Found) -> Result<Attempted, Stop> {
         let record = &found.record;
         let (id, trigger) = self.row(record)?;
         if let Standing::Fired(fired) = found.standing {
-            return Ok(Attempted { id, trigger, first: First::of(record, fired), failed: 0 });
+            return Ok(Attempted {
+                id,
+                trigger,
+                first: First::of(record, fired),
+                failed: 0,
+                snoozes: 0,
+                expired_leases: 0,
+            });
         }
         let progress = standing::progress(&trigger)?;
         let class = Class::first_attempt(progress.class).ok_or_else(|| corrupt("trigger"))?;
@@ -207,8 +234,8 @@ impl Step<'_, '_> {
             due: Timestamp::from_millis(progress.due),
             fired: first_fired(progress),
         };
-        let failed = progress.attempt;
-        Ok(Attempted { id, trigger, first, failed })
+        let (failed, snoozes, expired_leases) = (progress.attempt, progress.snoozes, progress.expired_leases);
+        Ok(Attempted { id, trigger, first, failed, snoozes, expired_leases })
     }
 
     fn give_up(
@@ -232,7 +259,8 @@ impl Step<'_, '_> {
         stage: Stage,
         due: Timestamp,
     ) -> Result<Receipt, Stop> {
-        let Attempted { id, mut trigger, first: First { lane, due: first_due, fired }, failed } = attempted;
+        let Attempted { id, mut trigger, first, failed, snoozes, expired_leases } = attempted;
+        let First { lane, due: first_due, fired } = first;
         let mut record = found.record;
         keep_origin(&mut record, first_due);
         self.remove_row(record.lane, record.position);
@@ -247,6 +275,8 @@ impl Step<'_, '_> {
             token: failure.token,
             decided: self.now.as_millis(),
             log_index: self.index,
+            snoozes,
+            expired_leases,
         };
         let (class, outcome) = match stage {
             Stage::Dead => (Class::Dead, Outcome::DeadLettered),

@@ -106,6 +106,7 @@ impl Step<'_, '_> {
             created: created.as_millis(),
             moved_plus_one: 0,
             progress: None,
+            key_generation: 0,
             traceparent: if self.level >= LEVEL_CORRECTED { take(&mut command.traceparent) } else { String::new() },
         };
         planted::shuffle(&mut trigger.labels);

@@ -12,7 +12,7 @@ use crate::record::{
 use crate::reply::{Effect, Receipt, Refusal};
 use crate::standing::{self, Facts, Standing};
 use crate::store::{Read, StoreError};
-use crate::time::Timestamp;
+use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
 
 use super::Stop;
@@ -161,6 +161,11 @@ impl<'s, 'o> Step<'s, 'o> {
         Ok(found.map(|found| matches!(found.standing, Standing::Completed(_) | Standing::Dead | Standing::Ended)))
     }
 
+    /// Returns whether a trigger is in the dead lane.
+    pub(crate) fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, StoreError> {
+        Ok(self.lookup(IdHash::of(namespace, id))?.is_some_and(|found| matches!(found.standing, Standing::Dead)))
+    }
+
     pub(super) fn receipt(&self, found: &Found) -> Result<Receipt, StoreError> {
         standing::receipt(self.overlay, &found.record, &found.standing)
     }
@@ -211,16 +216,32 @@ impl<'s, 'o> Step<'s, 'o> {
         receipt: &Receipt,
     ) -> Result<(), StoreError> {
         let position = Position { due: receipt.due, generation: receipt.generation };
-        let visible_until = standing::visible_until(self.now, self.topic_of(lane)?.settings.retention_ms);
+        let mut visible_until = standing::visible_until(self.now, self.topic_of(lane)?.settings.retention_ms);
+        if record.tail.restarted {
+            visible_until = self.free_sweep_time(visible_until, hash)?;
+        }
         record.stage = Stage::Ended;
         record.lane = lane;
         record.position = position;
         record.visible_until = visible_until;
         record.tail.ended = Some(StoredReceipt::from(receipt));
         self.put_id(hash, &record);
-        self.overlay.put(&keys::history(lane, position), encode_history(id));
-        self.overlay.put(&keys::ended(visible_until, hash), keys::history(lane, position).to_vec());
+        self.put_history(hash, id, lane, position, visible_until);
         Ok(())
+    }
+
+    /// Writes a history row, and the row by which it is swept at `until`.
+    pub(super) fn put_history(&mut self, hash: IdHash, id: &str, lane: LaneId, position: Position, until: Timestamp) {
+        self.overlay.put(&keys::history(lane, position), encode_history(id));
+        self.overlay.put(&keys::ended(until, hash), keys::history(lane, position).to_vec());
+    }
+
+    /// Returns the first time from `at` on at which no history row of this id is swept. A restarted id has several.
+    pub(super) fn free_sweep_time(&self, mut at: Timestamp, hash: IdHash) -> Result<Timestamp, StoreError> {
+        while self.overlay.get(&keys::ended(at, hash))?.is_some() {
+            at = at.after(Delay::from_millis(1));
+        }
+        Ok(at)
     }
 }
 

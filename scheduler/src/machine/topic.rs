@@ -6,7 +6,7 @@ use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::read;
 use crate::record::{EVERY_NAMESPACE, Lane, Namespace};
 use crate::reply::{Effect, Refusal, Reply};
-use crate::upgrade::LEVEL_CORRECTED;
+use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use super::{Step, Stop, check};
 
@@ -25,6 +25,9 @@ impl Step<'_, '_> {
         if self.level < LEVEL_CORRECTED {
             // The first release does not know these fields, and stores the row without them.
             (settings.pause, settings.target_ms) = (None, 0);
+        }
+        if self.level < LEVEL_CONTROL {
+            settings.max_run_ms = 0;
         }
         check::settings(&settings)?;
         if command.version == 0 {

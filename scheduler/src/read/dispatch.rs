@@ -5,15 +5,16 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use crate::keys;
-use crate::lane::{Generation, LaneId, Position};
-use crate::record::{Run, Trigger, corrupt, decode_trigger};
+use crate::lane::{Class, Generation, LaneId, Position};
+use crate::machine::HORIZON;
+use crate::record::{Run, Trigger, corrupt, decode_trigger, trigger_id};
 use crate::reply::Fired;
 use crate::sparse;
 use crate::standing::{self, FiredFacts};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
-use super::{lane as lane_marks, status};
+use super::{lane as lane_marks, status, topics};
 
 /// A fired trigger that has not ended.
 #[derive(Clone, Debug, PartialEq)]
@@ -122,6 +123,28 @@ pub fn due_positions(
         ControlFlow::Continue(())
     })?;
     Ok(positions)
+}
+
+/// Returns the ids and generations of a namespace's triggers that begin with `prefix` and are due or wait for a retry.
+/// Some of them may have completed a moment ago. The cost grows with the namespace's backlog, not with its history.
+pub fn pending_with_prefix(
+    store: &dyn Read,
+    namespace: &str,
+    prefix: &str,
+) -> Result<Vec<(String, Generation)>, StoreError> {
+    let due = Position::end_of(status(store)?.watermark());
+    let mut found = Vec::new();
+    for topic in topics(store)?.iter().filter(|topic| topic.namespace == namespace) {
+        for class in [Class::High, Class::Normal, Class::Low, Class::Retry] {
+            let up_to = if class == Class::Retry { Position::end_of(due.due.after(HORIZON)) } else { due };
+            scan_lane(store, topic.lane(class), topic.lanes[class as usize].floor, up_to, |position, value| {
+                let id = trigger_id(value).ok().filter(|id| id.starts_with(prefix));
+                found.extend(id.map(|id| (id.to_owned(), position.generation)));
+                ControlFlow::Continue(())
+            })?;
+        }
+    }
+    Ok(found)
 }
 
 /// Positions at or after `from` that were completed in runs, in order, at most about `max` (the rest of the last run

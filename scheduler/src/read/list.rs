@@ -397,7 +397,10 @@ fn read_runs(
             match (id, standing::run_receipt(position, completing, &run)) {
                 (Some(id), Ok(receipt)) => {
                     let (id, visible_until) = (id.clone(), run.visible_until);
-                    found.insert(position, Found::Run { id, visible_until, receipt });
+                    // A history row at this position means that the id was restarted.
+                    if !matches!(found.get(&position), Some(Found::Ended(_))) {
+                        found.insert(position, Found::Run { id, visible_until, receipt });
+                    }
                 }
                 _ => failed = Some(corrupt("run")),
             }

@@ -63,6 +63,9 @@ pub struct Tail {
     /// The newest replacement, if its content differs from the first. Since feature level 2.
     #[prost(message, optional, boxed, tag = "6")]
     pub replacement: Option<Box<Remembered>>,
+    /// A trigger was started after an earlier one with this id had ended. Since feature level 3.
+    #[prost(bool, tag = "7")]
+    pub restarted: bool,
 }
 
 /// The first version of a trigger.

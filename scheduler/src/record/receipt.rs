@@ -44,13 +44,14 @@ pub struct StoredReceipt {
 }
 
 /// Numbers of outcomes, never to be changed.
-const OUTCOMES: [Outcome; 6] = [
+const OUTCOMES: [Outcome; 7] = [
     Outcome::Scheduled,
     Outcome::Fired,
     Outcome::Completed,
     Outcome::Cancelled,
     Outcome::DeadLettered,
     Outcome::Retrying,
+    Outcome::Aborted,
 ];
 
 impl From<&Receipt> for StoredReceipt {
@@ -62,6 +63,7 @@ impl From<&Receipt> for StoredReceipt {
             Outcome::Cancelled => 3,
             Outcome::DeadLettered => 4,
             Outcome::Retrying => 5,
+            Outcome::Aborted => 6,
         };
         StoredReceipt {
             log_index: receipt.log_index,

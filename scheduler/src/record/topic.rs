@@ -77,6 +77,7 @@ pub fn default_settings() -> TopicSettings {
         concurrency_total: 0,
         pause: None,
         target_ms: 0,
+        max_run_ms: 0,
     }
 }
 

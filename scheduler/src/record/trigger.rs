@@ -1,9 +1,12 @@
 //! The row of a trigger: what executors get, and how its attempts went.
 
+use std::fmt::Write;
+
 use bytes::Bytes;
 use prost::Message;
 
 use crate::command::{Label, LocalTime, RetryPolicy, Token};
+use crate::lane::Generation;
 use crate::store::StoreError;
 
 use super::{FORMAT, Fields, corrupt};
@@ -44,6 +47,25 @@ pub struct Trigger {
     /// W3C trace context of the call that gave it its content, or empty. Since feature level 2.
     #[prost(string, tag = "11")]
     pub traceparent: String,
+    /// The generation before the first requeue, which stays in the idempotency key; else 0. Since feature level 3.
+    #[prost(uint64, tag = "12")]
+    pub key_generation: u64,
+}
+
+impl Trigger {
+    /// Returns whether so many leases have expired that the work may be crashing its executor.
+    pub fn runs_alone(&self) -> bool {
+        self.progress.as_ref().is_some_and(|progress| progress.expired_leases >= 2)
+    }
+
+    /// Returns the key by which receivers detect a duplicate of this work.
+    pub fn idempotency_key(&self, namespace: &str, id: &str, generation: Generation) -> String {
+        let generation = if self.key_generation == 0 { generation.number() } else { self.key_generation };
+        let mut key = String::with_capacity(namespace.len() + id.len() + 22);
+        // Writing to a string cannot fail.
+        let _ = write!(key, "{namespace}/{id}/{generation}");
+        key
+    }
 }
 
 /// How the attempts of a version went so far.
@@ -79,6 +101,12 @@ pub struct Progress {
     /// Index of that entry.
     #[prost(uint64, tag = "10")]
     pub log_index: u64,
+    /// How often a handler has postponed it. Since feature level 3.
+    #[prost(uint32, tag = "11")]
+    pub snoozes: u32,
+    /// How many of the failed attempts ended with an expired lease. Since feature level 3.
+    #[prost(uint32, tag = "12")]
+    pub expired_leases: u32,
 }
 
 /// The value of a trigger's row: format, id with its length, then the rest.

@@ -2,6 +2,7 @@
 
 use super::{Check, name};
 use crate::keys::{self, IdHash};
+use crate::lane::Position;
 use crate::record::{IdRecord, Stage, trigger_id};
 use crate::store::StoreError;
 
@@ -34,6 +35,13 @@ impl Check<'_> {
                     check.tell(key, format!("names a row that is missing: {row}"), name::MISLISTED);
                 }
             }
+            // The mark of a restarted id. Its run may be swept a few milliseconds before it.
+            if check.is_retired(lane, position)?
+                && (position < check.marks(lane).forgotten || check.is_in_a_run(lane, position, hash)?)
+                && !check.names_end(hash, position)?
+            {
+                return Ok(());
+            }
             let Some(Ok(record)) = check.store.get(&keys::id(hash))?.map(|value| IdRecord::decode(&value)) else {
                 if visible_until > check.watermark() {
                     check.tell(key, "is of an id without a readable row", name::DIVERGES);
@@ -53,6 +61,12 @@ impl Check<'_> {
         })?;
         let rows = self.history()?;
         if rows > listed { self.unlisted() } else { Ok(()) }
+    }
+
+    /// Returns whether the row of an id says that its trigger ended on its own at this position.
+    fn names_end(&self, hash: IdHash, position: Position) -> Result<bool, StoreError> {
+        let place = self.store.get(&keys::id(hash))?.and_then(|value| IdRecord::decode_place(&value).ok());
+        Ok(place.is_some_and(|(stage, _, at)| stage == Stage::Ended && at == position))
     }
 
     fn history(&mut self) -> Result<u64, StoreError> {

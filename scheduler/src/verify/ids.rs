@@ -149,7 +149,7 @@ impl Check<'_> {
         trigger_id(row).ok().map(|id| IdHash::of(&topic.namespace, id))
     }
 
-    fn is_in_a_run(&self, lane: LaneId, position: Position, hash: IdHash) -> Result<bool, StoreError> {
+    pub(super) fn is_in_a_run(&self, lane: LaneId, position: Position, hash: IdHash) -> Result<bool, StoreError> {
         let Some(topic) = self.topic(lane) else { return Ok(false) };
         let (index, place) = (position.generation.index(), position.generation.place());
         let (from, to) = (keys::run(lane, position.due, index, 0), keys::run(lane, position.due, index, u64::MAX));

@@ -8,6 +8,7 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::record::{IdRecord, Run, Stage, trigger_id};
 use crate::store::StoreError;
 use crate::time::Timestamp;
+use crate::upgrade::LEVEL_CONTROL;
 
 impl Check<'_> {
     pub(super) fn runs(&mut self) -> Result<(), StoreError> {
@@ -87,6 +88,11 @@ impl Check<'_> {
         }
     }
 
+    /// Returns whether the id of a run's item was restarted, and so no longer names that item.
+    pub(super) fn is_retired(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
+        Ok(self.meta.feature_level >= LEVEL_CONTROL && self.store.get(&keys::history(lane, position))?.is_some())
+    }
+
     /// One success: its id names it for as long as it is visible, and above the floor its row is still there, unless it was cleared.
     fn item(
         &mut self,
@@ -123,7 +129,7 @@ impl Check<'_> {
         };
         if place == Some((Stage::Live, lane, position)) {
             *(if above { &mut self.pointed.rows } else { &mut self.pointed.items }) += 1;
-        } else if visible_until > self.watermark() {
+        } else if visible_until > self.watermark() && !self.is_retired(lane, position)? {
             let what = if place.is_some() { "says something else" } else { "is missing" };
             let wrong = format!("completes {id:?} at {}, and the row of that id {what}", name::position(position));
             self.tell(key, wrong, name::DIVERGES);

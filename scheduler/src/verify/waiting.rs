@@ -103,7 +103,10 @@ impl Check<'_> {
             }
             check.tally(lane).completed += u64::from(run.is_some());
             // The id of what was completed may have been used again once that is not visible any more.
-            let must = run.is_none_or(|(until, _)| until > check.watermark());
+            let must = match run {
+                Some((until, _)) => until > check.watermark() && !check.is_retired(lane, position)?,
+                None => true,
+            };
             check.id_of(key, lane, position, &id, must)
         })?;
         self.minute(&minute)

@@ -1,9 +1,12 @@
 //! Tests of the dispatcher.
 
+mod abort;
 mod busy;
 mod cases;
 mod floors;
 mod late;
 mod leases;
 mod random;
+mod run_limits;
+mod take_back;
 mod world;

@@ -234,6 +234,18 @@ impl Store {
                 effects.push(Effect::Ended { lane, position });
                 Reply::Ended(self.receipt(position, reply::Outcome::DeadLettered, &report))
             }
+            Kind::Abort(abort) => {
+                let found = self.rows.iter().find(|(_, live)| *live.id == *abort.id).map(|(&key, _)| key);
+                let Some((lane, position)) = found else { return Reply::Refused(Refusal::NotFound) };
+                self.rows.remove(&(lane, position));
+                effects.extend([Effect::Aborted { lane, position }, Effect::Ended { lane, position }]);
+                let attempt = u32::from(abort.undelivered_generation != position.generation.number());
+                Reply::Decided(self.receipt(
+                    position,
+                    reply::Outcome::Aborted,
+                    &Report { attempt, ..Report::default() },
+                ))
+            }
             other => panic!("the dispatcher proposed {other:?}"),
         }
     }
@@ -339,6 +351,8 @@ pub struct World {
     pub results: Vec<(Origin, OutcomeResult)>,
     /// Shares told, in order.
     pub assigned: Vec<(SessionId, Arc<str>, u32)>,
+    /// The notices of aborts, in order.
+    pub revoked: Vec<(SessionId, HeldLease)>,
 }
 
 impl World {
@@ -358,6 +372,7 @@ impl World {
             decisions: Vec::new(),
             results: Vec::new(),
             assigned: Vec::new(),
+            revoked: Vec::new(),
         };
         world.store.fired.insert(now, 1);
         world
@@ -487,9 +502,8 @@ impl World {
             namespace: namespace.into(),
             topics: topics.iter().map(|&topic| topic.into()).collect(),
             in_flight_max,
-            held: Vec::new(),
             bytes_max: usize::MAX,
-            poll: false,
+            ..Hello::default()
         }
     }
 
@@ -514,6 +528,7 @@ impl World {
                 }
                 Action::Propose { ticket, command } => self.proposals.push((ticket, command)),
                 Action::Results { to, results } => self.results.extend(results.into_iter().map(|result| (to, result))),
+                Action::Revoke { session, lease } => self.revoked.push((session, lease)),
                 Action::Assigned { session, topic, owned, .. } => self.assigned.push((session, topic, owned)),
             }
         }

@@ -279,7 +279,41 @@ impl Model {
             Kind::Transact(command) => self.transact(command, generation),
             Kind::Business(_) => unreachable!("left to the scripts"),
             Kind::SetNamespace(_) | Kind::Skip(_) => unreachable!("left to pause.rs"),
+            Kind::Abort(command) => self.abort(command),
+            Kind::RetryNow(command) => self.retry_now(command),
         }
+    }
+
+    fn abort(&mut self, command: &Abort) -> Answer {
+        let trigger = self.get(&command.id).cloned().ok_or(Refusal::NotFound)?;
+        expect(&trigger, command.expected_generation)?;
+        let before = trigger.receipt();
+        let (outcome, attempt) = match before.outcome {
+            Outcome::Scheduled => (Outcome::Cancelled, 0),
+            Outcome::Fired | Outcome::Retrying => (Outcome::Aborted, before.attempt.max(1)),
+            Outcome::Cancelled | Outcome::Aborted => return Ok(Reply::AlreadyDecided(before)),
+            Outcome::Completed | Outcome::DeadLettered => return Err(Refusal::AlreadyEnded(before)),
+        };
+        let (log_index, decided) = (self.index, ms(self.now));
+        let receipt = Receipt { log_index, outcome, decided, executor: String::new(), attempt, token: None, ..before };
+        let visible_until = self.now + self.topics[trigger.topic].1.settings.retention_ms;
+        let place = (trigger.class, Position { due: ms(trigger.due), generation: trigger.generation });
+        let state = State::Ended { receipt: receipt.clone(), visible_until };
+        self.ids.insert(command.id.clone(), Trigger { state, place, ..trigger });
+        Ok(Reply::Decided(receipt))
+    }
+
+    fn retry_now(&mut self, command: &RetryNow) -> Answer {
+        let mut trigger = self.get(&command.id).cloned().ok_or(Refusal::NotFound)?;
+        expect(&trigger, command.expected_generation)?;
+        let receipt = trigger.receipt();
+        match trigger.state {
+            State::Retrying { .. } => trigger.place.1.due = trigger.place.1.due.min(ms(self.now + 1)),
+            State::Scheduled | State::Fired(_) => return Err(Refusal::NotRetrying(receipt)),
+            State::Dead { .. } | State::Ended { .. } => return Err(Refusal::AlreadyEnded(receipt)),
+        }
+        self.ids.insert(command.id.clone(), trigger);
+        Ok(Reply::Moved(receipt))
     }
 
     /// Tries the operations on a copy, which counts if none is refused.
@@ -308,7 +342,20 @@ impl Model {
     }
 
     fn replace(&mut self, command: &Schedule, generation: Generation) -> Answer {
-        let mut trigger = self.unfired(&command.id, 0)?;
+        let trigger = self.unfired(&command.id, 0)?;
+        self.replace_with(trigger, command, generation)
+    }
+
+    fn restart(&mut self, command: &Schedule, generation: Generation) -> Answer {
+        match self.get(&command.id).cloned() {
+            Some(trigger) if matches!(trigger.state, State::Dead { .. } | State::Ended { .. }) => {
+                self.replace_with(trigger, command, generation)
+            }
+            _ => self.replace(command, generation),
+        }
+    }
+
+    fn replace_with(&mut self, mut trigger: Trigger, command: &Schedule, generation: Generation) -> Answer {
         let due = self.due(command.when)?;
         trigger.topic = self.topic(&command.topic);
         trigger.class = Class::first_attempt(command.priority).unwrap();
@@ -328,6 +375,7 @@ impl Model {
                     Ok(Reply::Existed { receipt: trigger.receipt(), replayed: is_first, local: None })
                 }
                 (IfExists::Replace, _) => self.replace(command, generation),
+                (IfExists::Restart, _) => self.restart(command, generation),
                 (IfExists::Same, _) if is_first => again(trigger.first),
                 (IfExists::Same, Some((fingerprint, receipt))) if fingerprint == command.fingerprint => again(receipt),
                 (IfExists::Same, _) => Err(Refusal::AlreadyExists(trigger.receipt())),

@@ -36,6 +36,8 @@ enum Op {
     SetTopic { topic: u8, paused: bool, rate: bool, long: bool, version: u64 },
     Requeue(u8),
     Drop(u8),
+    Abort(u8),
+    RetryNow(u8),
 }
 
 fn when() -> impl Strategy<Value = When> {
@@ -51,7 +53,7 @@ fn when() -> impl Strategy<Value = When> {
 /// What can be part of a Transact.
 fn change() -> impl Strategy<Value = Op> {
     let id = || 0u8..7;
-    let if_exists = prop_oneof![3 => Just(IfExists::Same), 1 => Just(IfExists::Keep), 2 => Just(IfExists::Replace)];
+    let if_exists = prop_oneof![3 => Just(IfExists::Same), 1 => Just(IfExists::Keep), 2 => Just(IfExists::Replace), 2 => Just(IfExists::Restart)];
     prop_oneof![
         8 => (id(), 0u8..2, 0u32..3, when(), 1u64..4, any::<bool>(), if_exists).prop_map(|(id, topic, class, when, fingerprint, skip, if_exists)| Op::Schedule { id, topic, class, when, fingerprint, skip, if_exists }),
         3 => (id(), any::<bool>()).prop_map(|(id, expect)| Op::Cancel(id, expect)),
@@ -77,6 +79,8 @@ fn op() -> impl Strategy<Value = Op> {
         2 => (topic(), any::<bool>(), any::<bool>(), any::<bool>(), 0u64..3).prop_map(|(topic, paused, rate, long, version)| Op::SetTopic { topic, paused, rate, long, version }),
         1 => id().prop_map(Op::Requeue),
         1 => id().prop_map(Op::Drop),
+        2 => id().prop_map(Op::Abort),
+        2 => id().prop_map(Op::RetryNow),
     ]
 }
 
@@ -144,6 +148,10 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
             ..Reschedule::default()
         }),
         Op::RunNow(number) => Kind::RunNow(RunNow { namespace: namespace(), id: id(number), ..RunNow::default() }),
+        Op::Abort(number) => Kind::Abort(Abort { namespace: namespace(), id: id(number), ..Abort::default() }),
+        Op::RetryNow(number) => {
+            Kind::RetryNow(RetryNow { namespace: namespace(), id: id(number), ..RetryNow::default() })
+        }
         Op::Complete(number, attempt, stale) => {
             let generation = if *stale { Generation::new(1, 0) } else { generation(number) };
             complete(&id(number), generation, *attempt)
@@ -216,6 +224,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
                 concurrency_total: 0,
                 pause: None,
                 target_ms: 0,
+                max_run_ms: 0,
                 retention_ms: if *long { 100_000 } else { 2_000 },
             };
             let version = (found + version).saturating_sub(1).max(1);
@@ -474,7 +483,7 @@ fn wild_command() -> impl Strategy<Value = Kind> {
         }),
         report.clone().prop_map(|report| Kind::Complete(Complete { report, business: Bytes::new() })),
         (report.clone(), number(), any::<bool>()).prop_map(|(report, retry_after_ms, lease_expired)| Kind::Retry(
-            Retry { report, error: "é".repeat(2_000), retry_after_ms, lease_expired }
+            Retry { report, error: "é".repeat(2_000), retry_after_ms, lease_expired, snooze: retry_after_ms % 2 == 1 }
         )),
         report.prop_map(|report| Kind::Fail(Fail { report, error: String::new() })),
         (

@@ -44,7 +44,10 @@ scripts!(
     retention,
     list,
     counts,
-    business
+    business,
+    abort,
+    snooze,
+    restart
 );
 
 /// Every script is run by a test.
@@ -75,6 +78,8 @@ fn run_file(name: &str) {
             cases.push((title, FEATURE_LEVEL, Vec::new()));
         } else if let Some(title) = line.strip_prefix("case of level 1: ") {
             cases.push((title, 1, Vec::new()));
+        } else if let Some(title) = line.strip_prefix("case of level 2: ") {
+            cases.push((title, 2, Vec::new()));
         } else if !line.is_empty() {
             cases.last_mut().expect("a case before the first line").2.push((number + 1, line));
         }
@@ -273,7 +278,13 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
             error: words.text("error", ""),
             retry_after_ms: words.number("after", 0),
             lease_expired: words.bare.contains(&"expired"),
+            snooze: words.bare.contains(&"snooze"),
         }),
+        "abort" => {
+            let undelivered_generation = words.named.get("undelivered").map_or(0, |at| words.generation(at).number());
+            Kind::Abort(Abort { namespace, id: words.id(), expected_generation, request, undelivered_generation })
+        }
+        "retry-now" => Kind::RetryNow(RetryNow { namespace, id: words.id(), expected_generation, request }),
         "fail" => Kind::Fail(Fail { report: words.report(), error: words.text("error", "") }),
         "skip-late" => Kind::SkipLate(SkipLate { namespace, id: words.id(), generation: expected_generation }),
         "run" => {
@@ -311,6 +322,7 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
                 concurrency_total: 0,
                 pause: None,
                 target_ms: 0,
+                max_run_ms: words.number("max-run", 0),
             }),
         }),
         "business" => Kind::Business(Business { namespace, body: words.bare[1..].join(" ").into() }),
@@ -337,6 +349,8 @@ fn schedule(words: &Words<'_>) -> Schedule {
         skip_when_later_ms: words.number("skip", 0),
         fingerprint: words.number("fp", 1),
         local: words.named.get("zone").map(|&zone| LocalTime { zone: zone.into(), ..LocalTime::default() }),
+        if_exists: if words.bare.contains(&"restart") { IfExists::Restart } else { IfExists::Same }.into(),
+        request: words.request(),
         ..Schedule::default()
     }
 }
@@ -349,6 +363,7 @@ fn show_receipt(receipt: &Receipt) -> String {
         Outcome::Cancelled => "cancelled",
         Outcome::DeadLettered => "dead",
         Outcome::Retrying => "retrying",
+        Outcome::Aborted => "aborted",
     };
     let fired = receipt.fired.map_or("-".to_owned(), |fired| format!("{}/{}", fired.time.as_millis(), fired.index));
     let token = receipt.token.map_or("-".to_owned(), |token| token.counter.to_string());
@@ -399,6 +414,7 @@ fn show_refusal(refusal: &Refusal) -> String {
         Refusal::AlreadyFired(receipt) => format!("already-fired {}", show_receipt(receipt)),
         Refusal::AlreadyEnded(receipt) => format!("already-ended {}", show_receipt(receipt)),
         Refusal::NotDeadLettered(receipt) => format!("not-dead {}", show_receipt(receipt)),
+        Refusal::NotRetrying(receipt) => format!("not-retrying {}", show_receipt(receipt)),
         Refusal::VersionMismatch { found, .. } => {
             let found = Generation::from_number(*found);
             format!("version-mismatch found={}.{}", found.index(), found.place())
@@ -422,6 +438,7 @@ fn outcomes(words: &Words<'_>) -> Vec<Outcome> {
         "completed" => Outcome::Completed,
         "cancelled" => Outcome::Cancelled,
         "dead" => Outcome::DeadLettered,
+        "aborted" => Outcome::Aborted,
         _ => panic!("state {name}"),
     };
     words.named.get("state").map(|names| names.split(',').map(one).collect()).unwrap_or_default()
@@ -446,6 +463,12 @@ fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machine<Stock>) -
             ),
         },
         "list" => list(&words, store),
+        "delivery" => {
+            let view = read::get(store, NAMESPACE, &words.id()).unwrap().unwrap();
+            let content = view.content.unwrap();
+            format!("key={} alone={}", content.idempotency_key("ns", &view.id, view.generation), content.runs_alone())
+        }
+        "max-run" => machine.topics().find(NAMESPACE, &words.id()).unwrap().settings.max_run_ms.to_string(),
         "dead" => {
             let mut ids = Vec::new();
             let mut after = None;

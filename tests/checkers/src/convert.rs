@@ -27,7 +27,7 @@ pub fn facts(receipt: &v1::Receipt) -> Facts {
             v1::Outcome::Fired | v1::Outcome::Retrying => State::Fired,
             v1::Outcome::Completed => State::Completed,
             v1::Outcome::Cancelled => State::Cancelled,
-            v1::Outcome::DeadLettered => State::DeadLettered,
+            v1::Outcome::DeadLettered | v1::Outcome::Aborted => State::DeadLettered,
         },
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
@@ -99,7 +99,8 @@ pub fn state(state: v1::TriggerState) -> State {
         v1::TriggerState::Scheduled => State::Scheduled,
         v1::TriggerState::Fired => State::Fired,
         v1::TriggerState::Completed => State::Completed,
-        v1::TriggerState::DeadLettered => State::DeadLettered,
+        // Both have fired and ended without a completion.
+        v1::TriggerState::DeadLettered | v1::TriggerState::Aborted => State::DeadLettered,
         v1::TriggerState::Cancelled => State::Cancelled,
     }
 }

@@ -105,9 +105,8 @@ impl World {
             namespace: crate::gifts::NAMESPACE.into(),
             topics: vec![triggers::INTERNAL.into()],
             in_flight_max: INTERNAL_MAX,
-            held: Vec::new(),
             bytes_max: usize::MAX,
-            poll: false,
+            ..Default::default()
         };
         match desk.driver.dispatcher.open(now, hello, &Source(&self.nodes[number].store)) {
             Ok(welcome) => desk.internal = Some(welcome.session),
@@ -270,7 +269,7 @@ impl World {
         desk.sessions.insert(welcome.session, stream);
         desk.streams.insert(stream, (welcome.session, executor));
         let adopted = welcome.adopted.into_iter().map(wire::lease).collect();
-        self.send_down(stream, Message::Welcome(v1::Welcome { session: String::new(), adopted, server_time: None }));
+        self.send_down(stream, Message::Welcome(v1::Welcome { adopted, ..Default::default() }));
     }
 
     fn perform(&mut self, number: usize, desk: &mut Desk, action: Action) {
@@ -306,6 +305,12 @@ impl World {
                 if let Some(&stream) = desk.sessions.get(&session) {
                     let results = results.into_iter().map(wire::result).collect();
                     self.send_down(stream, Message::Results(v1::OutcomeResults { results }));
+                }
+            }
+            Action::Revoke { session, lease } => {
+                if let Some(&stream) = desk.sessions.get(&session) {
+                    let lost = vec![wire::lease(lease)];
+                    self.send_down(stream, Message::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
                 }
             }
             // Nobody calls without a stream here, and shares are for people to look at.

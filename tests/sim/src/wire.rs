@@ -45,6 +45,8 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let Delivery { topic, row, token: fencing, lease, first, .. } = delivery;
     let record = Trigger::decode(row.value).unwrap_or_default();
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
+    let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
+    let run_alone = record.runs_alone();
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
     let ms = lease.as_millis();
     v1::Delivery {
@@ -64,6 +66,9 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         partition: 0,
         first,
         traceparent: record.traceparent,
+        idempotency_key,
+        run_alone,
+        max_run_time: None,
     }
 }
 
@@ -94,7 +99,9 @@ pub fn hello(hello: v1::Hello) -> Hello {
         in_flight_max: hello.max_in_flight,
         held: hello.held.into_iter().map(held).collect(),
         bytes_max: usize::MAX,
-        poll: false,
+        credit: hello.credit,
+        instance: hello.instance,
+        ..Hello::default()
     }
 }
 
@@ -145,6 +152,11 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
             Done::Retry { error: failure.error, after: Delay::from_millis(after.as_millis() as u64) }
         }
         Some(Given::Fail(failure)) => Done::Fail { error: failure.error },
+        Some(Given::Release(_)) => Done::Release,
+        Some(Given::Snooze(snooze)) => {
+            let after = snooze.after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
+            Done::Snooze { reason: snooze.reason, after: Delay::from_millis(after.as_millis() as u64) }
+        }
         None => Done::Fail { error: String::new() },
     };
     Ok(Outcome {
@@ -211,6 +223,12 @@ pub fn receipt(receipt: &Receipt) -> v1::Receipt {
             State::Cancelled => v1::Outcome::Cancelled,
             State::DeadLettered => v1::Outcome::DeadLettered,
             State::Retrying => v1::Outcome::Retrying,
+            State::Aborted => v1::Outcome::Aborted,
+        } as i32,
+        execution: match (receipt.outcome, receipt.attempt) {
+            (State::Aborted, 0) => v1::Execution::NeverDelivered,
+            (State::Aborted, _) => v1::Execution::MayHaveRun,
+            _ => v1::Execution::Unspecified,
         } as i32,
         decided: Some(moment(receipt.decided)),
         executor: receipt.executor.clone(),
@@ -240,6 +258,7 @@ fn refused(refusal: &Refusal) -> Error {
         Refusal::AlreadyFired(_) => (Code::FailedPrecondition, Reason::AlreadyFired),
         Refusal::AlreadyEnded(_) => (Code::FailedPrecondition, Reason::AlreadyEnded),
         Refusal::NotDeadLettered(_) => (Code::FailedPrecondition, Reason::NotDeadLettered),
+        Refusal::NotRetrying(_) => (Code::FailedPrecondition, Reason::from_wire("NOT_RETRYING")),
         Refusal::VersionMismatch { .. } => (Code::Aborted, Reason::VersionMismatch),
         Refusal::RequestTooOld { .. } => (Code::FailedPrecondition, Reason::RequestTooOld),
         Refusal::BeyondHorizon { .. } => (Code::InvalidArgument, Reason::BeyondHorizon),

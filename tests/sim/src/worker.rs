@@ -293,6 +293,8 @@ impl World {
             report: match settled.outcome {
                 delivery_outcome::Outcome::Success(_) => Report::Success,
                 delivery_outcome::Outcome::Retry(_) => Report::Retry,
+                // These use no attempt, and the history has no event for them.
+                delivery_outcome::Outcome::Release(_) | delivery_outcome::Outcome::Snooze(_) => return,
                 delivery_outcome::Outcome::Fail(_) => Report::Fail,
             },
             verdict: convert::verdict(settled.verdict),

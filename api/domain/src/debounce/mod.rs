@@ -2,25 +2,27 @@
 //!
 //! A *round* begins with a call that schedules a trigger. Each further call replaces that trigger. The round ends when the trigger fires or
 //! is cancelled, and at its deadline even in a paused topic. One timer for each id removes the row after the last round.
+//!
+//! From feature level 3 on, rounds never overlap. While the previous trigger has not ended, the new one is *parked* with a
+//! due time far ahead, and takes further calls. The timer watches the previous trigger, and then unparks the new one.
 
 mod record;
+mod timer;
 
 pub use record::{Call, Command, Debounce, Kind, Remembered, Round};
 
-use prost::Message;
 use scheduler::command::{Schedule, When};
 use scheduler::domain::DomainError;
-use scheduler::lane::Class;
 use scheduler::read;
 use scheduler::record::StoredReceipt;
 use scheduler::reply::Outcome;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use crate::business::{Answered, Business, Own};
+use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::refusal::Refusal;
-use crate::{keys, stored, triggers};
+use crate::{keys, stored};
 
 /// What the ids of the triggers of rounds begin with.
 pub const PREFIX: &str = "bosingak.debounce.";
@@ -33,8 +35,8 @@ pub const QUIET_MS_MAX: u64 = 3_600_000;
 /// Longest round.
 pub const WAIT_MS_MAX: u64 = 86_400_000;
 
-/// How long a row outlives the deadline of its round, so that a late repeat starts no second round.
-const KEPT_MS: u64 = 60_000;
+/// How far ahead a parked trigger is due. No outage is long enough to let it fire beside the previous one.
+const PARKED_MS: u64 = 3_650 * 86_400_000;
 /// Request ids that a row remembers.
 const REMEMBERED_MAX: usize = 32;
 
@@ -51,7 +53,7 @@ impl Business for Debounces {
     fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Command) -> Result<Answered<Round>, DomainError> {
         match command.kind {
             Some(Kind::Call(asked)) => call(cx, &command.id, *asked),
-            Some(Kind::Remove(())) => remove(cx, &command.id).map(|()| Answered::now(Round::default())),
+            Some(Kind::Remove(())) => timer::fired(cx, &command.id).map(|()| Answered::now(Round::default())),
             None => Err(DomainError::Halt("a debounce command of a kind this build does not know".to_owned())),
         }
     }
@@ -91,7 +93,7 @@ pub fn starts_round(
         return Ok(false);
     }
     let trigger = read::get(rows, namespace, &trigger_id(id, row.round.number))?;
-    Ok(now.as_millis() >= row.round.deadline || trigger.is_none_or(|trigger| trigger.state != Outcome::Scheduled))
+    Ok(row.round.is_over(now) || trigger.is_none_or(|trigger| trigger.state != Outcome::Scheduled))
 }
 
 fn call(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: Call) -> Result<Answered<Round>, DomainError> {
@@ -103,7 +105,7 @@ fn call(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: Call) -> Result<Answer
     }
     row.round = match join(cx, id, &call, &row.round)? {
         Some(round) => round,
-        None => start(cx, id, &call)?,
+        None => start(cx, id, &call, &row.round)?,
     };
     if !call.request.is_empty() {
         if row.requests.len() >= REMEMBERED_MAX {
@@ -111,10 +113,7 @@ fn call(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: Call) -> Result<Answer
         }
         row.requests.push(Remembered { request: call.request, round: row.round.clone() });
     }
-    // A timer that is overdue may have become a dead letter.
-    if row.timer_due <= cx.now().as_millis() {
-        set_timer(cx, id, &mut row)?;
-    }
+    timer::ensure(cx, id, &mut row)?;
     cx.put(&key, &row)?;
     Ok(Answered::now(row.round))
 }
@@ -127,58 +126,68 @@ fn check(id: &str, call: &Call) -> Result<(), Refusal> {
     require(matches!(call.request.len(), 0 | 16), "request_id", "16 bytes")
 }
 
-/// Adds the call to a round. `None`: that round is over.
-fn join(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: &Call, round: &Round) -> Result<Option<Round>, DomainError> {
-    if cx.now().as_millis() >= round.deadline {
-        return Ok(None);
+impl Round {
+    /// Returns whether the round takes no more calls. A parked round takes them past its deadline.
+    fn is_over(&self, now: Timestamp) -> bool {
+        self.waits_for == 0 && now.as_millis() >= self.deadline
     }
-    let receipt = cx.replace_for_caller(trigger(cx, id, call, round))?;
-    let calls = round.calls.saturating_add(1);
-    Ok(receipt.map(|receipt| Round { calls, receipt: StoredReceipt::from(&receipt), ..*round }))
+
+    /// Returns when its trigger is due, unless the previous round is still running then.
+    pub fn due(&self) -> Timestamp {
+        Timestamp::from_millis(if self.waits_for == 0 { self.receipt.due } else { self.wanted_due })
+    }
 }
 
-fn start(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: &Call) -> Result<Round, DomainError> {
-    let deadline = cx.now().as_millis() + call.max_wait_ms;
-    let round = Round { number: cx.generation().number(), deadline, calls: 1, ..Round::default() };
-    let receipt = cx.schedule_for_caller(trigger(cx, id, call, &round))?;
+/// Adds the call to a round. `None`: that round is over.
+fn join(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: &Call, round: &Round) -> Result<Option<Round>, DomainError> {
+    if round.is_over(cx.now()) {
+        return Ok(None);
+    }
+    let mut joined = Round { calls: round.calls.saturating_add(1), ..round.clone() };
+    let schedule = plan(cx, id, call, &mut joined)?;
+    let Some(receipt) = cx.replace_for_caller(schedule)? else { return Ok(None) };
+    supersede(cx, id, round.waits_for)?;
+    Ok(Some(Round { receipt: StoredReceipt::from(&receipt), ..joined }))
+}
+
+fn start(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: &Call, last: &Round) -> Result<Round, DomainError> {
+    let previous = match last.waits_for {
+        _ if !cx.has_control_level() => 0,
+        0 => last.number,
+        // The last round was cancelled while it was parked.
+        earlier => earlier,
+    };
+    let (number, deadline) = (cx.generation().number(), cx.now().as_millis() + call.max_wait_ms);
+    let mut round = Round { number, deadline, calls: 1, waits_for: previous, ..Round::default() };
+    let schedule = plan(cx, id, call, &mut round)?;
+    let receipt = cx.schedule_for_caller(schedule)?;
+    supersede(cx, id, previous)?;
     Ok(Round { receipt: StoredReceipt::from(&receipt), ..round })
 }
 
-/// The trigger of a round, after this call.
-fn trigger(cx: &Context<'_, '_, '_, '_>, id: &str, call: &Call, round: &Round) -> Schedule {
-    Schedule {
+/// Returns the trigger of a round after this call, and notes in the round whether it is parked.
+fn plan(cx: &Context<'_, '_, '_, '_>, id: &str, call: &Call, round: &mut Round) -> Result<Schedule, DomainError> {
+    let now = cx.now().as_millis();
+    let mut due = round.deadline.min(now + call.quiet_ms);
+    if is_pending(cx, id, round.waits_for)? {
+        (round.wanted_due, due) = (due, now + PARKED_MS);
+    } else {
+        (round.waits_for, round.wanted_due) = (0, 0);
+    }
+    Ok(Schedule {
         namespace: cx.namespace().to_owned(),
         id: trigger_id(id, round.number),
-        when: Some(When::At(round.deadline.min(cx.now().as_millis() + call.quiet_ms))),
+        when: Some(When::At(due)),
         ..call.trigger.clone()
-    }
-}
-
-/// Removes the row, or looks again later if further rounds have begun since the timer was set.
-fn remove(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
-    let (key, now) = (keys::debounce(cx.namespace(), id), cx.now().as_millis());
-    match cx.get::<Debounce>("debounce", &key)? {
-        Some(row) if row.round.deadline + KEPT_MS <= now => cx.delete(&key),
-        Some(mut row) if row.timer_due <= now => {
-            set_timer(cx, id, &mut row)?;
-            cx.put(&key, &row)
-        }
-        // A newer timer sees to it.
-        Some(_) | None => Ok(()),
-    }
-}
-
-fn set_timer(cx: &mut Context<'_, '_, '_, '_>, id: &str, row: &mut Debounce) -> Result<(), DomainError> {
-    row.timer_due = row.round.deadline + KEPT_MS;
-    let own = Own::of::<Debounces>(&Command { id: id.to_owned(), kind: Some(Kind::Remove(())) });
-    cx.schedule(Schedule {
-        namespace: cx.namespace().to_owned(),
-        id: format!("bosingak.debounce-timer.{{{id}}}.{}", cx.generation().number()),
-        topic: triggers::INTERNAL.to_owned(),
-        when: Some(When::At(row.timer_due)),
-        payload: crate::Command { kind: Some(crate::Kind::Own(own)) }.encode_to_vec().into(),
-        priority: Class::Normal as u32,
-        retry: Some(triggers::retry(100, 1_000, 60_000)),
-        ..Schedule::default()
     })
+}
+
+/// Returns whether the trigger of a round may still run. 0 is no round.
+fn is_pending(cx: &Context<'_, '_, '_, '_>, id: &str, round: u64) -> Result<bool, DomainError> {
+    Ok(round != 0 && cx.has_ended(&trigger_id(id, round))? == Some(false))
+}
+
+/// Drops the dead letter of an earlier round, because a requeue would apply its payload after a newer one.
+fn supersede(cx: &mut Context<'_, '_, '_, '_>, id: &str, round: u64) -> Result<(), DomainError> {
+    if round == 0 { Ok(()) } else { cx.drop_dead_letter(&trigger_id(id, round)) }
 }

@@ -58,6 +58,12 @@ pub struct Round {
     /// Of the newest version of its trigger.
     #[prost(message, required, tag = "4")]
     pub receipt: StoredReceipt,
+    /// The number of the earlier round whose trigger must end first; else 0. Since feature level 3.
+    #[prost(uint64, tag = "5")]
+    pub waits_for: u64,
+    /// While it waits: when its trigger would be due, in milliseconds. Since feature level 3.
+    #[prost(uint64, tag = "6")]
+    pub wanted_due: u64,
 }
 
 /// The row of an id.

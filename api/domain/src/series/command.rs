@@ -1,6 +1,8 @@
 //! Commands about series, as logs have them. Fields keep their numbers and meanings.
 
-use super::record::{Counts, Date, NotRun, Series, Settings};
+use bytes::Bytes;
+
+use super::record::{Counts, Date, ManualRun, NotRun, Series, Settings};
 
 /// One command about one series.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -9,7 +11,7 @@ pub struct Command {
     #[prost(string, tag = "1")]
     pub series: String,
     /// What to do.
-    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: Option<Kind>,
 }
 
@@ -37,6 +39,17 @@ pub enum Kind {
     /// Gives its next date another moment.
     #[prost(message, tag = "8")]
     Move(Move),
+    /// Runs its work once, outside its schedule. Since feature level 3.
+    #[prost(message, tag = "9")]
+    RunNow(RunNow),
+}
+
+/// Runs the work of a series once.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RunNow {
+    /// The request id in 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub request: Bytes,
 }
 
 /// Creates or changes a series.
@@ -124,4 +137,7 @@ pub struct Answer {
     /// As it is now. Absent after [`Occur`], [`Move`] and a deletion.
     #[prost(message, optional, tag = "1")]
     pub series: Option<Series>,
+    /// The result of [`RunNow`].
+    #[prost(message, optional, tag = "2")]
+    pub run: Option<ManualRun>,
 }

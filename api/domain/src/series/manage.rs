@@ -4,7 +4,7 @@ use scheduler::domain::DomainError;
 
 use super::command::{Answer, Exclude, Move, Put, Resume};
 use super::record::{Date, Series, State, Why};
-use super::{get, occur, store, timer};
+use super::{get, occur, skipping, store, timer};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
@@ -80,6 +80,7 @@ pub(super) fn pause(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Applied {
         return unchanged(series);
     }
     timer::remove(cx, &mut series)?;
+    skipping::reset(cx, &mut series)?;
     series.set_state(State::Paused);
     changed(cx, series)
 }
@@ -130,6 +131,7 @@ pub(super) fn exclude(cx: &mut Context<'_, '_, '_, '_>, id: &str, Exclude { date
 pub(super) fn delete(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Applied {
     let Some(mut series) = get(cx, cx.namespace(), id)? else { return Ok(Answered::again(Answer::default())) };
     timer::remove(cx, &mut series)?;
+    skipping::reset(cx, &mut series)?;
     cx.delete(&keys::series(cx.namespace(), id))?;
     Ok(Answered::now(Answer::default()))
 }
@@ -146,7 +148,7 @@ pub(super) fn move_next(cx: &mut Context<'_, '_, '_, '_>, id: &str, moved: Move)
     changed(cx, series).map(|_| Answered::now(Answer::default()))
 }
 
-fn existing(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Series, DomainError> {
+pub(super) fn existing(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Series, DomainError> {
     get(cx, cx.namespace(), id)?.ok_or_else(|| Refusal::not_found("series").into())
 }
 
@@ -162,9 +164,9 @@ fn not_ended(cx: &Context<'_, '_, '_, '_>, id: &str, wanted: &str) -> Result<Ser
 fn changed(cx: &mut Context<'_, '_, '_, '_>, mut series: Series) -> Applied {
     series.revision += 1;
     store(cx, &series)?;
-    Ok(Answered::now(Answer { series: Some(series) }))
+    Ok(Answered::now(Answer { series: Some(series), run: None }))
 }
 
 fn unchanged(series: Series) -> Applied {
-    Ok(Answered::again(Answer { series: Some(series) }))
+    Ok(Answered::again(Answer { series: Some(series), run: None }))
 }

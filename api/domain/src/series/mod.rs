@@ -9,15 +9,20 @@ mod manage;
 mod occur;
 mod read;
 mod record;
+mod run_now;
+mod skipping;
 mod timer;
 mod verify;
 mod work;
 
-pub use command::{Answer, Command, Exclude, Kind, Move, Occur, Put, Resume};
+pub use command::{Answer, Command, Exclude, Kind, Move, Occur, Put, Resume, RunNow};
 pub use manage::check_id;
 pub use read::{for_each, get, list, not_run_count};
-pub use record::{Counts, Date, Missed, NotRun, Overlap, Rule, Series, Settings, State, Template, Why};
+pub use record::{
+    Counts, Date, ManualRun, Missed, NotRun, Overlap, Rule, RunResult, Series, Settings, State, Template, Why,
+};
 pub use scheduler::record::SERIES_TOPIC as TIMER_TOPIC;
+pub use skipping::{SKIPS_BEFORE_WARNING, for_each_skipping};
 pub(crate) use timer::given_up;
 pub use timer::series_of_timer;
 pub use verify::verify;
@@ -53,7 +58,10 @@ impl Business for Recurring {
             Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
             Some(Kind::Delete(())) => manage::delete(cx, id),
             Some(Kind::Move(moved)) => manage::move_next(cx, id, moved),
-            None => Err(DomainError::Halt("a command about series that this build does not know".into())),
+            Some(Kind::RunNow(command)) if cx.has_control_level() => run_now::run_now(cx, id, command),
+            Some(Kind::RunNow(_)) | None => {
+                Err(DomainError::Halt("a command about series that this build does not know".into()))
+            }
         }
     }
 

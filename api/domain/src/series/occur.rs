@@ -4,7 +4,7 @@ use scheduler::domain::DomainError;
 
 use super::command::Occur;
 use super::record::{Date, NotRun, Overlap, Series, State, Why};
-use super::{NOT_RUN_MAX, get, store, timer, work};
+use super::{NOT_RUN_MAX, get, skipping, store, timer, work};
 use crate::context::Context;
 use crate::keys;
 
@@ -22,7 +22,10 @@ pub(super) fn occur(cx: &mut Context<'_, '_, '_, '_>, id: &str, occur: Occur) ->
     let (now, removal) = (cx.now().as_millis(), series.ended_at.saturating_add(ENDED_KEPT_MS));
     let due = match series.state() {
         State::Paused => return Ok(()),
-        State::Ended if now >= removal => return cx.delete(&keys::series(cx.namespace(), id)),
+        State::Ended if now >= removal => {
+            skipping::reset(cx, &mut series)?;
+            return cx.delete(&keys::series(cx.namespace(), id));
+        }
         State::Ended => removal,
         State::Active if series.revision != occur.revision => now,
         State::Active => advance(cx, &mut series, occur)?,
@@ -58,7 +61,7 @@ fn advance(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, mut occur: Occ
         match series.settings.overlap() {
             _ if is_free => run(cx, series, date)?,
             Overlap::BufferOne => buffer(cx, series, date)?,
-            Overlap::Skip | Overlap::Allow => pass_over(cx, series, date, Why::Overlap)?,
+            Overlap::Skip | Overlap::Allow => skip(cx, series, date)?,
         }
     }
     series.next = occur.next;
@@ -84,7 +87,7 @@ fn go_on(series: &mut Series, now: u64) -> u64 {
 }
 
 /// Whether new work may start.
-fn is_free(cx: &Context<'_, '_, '_, '_>, series: &Series) -> Result<bool, DomainError> {
+pub(super) fn is_free(cx: &Context<'_, '_, '_, '_>, series: &Series) -> Result<bool, DomainError> {
     if series.settings.overlap() == Overlap::Allow || series.work.is_empty() {
         return Ok(true);
     }
@@ -120,12 +123,17 @@ fn run(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> Res
     }
     series.work = id;
     series.counts.ran += 1;
-    Ok(())
+    skipping::reset(cx, series)
 }
 
 fn buffer(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> Result<(), DomainError> {
     series.waiting_since = 0;
-    series.waiting.replace(date).map_or(Ok(()), |older| pass_over(cx, series, older, Why::Overlap))
+    series.waiting.replace(date).map_or(Ok(()), |older| skip(cx, series, older))
+}
+
+fn skip(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> Result<(), DomainError> {
+    skipping::count(cx, series)?;
+    pass_over(cx, series, date, Why::Overlap)
 }
 
 /// Notes that a date does not run.

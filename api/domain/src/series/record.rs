@@ -63,6 +63,38 @@ pub struct Series {
     /// W3C trace context of the last Put that changed it, or empty. Its work carries it.
     #[prost(string, tag = "19")]
     pub traceparent: String,
+    /// Occurrences that the overlap policy has skipped since the last run. Since feature level 3.
+    #[prost(uint32, tag = "20")]
+    pub skipped_in_a_row: u32,
+    /// The last manual runs that had a request id, the newest last. Since feature level 3.
+    #[prost(message, repeated, tag = "21")]
+    pub manual_runs: Vec<ManualRun>,
+}
+
+/// A request to run a series now, and its result.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ManualRun {
+    /// The request id.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub request: Bytes,
+    /// The result.
+    #[prost(enumeration = "RunResult", tag = "2")]
+    pub result: i32,
+    /// The id of the work that was started, or that was in the way.
+    #[prost(string, tag = "3")]
+    pub work: String,
+}
+
+/// The result of a manual run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub enum RunResult {
+    /// The work is scheduled.
+    Started = 0,
+    /// The work starts when the previous work has ended.
+    Buffered = 1,
+    /// The overlap policy allows no run now.
+    Skipped = 2,
 }
 
 /// Where a series stands.

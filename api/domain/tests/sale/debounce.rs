@@ -5,7 +5,7 @@ use domain::debounce::{self, Call, Command, Debounce, Debounces, Kind, Remembere
 use domain::{Answered, Own, keys, stored, triggers};
 use golden::Golden;
 use prost::Message;
-use scheduler::command::{Cancel, Kind as Proposed, Pause, Schedule, SetNamespace};
+use scheduler::command::{Cancel, Fail, Kind as Proposed, Pause, Report, Schedule, SetNamespace};
 use scheduler::read;
 use scheduler::record::StoredReceipt;
 use scheduler::reply::Outcome;
@@ -56,7 +56,66 @@ fn it_fires_when_calls_stop_with_the_newest_payload() {
     // In the millisecond in which it fires, a call is too late for it and is not lost.
     assert_eq!(call(&mut world, 22_000, "d").calls, 1);
     assert_eq!(run(&mut world, 22_000), ["c"]);
-    assert_eq!(run(&mut world, 32_000), ["d"]);
+    assert_eq!(run_all(&mut world, 32_000), ["d"]);
+}
+
+/// As [`run`], and also what the timers make due.
+fn run_all(world: &mut World, at_ms: u64) -> Vec<Bytes> {
+    let mut payloads = run(world, at_ms);
+    payloads.extend(run(world, at_ms));
+    payloads
+}
+
+/// Runs only the timers that are due at this time, and returns the states of these rounds.
+fn states(world: &mut World, at_ms: u64, rounds: [&Round; 2]) -> [Outcome; 2] {
+    world.now = OPENS + at_ms;
+    for work in world.all_due().into_iter().filter(|work| work.topic == triggers::INTERNAL) {
+        world.done(&work, domain::Command::decode(work.payload.clone()).expect("a command").kind);
+    }
+    let get = |round: &Round| read::get(&world.store, SHOP, &debounce::trigger_id("doc-42", round.number));
+    rounds.map(|round| get(round).expect("read").expect("the trigger").state)
+}
+
+#[test]
+fn a_round_waits_for_the_previous_one_and_takes_calls_meanwhile() {
+    let mut world = World::default();
+    let first = call(&mut world, 0, "old");
+    // Long after the time for which the row is usually kept, the first round is still running.
+    assert_eq!(states(&mut world, 500_000, [&first, &first])[0], Outcome::Fired);
+    let second = call(&mut world, 500_000, "newer");
+    assert_eq!((second.waits_for, second.due().as_millis()), (first.number, OPENS + 510_000));
+    assert_eq!(states(&mut world, 900_000, [&first, &second]), [Outcome::Fired, Outcome::Scheduled]);
+    assert_eq!(call(&mut world, 900_000, "newest").number, second.number);
+    assert_eq!(run(&mut world, 900_001), ["old"]);
+    assert_eq!(run_all(&mut world, 930_001), ["newest"]);
+    run(&mut world, 2_000_000);
+    assert!(!has_row(&world));
+}
+
+#[test]
+fn a_newer_round_drops_the_dead_letter_of_an_older_one() {
+    let mut world = World::default();
+    let first = call(&mut world, 0, "old");
+    world.now = OPENS + 10_000;
+    let (id, generation) = (debounce::trigger_id("doc-42", first.number), first.receipt.generation);
+    let report = Some(Report { namespace: SHOP.into(), id, generation, attempt: 1, ..Report::default() });
+    world.apply(vec![Proposed::Fail(Fail { report, error: "no".into() })]).expect("applied");
+    let dead =
+        |world: &World| read::dead_letters(&world.store, SHOP, None, None, 9, 1 << 20).expect("read").items.len();
+    run(&mut world, 5_000_000);
+    assert_eq!(dead(&world), 1);
+    assert_eq!(call(&mut world, 5_000_000, "new").waits_for, 0);
+    assert_eq!(dead(&world), 0, "a requeue would apply the old payload last");
+}
+
+#[test]
+fn a_round_after_a_cancelled_one_waits_for_the_round_that_still_runs() {
+    let mut world = World::default();
+    let first = call(&mut world, 0, "old");
+    let id = debounce::trigger_id("doc-42", call(&mut world, 11_000, "cancelled").number);
+    world.apply(vec![Proposed::Cancel(Cancel { namespace: SHOP.into(), id, ..Cancel::default() })]).expect("applied");
+    let third = call(&mut world, 12_000, "new");
+    assert_eq!((third.calls, third.waits_for), (1, first.number));
 }
 
 #[test]
@@ -110,7 +169,15 @@ fn stored_bytes_are_kept() {
     let remove = Own::of::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Remove(())) });
     golden.bytes("command-remove", &remove.encode_to_vec());
     golden.bytes("key", &keys::debounce(SHOP, "doc-42"));
-    let round = Round { number: 1, deadline: 2, calls: 3, receipt: StoredReceipt { due: 4, ..Default::default() } };
+    let round = Round {
+        number: 1,
+        deadline: 2,
+        calls: 3,
+        receipt: StoredReceipt { due: 4, ..Default::default() },
+        ..Round::default()
+    };
+    let parked = Round { waits_for: 6, wanted_due: 7, ..round.clone() };
+    golden.bytes("round-parked", &parked.encode_to_vec());
     let row = Debounce { round: round.clone(), timer_due: 5, requests: vec![Remembered { request, round }] };
     golden.value("row", row, stored::encode, |kept| stored::decode("debounce", &kept).expect("a row"));
     golden.done();

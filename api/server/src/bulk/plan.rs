@@ -62,7 +62,7 @@ impl Plan {
                 let by = delay_of(&mut v, "by", &change.by.unwrap_or_default(), Range(1, HORIZON.as_millis()));
                 Action::Shift(by.as_millis() as i64 * if change.earlier { -1 } else { 1 })
             }
-            v1::BulkAction::Unspecified => {
+            v1::BulkAction::Unspecified | v1::BulkAction::Requeue | v1::BulkAction::Drop => {
                 return Err(Error::invalid("change.action", "expected CANCEL, SHIFT or SKIP"));
             }
         };

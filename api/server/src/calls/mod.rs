@@ -27,9 +27,9 @@ pub(crate) trait Lead<R: Request> {
     /// Answers it.
     fn lead(&self, at: At<'_>, message: R) -> impl Future<Output = Result<R::Response, Error>> + Send;
 
-    /// Whether it has a field that a leader of the first release would ignore, and so do something else.
-    fn needs_upgrade(_message: &R) -> bool {
-        false
+    /// Returns the feature level that the request's fields need. An older leader would ignore them.
+    fn level_needed(_message: &R) -> u32 {
+        scheduler::upgrade::LEVEL_FIRST
     }
 }
 
@@ -163,7 +163,8 @@ impl Services {
             Place::Settings => self.node.partition(0)?,
             Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
         };
-        if <Services as Lead<R>>::needs_upgrade(&message) && self.node.levels().has_first_release() {
+        let level = <Services as Lead<R>>::level_needed(&message);
+        if level > scheduler::upgrade::LEVEL_FIRST && self.node.levels().has_build_below(level) {
             return Err(Error::UpgradeUnfinished { partition: partition.number() });
         }
         match self.elsewhere(partition, &message, call).await? {

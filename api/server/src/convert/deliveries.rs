@@ -26,6 +26,8 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
     // The row was read and decoded before; one that is no record any more has no content to give.
     let record = Trigger::decode(row.value).unwrap_or_default();
     let due = record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.due));
+    let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
+    let (run_alone, max_run_ms) = (record.runs_alone(), topic.settings.max_run_ms);
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
     v1::Delivery {
         namespace: topic.namespace.to_string(),
@@ -44,6 +46,9 @@ fn delivery(partition: u32, delivery: Delivery) -> v1::Delivery {
         partition,
         first,
         traceparent: record.traceparent,
+        idempotency_key,
+        run_alone,
+        max_run_time: (max_run_ms > 0).then(|| delay(Delay::from_millis(max_run_ms))),
     }
 }
 
@@ -129,8 +134,18 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
             Done::Retry { error: validate::kept(failure.error), after: after.unwrap_or(Delay::ZERO) }
         }
         Some(Given::Fail(failure)) => Done::Fail { error: validate::kept(failure.error) },
+        Some(Given::Release(_)) => Done::Release,
+        Some(Given::Snooze(snooze)) => {
+            let after = delay_of(&mut v, "snooze.after", &snooze.after.unwrap_or_default(), Range(1, DAY_MS));
+            let reason = if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::kept(snooze.reason) };
+            match domain::triggers::Business::of(&lease.id) {
+                // The handlers of gifts and orders detect a possible duplicate by the attempt number.
+                Some(_) => Done::Retry { error: reason, after },
+                None => Done::Snooze { reason, after },
+            }
+        }
         None => {
-            v.push("outcome", "expected one of success, retry, fail, got none");
+            v.push("outcome", "expected one of success, retry, fail, release, snooze, got none");
             Done::Fail { error: String::new() }
         }
     };

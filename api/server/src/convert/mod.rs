@@ -23,4 +23,4 @@ pub use topics::topic;
 pub use transact::transact;
 pub use trigger::trigger;
 pub(crate) use trigger::{priority, retry_policy};
-pub use views::{late_trigger, local_time, receipt, schedule_response};
+pub use views::{late_trigger, local_time, receipt, schedule_response, state};

@@ -18,6 +18,9 @@ const AFTER_MS_MAX: u64 = 3_653 * 86_400_000;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
+pub(super) const NO_REQUEST_ID: &str =
+    "expected one with if_exists RESTART, so that a retry does not run the job again (over HTTP: Idempotency-Key)";
+
 /// A checked Schedule request.
 #[derive(Clone, Debug)]
 pub struct Scheduled {
@@ -32,8 +35,19 @@ pub struct Scheduled {
 /// # Errors
 ///
 /// [`Error::Invalid`] with everything that is wrong.
-pub fn schedule(mut request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<Scheduled, Error> {
+pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<Scheduled, Error> {
     let mut v = Violations::under(prefix);
+    let restarts = request.if_exists() == v1::IfExists::Restart;
+    v.require(!restarts || !request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
+    checked_schedule(v, request, zones)
+}
+
+/// As [`schedule`], for an operation of a transaction, whose request id is that of the transaction.
+pub(super) fn schedule_operation(request: v1::ScheduleRequest, zones: &Zones) -> Result<Scheduled, Error> {
+    checked_schedule(Violations::new(), request, zones)
+}
+
+fn checked_schedule(mut v: Violations, mut request: v1::ScheduleRequest, zones: &Zones) -> Result<Scheduled, Error> {
     // These are no content, so they are taken out before the request is hashed.
     let if_exists = if_exists_of(&mut v, take(&mut request.if_exists));
     let request_id = v.request_id("request_id", &take(&mut request.request_id));
@@ -70,7 +84,11 @@ pub fn schedule(mut request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -
         fingerprint: sent.fingerprint(),
         local,
         if_exists: if_exists.into(),
-        request: if if_exists == IfExists::Replace { request_id } else { Default::default() },
+        request: if matches!(if_exists, IfExists::Replace | IfExists::Restart) {
+            request_id
+        } else {
+            Default::default()
+        },
         traceparent,
     };
     v.finish(Scheduled { command, sent })
@@ -105,7 +123,6 @@ pub fn reschedule(request: v1::RescheduleRequest, zones: &Zones) -> Result<comma
     let namespace = v.namespace("namespace", request.namespace);
     v.id("id", &request.id);
     v.not_reserved("id", &request.id);
-    v.not_reserved("id", &request.id);
     let request_id = v.request_id("request_id", &request.request_id);
     let (when, local) = when_of(&mut v, request.when, zones);
     v.finish(command::Reschedule {
@@ -127,7 +144,6 @@ pub fn run_now(request: v1::RunNowRequest) -> Result<command::RunNow, Error> {
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
     v.id("id", &request.id);
-    v.not_reserved("id", &request.id);
     v.not_reserved("id", &request.id);
     let request_id = v.request_id("request_id", &request.request_id);
     v.finish(command::RunNow {
@@ -226,6 +242,11 @@ pub fn topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Resul
     if let Some(retention) = &limits.retention {
         after.retention_ms = delay_of(&mut v, "retention", retention, Range(1_000, 400 * DAY_MS)).as_millis();
     }
+    if let Some(max_run) = &limits.max_run_time {
+        let is_off = *max_run == prost_types::Duration::default();
+        let range = Range(if is_off { 0 } else { 1_000 }, 7 * DAY_MS);
+        after.max_run_ms = delay_of(&mut v, "max_run_time", max_run, range).as_millis();
+    }
     v.finish(after)
 }
 
@@ -292,6 +313,7 @@ fn if_exists_of(v: &mut Violations, given: i32) -> IfExists {
         Ok(v1::IfExists::Same | v1::IfExists::Unspecified) => IfExists::Same,
         Ok(v1::IfExists::Keep) => IfExists::Keep,
         Ok(v1::IfExists::Replace) => IfExists::Replace,
+        Ok(v1::IfExists::Restart) => IfExists::Restart,
         Err(_) => {
             v.push("if_exists", format!("expected a number of IfExists, got {given}"));
             IfExists::Same

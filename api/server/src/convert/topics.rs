@@ -24,6 +24,7 @@ pub fn topic(namespace: String, name: String, settings: &TopicSettings, version:
             rate_per_second: Some(settings.rate_per_second_total),
             max_concurrency: Some(settings.concurrency_total),
             retention: ms(settings.retention_ms),
+            max_run_time: ms(settings.max_run_ms).filter(|_| settings.max_run_ms > 0),
         }),
         paused: settings.paused,
         version,

@@ -5,7 +5,7 @@ use proto::v1;
 use proto::v1::operation::Operation as Given;
 use scheduler::command::{Change, Operation, Transact};
 
-use super::requests::{cancel, reschedule, run_now, schedule};
+use super::requests::{NO_REQUEST_ID, cancel, reschedule, run_now, schedule_operation};
 use crate::error::Error;
 use crate::keys::or_default;
 use crate::local_time::Zones;
@@ -33,6 +33,8 @@ pub fn transact(request: v1::TransactRequest, zones: &Zones) -> Result<Transact,
             v.push(&path, "expected one of schedule, cancel, reschedule, run_now, got none");
             continue;
         };
+        let restarts = matches!(&given, Given::Schedule(request) if request.if_exists() == v1::IfExists::Restart);
+        v.require(!restarts || !request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
         let change = v.include(change(given, &path, &request.namespace, &traceparent, zones))?;
         operations.push(Operation { change });
     }
@@ -84,7 +86,7 @@ fn change(mut given: Given, path: &str, namespace: &str, traceparent: &str, zone
             if request.traceparent.is_empty() {
                 traceparent.clone_into(&mut request.traceparent);
             }
-            schedule(request, zones, "").map(|checked| Change::Schedule(checked.command))
+            schedule_operation(request, zones).map(|checked| Change::Schedule(checked.command))
         }
         Given::Cancel(request) => cancel(request, "").map(Change::Cancel),
         Given::Reschedule(request) => reschedule(request, zones).map(Change::Reschedule),

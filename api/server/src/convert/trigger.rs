@@ -7,7 +7,7 @@ use scheduler::reply::Outcome;
 use scheduler::time::Delay;
 
 use super::scalars::{delay, moment};
-use super::views::{local_time, receipt};
+use super::views::{local_time, receipt, state};
 use crate::partition::Partition;
 
 /// A trigger as it is read, with its payload opened. Whether it is handed out is not known to the rows: `delivered` is false.
@@ -55,17 +55,6 @@ pub(crate) fn retry_policy(retry: scheduler::command::RetryPolicy) -> v1::RetryP
 
 fn some_delay(ms: u64) -> Option<prost_types::Duration> {
     (ms != 0).then(|| delay(Delay::from_millis(ms)))
-}
-
-fn state(outcome: Outcome) -> v1::TriggerState {
-    match outcome {
-        Outcome::Scheduled => v1::TriggerState::Scheduled,
-        // It has fired, and waits for its next attempt.
-        Outcome::Fired | Outcome::Retrying => v1::TriggerState::Fired,
-        Outcome::Completed => v1::TriggerState::Completed,
-        Outcome::Cancelled => v1::TriggerState::Cancelled,
-        Outcome::DeadLettered => v1::TriggerState::DeadLettered,
-    }
 }
 
 pub(crate) fn priority(class: Class) -> v1::Priority {

@@ -23,6 +23,11 @@ pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
         token: receipt.token.map(token),
+        execution: match (receipt.outcome, receipt.attempt) {
+            (Outcome::Aborted, 0) => v1::Execution::NeverDelivered,
+            (Outcome::Aborted, _) => v1::Execution::MayHaveRun,
+            _ => v1::Execution::Unspecified,
+        } as i32,
     }
 }
 
@@ -85,7 +90,21 @@ pub fn schedule_response(
         replayed,
         local_time: local.map(local_time),
         existed,
+        state: state(found.outcome) as i32,
     })
+}
+
+/// Returns the public state for an outcome.
+pub fn state(outcome: Outcome) -> v1::TriggerState {
+    match outcome {
+        Outcome::Scheduled => v1::TriggerState::Scheduled,
+        // It has fired, and waits for its next attempt.
+        Outcome::Fired | Outcome::Retrying => v1::TriggerState::Fired,
+        Outcome::Completed => v1::TriggerState::Completed,
+        Outcome::Cancelled => v1::TriggerState::Cancelled,
+        Outcome::DeadLettered => v1::TriggerState::DeadLettered,
+        Outcome::Aborted => v1::TriggerState::Aborted,
+    }
 }
 
 fn outcome(outcome: Outcome) -> v1::Outcome {
@@ -96,5 +115,6 @@ fn outcome(outcome: Outcome) -> v1::Outcome {
         Outcome::Cancelled => v1::Outcome::Cancelled,
         Outcome::DeadLettered => v1::Outcome::DeadLettered,
         Outcome::Retrying => v1::Outcome::Retrying,
+        Outcome::Aborted => v1::Outcome::Aborted,
     }
 }

@@ -91,6 +91,7 @@ fn any_request_that_writes_is_taken_or_refused() {
         ..Default::default()
     };
     let limits = v1::TopicLimits {
+        max_run_time: None,
         lease: seconds(30),
         retry: Some(retry()),
         rate_per_second: Some(7),

@@ -51,7 +51,7 @@ fn state(notification: &Notification, trigger: Option<&TriggerView>) -> (v1::Not
         Some((Outcome::Scheduled | Outcome::Fired, _)) => (State::Waiting, None),
         Some((Outcome::Retrying, _)) => (State::Retrying, None),
         Some((Outcome::Completed, trigger)) => (State::Told, Some(trigger.receipt.decided.as_millis())),
-        Some((Outcome::DeadLettered | Outcome::Cancelled, trigger)) => {
+        Some((Outcome::DeadLettered | Outcome::Cancelled | Outcome::Aborted, trigger)) => {
             (State::Dead, Some(trigger.receipt.decided.as_millis()))
         }
         // Its retention is over. A dead letter would have been noted: it was told, by somebody who did not say how.

@@ -193,6 +193,7 @@ fn status(series: &Series, zones: &Zones, now: u64) -> v1::SeriesStatus {
         counts: Some(v1::SeriesCounts { ran, missed, overlap, excluded, clock_change, refused }),
         not_run: series.not_run.iter().map(|one| occurrence(one.date.clone(), Some(one.why()))).collect(),
         excluded: ahead.map(|date| date.name.clone()).collect(),
+        skipped_in_a_row: series.skipped_in_a_row,
     }
 }
 

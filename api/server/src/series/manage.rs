@@ -3,10 +3,11 @@
 use domain::Business;
 use domain::series::{self, Command, Date, Exclude, Kind, Recurring, Resume, Series};
 use proto::series::v1;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 use super::calendar::{CHANGE_MAX_S, Calendar};
 use super::times::{self, Given, SECOND_PASS};
-use super::{convert, plan};
+use super::{convert, plan, work};
 use crate::calls::{Anywhere, At, Lead};
 use crate::error::{Error, invalid};
 use crate::intake::Intake;
@@ -63,8 +64,17 @@ impl Anywhere<v1::ListSeriesRequest> for Services {
 
 impl Lead<v1::DeleteSeriesRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::DeleteSeriesRequest) -> Result<v1::DeleteSeriesResponse, Error> {
-        let (_, replayed) = self.change_series(at, message.id, Kind::Delete(())).await?;
-        Ok(v1::DeleteSeriesResponse { deleted: !replayed })
+        if message.abort_pending && at.partition.writes_at() < LEVEL_CONTROL {
+            return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
+        }
+        let (_, replayed) = self.change_series(at, message.id.clone(), Kind::Delete(())).await?;
+        // Also when the series is gone already, so that a retry finishes what an interrupted call began.
+        let aborted = if message.abort_pending { work::abort_pending(at, &message.id).await? } else { 0 };
+        Ok(v1::DeleteSeriesResponse { deleted: !replayed, aborted })
+    }
+
+    fn level_needed(message: &v1::DeleteSeriesRequest) -> u32 {
+        if message.abort_pending { LEVEL_CONTROL } else { LEVEL_FIRST }
     }
 }
 

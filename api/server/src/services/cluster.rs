@@ -209,6 +209,7 @@ impl Services {
                     subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
                     in_flight: session.in_flight,
                     credit: session.credit,
+                    polls: false,
                 }
             }));
         }

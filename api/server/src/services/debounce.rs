@@ -28,12 +28,13 @@ impl Lead<v1::DebounceRequest> for Services {
         Ok(v1::DebounceResponse {
             namespace: at.namespace.to_owned(),
             trigger_id: debounce::trigger_id(&id, round.number),
-            due: Some(convert::moment(receipt.due)),
+            due: Some(convert::moment(round.due())),
             generation: receipt.generation.number(),
             receipt: Some(convert::receipt(at.partition.number(), &receipt)),
             replayed: answered.replayed,
             deadline: Some(convert::moment(Timestamp::from_millis(round.deadline))),
             calls: round.calls,
+            waits_for: if round.waits_for == 0 { String::new() } else { debounce::trigger_id(&id, round.waits_for) },
         })
     }
 }

@@ -6,6 +6,7 @@ use prost::Message as _;
 use proto::v1;
 use proto::v1::executor_service_server::ExecutorService;
 use scheduler::dispatcher::{Hello, SessionId};
+use scheduler::read;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
@@ -81,7 +82,7 @@ impl ExecutorService for Services {
                 v1::PartitionLeader { partition: partition.number(), endpoint, node, term: leadership.term }
             });
             let members = self.node.raft().members().into_iter().map(|member| member.endpoint);
-            Ok(v1::LeadersResponse { leaders: leaders.collect(), endpoints: members.collect() })
+            Ok(v1::LeadersResponse { leaders: leaders.collect(), endpoints: members.collect(), epoch: self.epoch() })
         })
         .await
     }
@@ -107,6 +108,12 @@ impl Drop for Session {
 }
 
 impl Services {
+    /// Returns the cluster epoch; `None` while no replica of this node is open and has applied anything.
+    fn epoch(&self) -> Option<u64> {
+        let mut stored = self.node.partitions().iter().filter_map(|partition| partition.find_local(read::status).ok());
+        stored.find(|status| status.applied > 0).map(|status| status.epoch)
+    }
+
     async fn begin_work(
         &self,
         hello: v1::Hello,
@@ -141,6 +148,8 @@ impl Services {
                 session: format!("{number}-{}", welcome.session.0),
                 adopted: welcome.adopted.into_iter().map(convert::lease).collect(),
                 server_time: Some(convert::moment(self.node.clock().wall())),
+                accepts_release: true,
+                epoch: self.epoch(),
             })),
         };
         let (answers, stream) = mpsc::channel(ANSWERS_AHEAD);
@@ -196,15 +205,16 @@ pub(crate) fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
     });
     if let Some(polled) = &hello.polled {
         v.executor("polled.executor", &polled.executor);
+        super::poll::check_lost_polls(&mut v, "polled.lost_poll_ids", &polled.lost_poll_ids);
     }
     v.finish(())?;
     // The executor says the same again on its next stream: what is no lease, or one too many, is not adopted, and refusing the hello for it
     // would shut the executor out for good.
     let held = hello.held.into_iter().take(HELD_MAX).filter_map(|lease| convert::held_of(lease, "hello.held").ok());
     let poll = hello.polled.is_some();
-    let (executor, bytes_max) = match hello.polled {
-        Some(polled) => (polled.executor, polled.bytes_max as usize),
-        None => (hello.executor, 0),
+    let (executor, bytes_max, lost_polls) = match hello.polled {
+        Some(polled) => (polled.executor, polled.bytes_max as usize, polled.lost_poll_ids),
+        None => (hello.executor, 0, Vec::new()),
     };
     Ok(Hello {
         executor: executor.into(),
@@ -214,6 +224,9 @@ pub(crate) fn hello_of(hello: v1::Hello) -> Result<Hello, Error> {
         held: held.collect(),
         bytes_max: if bytes_max == 0 { usize::MAX } else { bytes_max },
         poll,
+        credit: hello.credit,
+        instance: hello.instance,
+        lost_polls,
     })
 }
 
@@ -274,7 +287,9 @@ fn heard(session: SessionId, executor: &Arc<str>, message: v1::WorkRequest) -> R
                 split(extend.leases, |lease| convert::held_of(lease.clone(), "extend.leases").map_err(|_| lease));
             let refused =
                 (!lost.is_empty()).then(|| Answer::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
-            let event = (!leases.is_empty() || refused.is_none()).then_some(Event::Extend(session, leases));
+            let not_started = extend.not_started;
+            let event =
+                (!leases.is_empty() || refused.is_none()).then_some(Event::Extend { session, leases, not_started });
             return Ok(Heard { event, refused });
         }
         Some(Message::Hello(_)) => {

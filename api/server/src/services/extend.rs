@@ -50,7 +50,7 @@ impl Services {
         let parts = of_partition.into_iter().map(|(partition, leases)| {
             tokio::time::timeout(
                 call.left() / 2,
-                self.extend_in(partition, &message.executor, &namespace, leases, call),
+                self.extend_in(partition, &message.executor, &namespace, leases, message.not_started, call),
             )
         });
         for part in futures::future::join_all(parts).await {
@@ -69,14 +69,20 @@ impl Services {
         executor: &str,
         namespace: &str,
         leases: Vec<HeldLease>,
+        not_started: bool,
         call: Call,
     ) -> Option<v1::ExtendLeasesResponse> {
         let named = |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> { leases.into_iter().map(convert::lease).collect() };
         match self.node.partition(number).ok()?.ready().await {
             Ok(dispatcher) => {
                 let (reply, answer) = oneshot::channel();
-                let event =
-                    Event::ExtendByCall { executor: executor.into(), namespace: namespace.into(), leases, reply };
+                let event = Event::ExtendByCall {
+                    executor: executor.into(),
+                    namespace: namespace.into(),
+                    leases,
+                    not_started,
+                    reply,
+                };
                 dispatcher.tell(number, event).await.ok()?;
                 let answer = answer.await.ok()?;
                 Some(v1::ExtendLeasesResponse { extended: named(answer.extended), lost: named(answer.lost) })
@@ -87,6 +93,7 @@ impl Services {
                     executor: executor.into(),
                     namespace: namespace.into(),
                     leases: named(leases),
+                    not_started,
                 };
                 Some(
                     ExecutorServiceClient::new(channel).extend_leases(call.passed_on(message)).await.ok()?.into_inner(),

@@ -8,6 +8,7 @@ pub mod dead_letters;
 mod debounce;
 pub mod executor;
 mod extend;
+pub(crate) mod fired;
 pub mod forecast;
 mod health;
 pub mod list;

@@ -23,6 +23,7 @@ use crate::validate::Violations;
 
 const WAIT_MS_MAX: u64 = 60_000;
 const DELIVERIES_MAX: u32 = 1_000;
+const LOST_POLLS_MAX: usize = 16;
 /// More than the largest delivery takes in an answer: 64 KiB of payload, 20 KiB of labels, names.
 const DELIVERY_BYTES_MAX: usize = 88 << 10;
 /// Partitions asked at once: each can give its largest delivery, and the answer is still small enough.
@@ -49,12 +50,22 @@ impl Services {
             format!("expected 1 to {DELIVERIES_MAX}, got {}", message.max)
         });
         let wait = message.wait.map(|wait| convert::delay_of(&mut v, "wait", &wait, Range(0, WAIT_MS_MAX)));
+        check_lost_polls(&mut v, "lost_poll_ids", &message.lost_poll_ids);
+        let is_own = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
+        v.require(!is_own, "poll_id", || "expected a new number for each poll, got one of lost_poll_ids".into());
         v.finish(())?;
         let wait = Duration::from_millis(wait.map_or(0, |wait| wait.as_millis()));
         let topics: Vec<Arc<str>> = message.topics.into_iter().map(Arc::from).collect();
 
-        let asked =
-            Asked { services: self.clone(), executor: message.executor.into(), namespace, topics, max: message.max };
+        let asked = Asked {
+            services: self.clone(),
+            executor: message.executor.into(),
+            namespace,
+            topics,
+            max: message.max,
+            poll_id: message.poll_id,
+            lost_polls: message.lost_poll_ids,
+        };
         let deadline = tokio::time::Instant::now() + wait;
         // Chance decides where to begin, so that no partition is always asked last.
         let mut first = uuid::Uuid::now_v7().as_u128() as usize;
@@ -98,6 +109,10 @@ impl Services {
     }
 }
 
+pub(super) fn check_lost_polls(v: &mut Violations, field: &str, ids: &[u64]) {
+    v.require(ids.len() <= LOST_POLLS_MAX, field, || format!("expected at most {LOST_POLLS_MAX}, got {}", ids.len()));
+}
+
 /// Where a partition hands out its work.
 enum Place {
     Here(Handle),
@@ -115,6 +130,8 @@ struct Asked {
     namespace: Arc<str>,
     topics: Vec<Arc<str>>,
     max: u32,
+    poll_id: u64,
+    lost_polls: Vec<u64>,
 }
 
 impl Asked {
@@ -144,6 +161,9 @@ impl Asked {
                             bytes_max,
                             held: Vec::new(),
                             poll: true,
+                            credit: 0,
+                            instance: self.poll_id,
+                            lost_polls: self.lost_polls.clone(),
                         };
                         Here::begin(partition, handle, hello).boxed()
                     }
@@ -189,7 +209,11 @@ impl Asked {
     /// What another node is told. The first release knows no polls on streams, and gives up what an executor was handed by an earlier stream:
     /// so each has a name of its own.
     fn hello_there(&self, partition: u32, in_flight_max: u32, bytes_max: usize) -> v1::Hello {
-        let polled = v1::Polled { executor: self.executor.to_string(), bytes_max: bytes_max as u32 };
+        let polled = v1::Polled {
+            executor: self.executor.to_string(),
+            bytes_max: bytes_max as u32,
+            lost_poll_ids: self.lost_polls.clone(),
+        };
         v1::Hello {
             executor: format!("poll-{}", uuid::Uuid::now_v7().simple()),
             namespace: self.namespace.to_string(),
@@ -200,12 +224,14 @@ impl Asked {
             max_in_flight: in_flight_max,
             direct: true,
             polled: Some(polled),
+            credit: 0,
+            instance: self.poll_id,
         }
     }
 }
 
-/// A session for the time of a poll; closed when dropped, as when the caller hangs up. What it was handed by then is
-/// handed out again when the lease has run out.
+/// A session for the time of a poll; closed when dropped, as when the caller hangs up. This node takes back
+/// the deliveries of such a session at once. Another node does so when a later poll lists this one as lost.
 enum Polled {
     Here(Here),
     There(Box<There>),
@@ -280,7 +306,7 @@ impl Drop for Here {
             let (handle, partition, session) = (self.handle.clone(), self.partition, self.session);
             tokio::spawn(async move {
                 // When its term is over so is the session.
-                let _ = handle.tell(partition, Event::Close(session)).await;
+                let _ = handle.tell(partition, Event::Abandon(session)).await;
             });
         }
     }
@@ -349,6 +375,6 @@ mod tests {
         let polled = Here { partition: 0, handle, session: SessionId(2), outbox, closed: false };
         assert!(polled.end().now_or_never().is_none(), "there is no room");
         assert!(matches!(events.recv().await, Some(Event::Drain(SessionId(1)))));
-        assert!(matches!(events.recv().await, Some(Event::Close(SessionId(2)))));
+        assert!(matches!(events.recv().await, Some(Event::Abandon(SessionId(2)))));
     }
 }

@@ -2,13 +2,13 @@
 
 use futures::FutureExt;
 use proto::v1;
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::LEVEL_FIRST;
 use tokio::sync::mpsc::{self, OwnedPermit};
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
-use super::scheduler::{has_condition, missing_answer, with_id, within};
+use super::scheduler::{level_needed, missing_answer, with_id, within};
 use super::scheduling::{Answered, Bulk};
 use super::{Answers, Call, Services};
 use crate::error::Error;
@@ -102,7 +102,8 @@ impl Services {
             return slot.send(Err(error));
         }
         let (namespace, partition) = self.place_of(&message);
-        let needs_upgrade = has_condition(&message) && partition.writes_at() < LEVEL_CORRECTED;
+        let level = level_needed(&message);
+        let needs_upgrade = level > LEVEL_FIRST && partition.writes_at() < level;
         if partition.leads() && Intake::is_needless(partition, namespace) && !needs_upgrade {
             return match convert::schedule(message, self.node.zones(), "") {
                 Ok(scheduled) => bulk.add(partition, scheduled, slot),

@@ -8,6 +8,7 @@ use proto::v1::scheduler_service_server::SchedulerService;
 use scheduler::command::Kind;
 use scheduler::read;
 use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::scheduling::{self, Bulk};
@@ -112,7 +113,7 @@ impl Services {
                     Ok(scheduled) => bulk.add(partition, scheduled, place),
                     Err(error) => results[place] = Some(Err(within(&format!("items[{place}]."), error))),
                 }
-            } else if has_condition(&item) && self.node.levels().has_first_release() {
+            } else if self.node.levels().has_build_below(level_needed(&item)) {
                 results[place] = Some(Err(Error::UpgradeUnfinished { partition: partition.number() }));
             } else {
                 let error = partition.not_leader();
@@ -211,8 +212,8 @@ impl Lead<v1::ScheduleRequest> for Services {
         self.schedule_one(at.partition, message, "").await
     }
 
-    fn needs_upgrade(message: &v1::ScheduleRequest) -> bool {
-        has_condition(message)
+    fn level_needed(message: &v1::ScheduleRequest) -> u32 {
+        level_needed(message)
     }
 }
 
@@ -278,8 +279,13 @@ pub(super) fn within(item: &str, error: Error) -> Error {
     }
 }
 
-pub(super) fn has_condition(message: &v1::ScheduleRequest) -> bool {
-    matches!(message.if_exists(), v1::IfExists::Keep | v1::IfExists::Replace)
+/// Returns the feature level that the request's `if_exists` needs.
+pub(super) fn level_needed(message: &v1::ScheduleRequest) -> u32 {
+    match message.if_exists() {
+        v1::IfExists::Unspecified | v1::IfExists::Same => LEVEL_FIRST,
+        v1::IfExists::Keep | v1::IfExists::Replace => LEVEL_CORRECTED,
+        v1::IfExists::Restart => LEVEL_CONTROL,
+    }
 }
 
 pub(super) fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
@@ -308,6 +314,7 @@ pub(crate) fn states_of(v: &mut Violations, field: &str, states: &[i32]) -> Vec<
             Ok(v1::TriggerState::Completed) => found.push(Outcome::Completed),
             Ok(v1::TriggerState::DeadLettered) => found.push(Outcome::DeadLettered),
             Ok(v1::TriggerState::Cancelled) => found.push(Outcome::Cancelled),
+            Ok(v1::TriggerState::Aborted) => found.push(Outcome::Aborted),
             Ok(v1::TriggerState::Unspecified) | Err(_) => {
                 v.push(&format!("{field}[{place}]"), format!("expected a number of TriggerState, got {state}"));
             }

@@ -5,7 +5,7 @@ use proto::v1;
 use scheduler::command::{Command, IfExists, Kind};
 use scheduler::read;
 use scheduler::reply::{Refusal, Reply};
-use scheduler::upgrade::LEVEL_CORRECTED;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use crate::convert::{self, Scheduled, Sent};
 use crate::error::Error;
@@ -28,7 +28,22 @@ pub(super) async fn one(partition: &Partition, scheduled: Scheduled) -> Answered
 
 /// Whether it has a condition that apply would ignore at the level in force.
 pub(super) fn needs_upgrade(partition: &Partition, scheduled: &Scheduled) -> bool {
-    scheduled.command.if_exists() != IfExists::Same && partition.writes_at() < LEVEL_CORRECTED
+    match scheduled.command.if_exists() {
+        IfExists::Same => false,
+        IfExists::Keep | IfExists::Replace => partition.writes_at() < LEVEL_CORRECTED,
+        IfExists::Restart => partition.writes_at() < LEVEL_CONTROL,
+    }
+}
+
+/// Returns the response to a Schedule that was not rejected, with the present state of the trigger.
+pub(super) fn response(partition: &Partition, namespace: String, id: String, reply: Reply) -> Answered {
+    let mut response = convert::schedule_response(partition.number(), namespace, id, reply)?;
+    // A replay has the receipt of the first request. The write has succeeded, so a failed read leaves the state unset.
+    if response.replayed {
+        let found = partition.find_local(|rows| read::get(rows, &response.namespace, &response.id));
+        response.set_state(found.ok().flatten().map(|view| convert::state(view.state)).unwrap_or_default());
+    }
+    Ok(response)
 }
 
 /// What is kept of a request to answer it.
@@ -46,7 +61,7 @@ impl Asked {
                 .ok_or(Error::Refused { partition: partition.number(), refusal })?,
             reply => reply,
         };
-        convert::schedule_response(partition.number(), self.namespace, self.id, reply)
+        response(partition, self.namespace, self.id, reply)
     }
 
     /// The first reply, if the id was taken by the same request with its defaults said another way.

@@ -10,6 +10,7 @@ use scheduler::command::{SetTopic, TopicSettings};
 use scheduler::read;
 use scheduler::record::{self, Topic};
 use scheduler::reply::{Refusal, Reply};
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 
 use super::Services;
 use crate::calls::{At, Lead};
@@ -55,6 +56,10 @@ impl Lead<v1::UpdateTopicRequest> for Services {
         let change = |before: &TopicSettings| convert::topic_settings(before, &limits);
         let topic = self.change(at, &message.name, message.expected_version, change).await?;
         Ok(v1::UpdateTopicResponse { topic: Some(topic) })
+    }
+
+    fn level_needed(message: &v1::UpdateTopicRequest) -> u32 {
+        if message.limits.is_some_and(|limits| limits.max_run_time.is_some()) { LEVEL_CONTROL } else { LEVEL_FIRST }
     }
 }
 
@@ -109,7 +114,7 @@ impl Services {
     /// Pauses a topic in partition 0.
     async fn pause(&self, at: At<'_>, message: &v1::PauseDeliveryRequest) -> Result<Change, Error> {
         // While an upgrade is unfinished, apply would drop the reason.
-        let is_kept = at.partition.writes_at() >= scheduler::upgrade::LEVEL_CORRECTED;
+        let is_kept = at.partition.writes_at() >= LEVEL_CORRECTED;
         let pause = |before: &TopicSettings| {
             let pause = pause::noted(at, &message.reason, before.pause.clone())?;
             Ok(TopicSettings { paused: true, pause: is_kept.then_some(pause), ..before.clone() })

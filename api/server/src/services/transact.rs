@@ -6,8 +6,8 @@ use scheduler::command::{Change, Kind, LocalTime, Operation};
 use scheduler::reply::Reply;
 use scheduler::upgrade::LEVEL_CORRECTED;
 
-use super::Services;
-use super::scheduler::unexpected;
+use super::scheduler::{level_needed, unexpected};
+use super::{Services, scheduling};
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
@@ -16,8 +16,9 @@ use crate::intake::Intake;
 impl Lead<v1::TransactRequest> for Services {
     async fn lead(&self, at: At<'_>, mut message: v1::TransactRequest) -> Result<v1::TransactResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
+        let level = <Self as Lead<v1::TransactRequest>>::level_needed(&message);
         let mut command = convert::transact(message, self.node.zones())?;
-        if at.partition.writes_at() < LEVEL_CORRECTED {
+        if at.partition.writes_at() < level {
             return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
         }
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
@@ -37,6 +38,14 @@ impl Lead<v1::TransactRequest> for Services {
             }
             other => Err(unexpected("Transact", other)),
         }
+    }
+
+    fn level_needed(message: &v1::TransactRequest) -> u32 {
+        let schedules = message.operations.iter().filter_map(|operation| match &operation.operation {
+            Some(v1::operation::Operation::Schedule(request)) => Some(level_needed(request)),
+            _ => None,
+        });
+        schedules.fold(LEVEL_CORRECTED, u32::max)
     }
 }
 
@@ -62,7 +71,7 @@ impl Asked {
         let partition = at.partition.number();
         let answer = match (self, reply) {
             (Asked::Schedule { id }, reply) => {
-                Answer::Schedule(convert::schedule_response(partition, at.namespace.to_owned(), id, reply)?)
+                Answer::Schedule(scheduling::response(at.partition, at.namespace.to_owned(), id, reply)?)
             }
             (Asked::Cancel, Reply::Ended(receipt)) => {
                 Answer::Cancel(v1::CancelResponse { receipt: Some(convert::receipt(partition, &receipt)) })

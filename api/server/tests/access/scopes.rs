@@ -128,7 +128,7 @@ pub async fn take(nodes: &Guarded, key: &str, namespace: &str, topic: &str) -> v
         namespace: namespace.into(),
         topics: vec![topic.into()],
         max: 1,
-        wait: None,
+        ..Default::default()
     };
     let mut client = ExecutorServiceClient::new(nodes.channel(0));
     until(async || client.poll(by(key, poll.clone())).await.expect("polled").into_inner().deliveries.pop()).await

@@ -512,7 +512,7 @@ async fn one_bad_item_on_a_work_stream_has_its_own_answer() {
             token: delivery.token,
             attempt: delivery.attempt,
         };
-        let extend = v1::Extend { leases: vec![unreadable.clone(), lease.clone()] };
+        let extend = v1::Extend { leases: vec![unreadable.clone(), lease.clone()], not_started: false };
         work.requests.send(request(v1::work_request::Message::Extend(extend))).await.expect("open");
         let (mut extended, mut lost) = (Vec::new(), Vec::new());
         while extended.is_empty() || lost.is_empty() {

@@ -1,8 +1,8 @@
 //! Kept bytes of the keys, the row, the commands and the answer of series.
 
 use domain::series::{
-    Answer, Command, Counts, Date, Exclude, Kind, Missed, Move, NotRun, Occur, Overlap, Put, Recurring, Resume, Rule,
-    Series, Settings, State, Template, Why,
+    Answer, Command, Counts, Date, Exclude, Kind, ManualRun, Missed, Move, NotRun, Occur, Overlap, Put, Recurring,
+    Resume, Rule, RunNow, RunResult, Series, Settings, State, Template, Why,
 };
 use domain::{Own, keys, stored};
 use golden::Golden;
@@ -55,13 +55,19 @@ fn golden_bytes_of_series() {
         counts,
         not_run: not_run.clone(),
         ended_at: date(21).at,
-        traceparent: String::new(),
+        ..Series::default()
     };
     golden.value("series", series.clone(), stored::encode, |bytes| stored::decode("series", &bytes).expect("a row"));
     let traceparent = format!("00-{:032x}-{:016x}-01", 1, 2);
     golden.bytes("series-traced", &stored::encode(&Series { traceparent: traceparent.clone(), ..Series::default() }));
     golden.bytes("put-traced", &Put { traceparent, ..Put::default() }.encode_to_vec());
-    let answer = Answer { series: Some(series) };
+    let request = bytes::Bytes::from_static(&[7; 16]);
+    let run = ManualRun { request: request.clone(), result: RunResult::Skipped.into(), work: "w".into() };
+    let manual = Series { skipped_in_a_row: 3, manual_runs: vec![run.clone()], ..Series::default() };
+    golden.bytes("series-run-manually", &stored::encode(&manual));
+    golden.bytes("answer-run-now", &Answer { series: None, run: Some(run) }.encode_to_vec());
+    golden.bytes("key-skipping", &domain::keys::series_skipping("shop", "nightly"));
+    let answer = Answer { series: Some(series), run: None };
     golden.value("answer", answer, Message::encode_to_vec, |bytes| Answer::decode(bytes).expect("an answer"));
     let put =
         Put { settings: settings(), expected_version: 1, since: date(14).at, next: Some(date(15)), ..Put::default() };
@@ -74,6 +80,7 @@ fn golden_bytes_of_series() {
         ("resume", Kind::Resume(Resume { catch_up: true })),
         ("exclude", Kind::Exclude(Exclude { date: date(20), undo: true })),
         ("delete", Kind::Delete(())),
+        ("run-now", Kind::RunNow(RunNow { request })),
         ("move", Kind::Move(Move { timer, revision: 3, next: date(16) })),
     ] {
         golden.value(

@@ -36,6 +36,7 @@ fn state(trigger: &Trigger, is_due: bool) -> Finding {
     let text = match trigger.state() {
         TriggerState::Completed => format!("{id} was completed at {decided} by {}", receipt.executor),
         TriggerState::Cancelled => format!("{id} was cancelled at {decided}"),
+        TriggerState::Aborted => format!("{id} was aborted at {decided}"),
         TriggerState::DeadLettered => {
             let command = format!("bosingak -n {namespace} dead-letter requeue '{}'", id.replace('\'', r"'\''"));
             return Finding { text: format!("{id} was given up at {decided}: {last_error}"), command };

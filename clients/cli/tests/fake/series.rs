@@ -32,7 +32,7 @@ impl SeriesService for Fake {
     }
 
     async fn delete_series(&self, _: Request<DeleteSeriesRequest>) -> Answer<DeleteSeriesResponse> {
-        ok(DeleteSeriesResponse { deleted: true })
+        ok(DeleteSeriesResponse { deleted: true, aborted: 0 })
     }
 
     async fn pause_series(&self, _: Request<PauseSeriesRequest>) -> Answer<PauseSeriesResponse> {

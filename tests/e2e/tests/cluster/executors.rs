@@ -96,6 +96,7 @@ async fn polling_and_completing_by_single_calls() {
                 topics: vec!["polled".into()],
                 max: 10,
                 wait: Some(clock::duration(Duration::from_millis(200))),
+                ..Default::default()
             };
             let polled = caller::executor(channel.clone()).poll(request).await.unwrap().into_inner();
             let outcomes: Vec<v1::DeliveryOutcome> = (0..)

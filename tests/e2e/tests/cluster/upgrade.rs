@@ -9,7 +9,7 @@ use proto::admin::v1 as admin;
 /// The build of the next level.
 const NEXT: &str = "bosingakd-next";
 /// The feature level of today's build, and that of the next.
-const LEVEL: u32 = 2;
+const LEVEL: u32 = 3;
 const LEVEL_NEXT: u32 = LEVEL + 1;
 /// Triggers scheduled at a time.
 const EACH: usize = 50;

@@ -84,7 +84,7 @@ impl State {
             client: "harness".into(),
             max_in_flight: self.setup.max_in_flight,
             direct: true,
-            polled: None,
+            ..v1::Hello::default()
         };
         drop(to_server.send(message(v1::work_request::Message::Hello(hello))));
         let mut client = caller::executor(channel);

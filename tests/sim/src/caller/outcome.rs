@@ -66,6 +66,6 @@ pub fn state(state: Standing) -> State {
         Standing::Fired | Standing::Retrying => State::Fired,
         Standing::Completed => State::Completed,
         Standing::Cancelled => State::Cancelled,
-        Standing::DeadLettered => State::DeadLettered,
+        Standing::DeadLettered | Standing::Aborted => State::DeadLettered,
     }
 }

@@ -166,6 +166,7 @@ impl Caller {
             concurrency_max: if topic == "bulk" { 3 } else { 0 },
             retention_ms,
             rate_per_second_total: 0,
+            max_run_ms: 0,
             concurrency_total: 0,
             pause: None,
             target_ms: 0,

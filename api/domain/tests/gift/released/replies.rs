@@ -50,6 +50,7 @@ fn receipt(receipt: &Receipt) -> String {
         Outcome::Cancelled => "cancelled",
         Outcome::DeadLettered => "dead-lettered",
         Outcome::Retrying => "retrying",
+        Outcome::Aborted => "aborted",
     };
     let (generation, due, decided) = (generation.number(), due.as_millis(), decided.as_millis());
     let fired = fired.map(|fired| format!("{}/{}", fired.time.as_millis(), fired.index)).unwrap_or_default();

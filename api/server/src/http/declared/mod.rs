@@ -266,7 +266,8 @@ fn unwrapped(call: &Call, mut body: Map<String, Value>) -> Map<String, Value> {
 fn identified(served: &Served, request: &mut DynamicMessage, key: IdempotencyKey) -> Result<String, Problem> {
     // The id of a trigger that is replaced is the same in many requests.
     let if_exists = request.get_field_by_name("if_exists").and_then(|field| field.as_enum_number());
-    let creates = if if_exists == Some(proto::v1::IfExists::Replace.into()) { "" } else { served.call.creates };
+    let replaces = [proto::v1::IfExists::Replace, proto::v1::IfExists::Restart].map(|rule| Some(rule.into()));
+    let creates = if replaces.contains(&if_exists) { "" } else { served.call.creates };
     let field = if creates.is_empty() { "request_id" } else { creates };
     let Some(given) = request.get_field_by_name(field).and_then(|field| field.as_str().map(str::to_owned)) else {
         return Ok(String::new());

@@ -1,0 +1,58 @@
+//! A manual run of a series. It follows the overlap policy and leaves the schedule as it is.
+
+use bytes::Bytes;
+use scheduler::domain::DomainError;
+
+use super::command::{Answer, RunNow};
+use super::record::{Date, ManualRun, Overlap, RunResult, Series, State};
+use super::{manage, occur, skipping, store, timer, work};
+use crate::business::Answered;
+use crate::context::Context;
+
+/// Request ids that a series remembers.
+const REMEMBERED_MAX: usize = 8;
+
+pub(super) fn run_now(
+    cx: &mut Context<'_, '_, '_, '_>,
+    id: &str,
+    command: RunNow,
+) -> Result<Answered<Answer>, DomainError> {
+    let mut series = manage::existing(cx, id)?;
+    if let Some(first) = series.manual_runs.iter().find(|run| run.request == command.request) {
+        return Ok(Answered::again(Answer { series: None, run: Some(first.clone()) }));
+    }
+    let result = run(cx, &mut series)?;
+    let request = Bytes::copy_from_slice(&command.request);
+    let run = ManualRun { request, result: result.into(), work: series.work.clone() };
+    if !run.request.is_empty() {
+        if series.manual_runs.len() >= REMEMBERED_MAX {
+            series.manual_runs.remove(0);
+        }
+        series.manual_runs.push(run.clone());
+    }
+    store(cx, &series)?;
+    Ok(Answered::now(Answer { series: None, run: Some(run) }))
+}
+
+fn run(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series) -> Result<RunResult, DomainError> {
+    let name = format!("manual-{}", cx.generation().number());
+    let date = Date { name, at: cx.now().as_millis(), is_rejected: false };
+    if occur::is_free(cx, series)? {
+        let work = work(cx.namespace(), series, &date);
+        series.work.clone_from(&work.id);
+        cx.schedule_for_caller(work)?;
+        skipping::reset(cx, series)?;
+        return Ok(RunResult::Started);
+    }
+    // Only the timer of an active series starts buffered work.
+    if series.settings.overlap() != Overlap::BufferOne || series.state() != State::Active {
+        return Ok(RunResult::Skipped);
+    }
+    // An occurrence that is buffered already serves this request too.
+    if series.waiting.is_none() {
+        series.waiting = Some(date);
+        series.revision += 1;
+        timer::replace(cx, series)?;
+    }
+    Ok(RunResult::Buffered)
+}

@@ -1,0 +1,81 @@
+//! The dispatcher's part in an abort: it knows whether the work was ever delivered, and which executor has it.
+
+use super::Dispatcher;
+use super::leases::{Held, Phase};
+use super::types::{Action, HeldLease, Located, Origin, RowSource, SessionId};
+use crate::command::{Abort, Kind, Token};
+use crate::lane::{Generation, LaneId, Position};
+use crate::record::Meta;
+use crate::store::StoreError;
+use crate::time::Uptime;
+
+impl Dispatcher {
+    /// Proposes an abort, and returns its result by [`Action::Results`] with the sequence 0.
+    ///
+    /// `generation` is the trigger's as the caller last read it. If no leader has delivered that generation, the
+    /// dispatcher withholds it until the log has decided, and the receipt then states that it was never delivered.
+    ///
+    /// # Errors
+    ///
+    /// The source could not be read. Nothing was proposed.
+    pub fn abort(
+        &mut self,
+        from: Origin,
+        mut command: Abort,
+        generation: Generation,
+        source: &dyn RowSource,
+    ) -> Result<(), StoreError> {
+        let located = source.locate(&command.namespace, &[(&command.id, generation)])?.pop().flatten();
+        let withheld = located.filter(|row| self.is_undelivered(row));
+        if let Some(row) = withheld {
+            self.withhold(&command.id, row);
+        }
+        command.undelivered_generation = withheld.map_or(0, |_| generation.number());
+        self.propose_single(Kind::Abort(command), withheld.map(|_| generation), Some((from, 0)));
+        Ok(())
+    }
+
+    fn is_undelivered(&self, row: &Located) -> bool {
+        // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
+        let is_restored = self.term.epoch > Meta::first().epoch;
+        let since = if is_restored { row.position.generation.index() } else { row.fired.index };
+        since >= self.term.first_index
+            && self.leases.get(row.position.generation).is_none()
+            && self.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
+    }
+
+    fn withhold(&mut self, id: &str, Located { lane, position, shard, attempt, fired }: Located) {
+        self.hold_row(lane, position);
+        self.leases.insert(Held {
+            lane,
+            position,
+            shard,
+            id: id.into(),
+            fired,
+            attempt,
+            token: Token::default(),
+            executor: "".into(),
+            session: SessionId(0),
+            poll: false,
+            instance: 0,
+            started: Uptime::MAX,
+            deadline: Uptime::MAX,
+            phase: Phase::Deciding,
+            late: false,
+        });
+    }
+
+    /// Notifies the executor that works on an aborted row. One without a stream finds out at its next extension.
+    pub(super) fn revoke(&mut self, lane: LaneId, position: Position) {
+        let Some(held) = self.leases.at(lane, position).filter(|held| held.phase == Phase::Working) else { return };
+        let Some(session) = self.sessions.get(&held.session).filter(|session| !session.poll) else { return };
+        let lease = HeldLease {
+            namespace: session.namespace.clone(),
+            id: held.id.clone(),
+            generation: position.generation,
+            token: held.token,
+            attempt: held.attempt,
+        };
+        self.proposed.push(Action::Revoke { session: held.session, lease });
+    }
+}

@@ -1,0 +1,49 @@
+//! Work that was dispatched and never started goes back into its lane. That needs no log entry and uses no attempt.
+
+use super::Dispatcher;
+use super::leases::Phase;
+use super::types::{Cause, SessionId};
+use crate::lane::Generation;
+use crate::time::Now;
+
+impl Dispatcher {
+    /// Closes the session of a poll whose caller hung up before the response, and takes back all its deliveries.
+    pub fn abandon(&mut self, now: Now, session: SessionId) {
+        self.close(session);
+        for generation in self.leases.select(|held| held.phase == Phase::Working && held.session == session) {
+            self.take_back(now, generation);
+        }
+    }
+
+    /// Takes back the deliveries of polls whose responses never reached this executor.
+    pub(super) fn take_back_lost_polls(&mut self, now: Now, namespace: &str, executor: &str, polls: &[u64]) {
+        if polls.is_empty() {
+            return;
+        }
+        let lost = self.leases.select(|held| {
+            held.phase == Phase::Working
+                && held.poll
+                && held.instance != 0
+                && polls.contains(&held.instance)
+                && *held.executor == *executor
+                && self.namespace_of(held.lane).is_some_and(|own| **own == *namespace)
+        });
+        for generation in lost {
+            self.take_back(now, generation);
+        }
+    }
+
+    /// Ends a lease, and has its row read again before any later row of the lane is dispatched.
+    pub(super) fn take_back(&mut self, now: Now, generation: Generation) {
+        let Some((id, position)) = self.leases.get(generation).map(|held| (held.lane, held.position)) else {
+            return;
+        };
+        self.forget(now, generation);
+        if let Some(lane) = self.lane_mut(id) {
+            let freed = lane.ready_bytes;
+            lane.rewind(position);
+            lane.cause = Some(Cause::Queued);
+            self.ready_bytes -= freed;
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Abort: stops a trigger in any state before its end.
+
+use crate::command::Abort;
+use crate::reply::{Effect, Outcome, Receipt, Refusal, Reply};
+use crate::standing::Standing;
+
+use super::cancel::expect;
+use super::idempotency::Asked;
+use super::{Step, Stop};
+
+impl Step<'_, '_> {
+    /// Ends a fired trigger as aborted, and one that has not fired as cancelled. A report that comes later in the log
+    /// finds it decided.
+    pub(super) fn abort(&mut self, command: Abort) -> Result<Reply, Stop> {
+        self.check_request(&command.request)?;
+        let found = self.find(&command.namespace, &command.id)?;
+        if let Some(first) = self.recall(&found.record, &command.request, Asked::Abort)? {
+            return Ok(Reply::AlreadyDecided(first));
+        }
+        expect(&found.record, command.expected_generation)?;
+        let before = self.receipt(&found)?;
+        let (lane, position) = (found.record.lane, found.record.position);
+        let (outcome, attempt, first_lane) = match found.standing {
+            Standing::Scheduled => (Outcome::Cancelled, 0, lane),
+            Standing::Fired(_) => {
+                let is_undelivered = command.undelivered_generation == position.generation.number();
+                (Outcome::Aborted, u32::from(!is_undelivered), lane)
+            }
+            // A snoozed trigger has been delivered, although no attempt has failed.
+            Standing::Retrying => (Outcome::Aborted, before.attempt.max(1), self.first_lane(&found)?),
+            Standing::Ended if matches!(before.outcome, Outcome::Aborted | Outcome::Cancelled) => {
+                return Ok(Reply::AlreadyDecided(before));
+            }
+            Standing::Completed(_) | Standing::Dead | Standing::Ended => {
+                return Err(Refusal::AlreadyEnded(before).into());
+            }
+        };
+        let (log_index, decided) = (self.index, self.now);
+        let receipt = Receipt { log_index, outcome, decided, executor: String::new(), attempt, token: None, ..before };
+        let mut record = found.record;
+        self.remember(&mut record.tail, &command.request, Asked::Abort, &receipt);
+        if outcome == Outcome::Aborted {
+            self.effect(Effect::Aborted { lane, position });
+        }
+        self.remove_row(lane, position);
+        self.end(found.hash, &command.id, record, first_lane, &receipt)?;
+        self.changed(&command.namespace, &command.id);
+        Ok(Reply::Decided(receipt))
+    }
+}

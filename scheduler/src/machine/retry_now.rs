@@ -1,0 +1,43 @@
+//! RetryNow: ends the backoff or the snooze of a trigger.
+
+use crate::command::RetryNow;
+use crate::reply::{Refusal, Reply};
+use crate::standing::Standing;
+use crate::time::Delay;
+
+use super::cancel::expect;
+use super::idempotency::Asked;
+use super::{Step, Stop};
+
+impl Step<'_, '_> {
+    /// Makes the next attempt due in a millisecond, unless it is due by then anyway. The generation stays.
+    pub(super) fn retry_now(&mut self, command: RetryNow) -> Result<Reply, Stop> {
+        self.check_request(&command.request)?;
+        let found = self.find(&command.namespace, &command.id)?;
+        if let Some(first) = self.recall(&found.record, &command.request, Asked::RetryNow)? {
+            return Ok(Reply::Moved(first));
+        }
+        expect(&found.record, command.expected_generation)?;
+        let receipt = self.receipt(&found)?;
+        match found.standing {
+            Standing::Retrying => {}
+            Standing::Scheduled | Standing::Fired(_) => return Err(Refusal::NotRetrying(receipt).into()),
+            Standing::Completed(_) | Standing::Dead | Standing::Ended => {
+                return Err(Refusal::AlreadyEnded(receipt).into());
+            }
+        }
+        let mut record = found.record;
+        // With its old generation, a row that is due in this millisecond could lie before the lane's marks.
+        let due = self.now.after(Delay::from_millis(1));
+        if record.position.due > due {
+            let (id, trigger) = self.row(&record)?;
+            self.remove_row(record.lane, record.position);
+            record.position.due = due;
+            self.insert_row(record.lane, record.position, &id, &trigger);
+            self.changed(&command.namespace, &id);
+        }
+        self.remember(&mut record.tail, &command.request, Asked::RetryNow, &receipt);
+        self.put_id(found.hash, &record);
+        Ok(Reply::Moved(receipt))
+    }
+}

@@ -1,0 +1,62 @@
+//! Limits on work that has fired: the rate of deliveries, and the maximum run time.
+
+use scheduler::command::{Kind, TopicSettings};
+use scheduler::dispatcher::Config;
+use scheduler::lane::Class;
+use scheduler::time::Delay;
+
+use super::world::{World, held, of};
+
+#[test]
+fn a_rate_slows_work_that_fired_before_it_was_set() {
+    let mut w = World::new(Config::default());
+    let topic = w.topic("shop", "send");
+    for number in 0..400 {
+        w.schedule(topic, Class::Normal, 2_000, &format!("t-{number}"), "");
+    }
+    w.advance(2_000);
+    w.set(topic, TopicSettings { rate_milli_per_second: 5_000, ..TopicSettings::default() });
+    w.open("e", "shop", &["send"], 1_000);
+    let (end, mut delivered) = (w.up.after(Delay::from_secs(4)), 0);
+    while w.up < end {
+        delivered += w.settle().len();
+        let wake = w.d.next_wake().expect("the dispatcher wakes for the next delivery");
+        w.wait(wake.since(w.up).as_millis().max(1));
+    }
+    assert_eq!(delivered, 20);
+}
+
+#[test]
+fn no_extension_passes_the_maximum_run_time() {
+    for (waited_ms, expected_ms) in [(0, 25_500), (8_000, 33_500)] {
+        let mut w = World::new(Config::default());
+        let settings = TopicSettings { lease_ms: 10_000, max_run_ms: 25_000, ..TopicSettings::default() };
+        let topic = w.topic_with("shop", "send", settings);
+        w.schedule(topic, Class::Normal, 2_000, "a", "");
+        w.advance(2_000);
+        let session = w.open("e", "shop", &["send"], 1);
+        let lease = held(&of(&w.poll(), session)[0]);
+        let mut elapsed_ms = waited_ms;
+        w.wait(waited_ms);
+        w.d.not_started(w.now(), std::slice::from_ref(&lease));
+        while w.proposals.is_empty() && elapsed_ms < 60_000 {
+            w.d.extend(w.now(), vec![lease.clone()]);
+            w.wait(500);
+            elapsed_ms += 500;
+            w.poll();
+        }
+        assert_eq!(elapsed_ms, expected_ms);
+        let Kind::Retry(retry) = &w.proposals[0].1 else { panic!("a failed attempt") };
+        assert_eq!((retry.error.as_str(), retry.lease_expired), ("exceeded the topic's maximum run time", false));
+    }
+}
+
+#[test]
+fn a_lease_is_no_longer_than_the_maximum_run_time() {
+    let mut w = World::new(Config::default());
+    let topic = w.topic_with("shop", "send", TopicSettings { max_run_ms: 2_000, ..TopicSettings::default() });
+    w.schedule(topic, Class::Normal, 2_000, "a", "");
+    w.advance(2_000);
+    w.open("e", "shop", &["send"], 1);
+    assert_eq!(w.poll()[0].1.lease, Delay::from_secs(2));
+}

@@ -1,0 +1,89 @@
+//! Work that never started goes back without using an attempt.
+
+use scheduler::dispatcher::{Config, Done, Hello, Verdict};
+use scheduler::lane::Class;
+
+use super::world::{World, held, ids, of};
+
+/// Returns a world in which the triggers a to e of one shard have fired.
+fn backlog() -> World {
+    let mut w = World::new(Config::default());
+    let topic = w.topic("shop", "send");
+    for id in ["a", "b", "c", "d", "e"] {
+        w.schedule(topic, Class::Normal, 2_000, id, "one-shard");
+    }
+    w.advance(2_000);
+    w
+}
+
+#[test]
+fn released_work_keeps_its_attempt_and_its_place_in_the_shard() {
+    let mut w = backlog();
+    let session = w.open("e", "shop", &["send"], 3);
+    let first = of(&w.poll(), session);
+    w.report(session, &first[1..], Done::Release);
+    assert!(w.poll().is_empty() && w.proposals.is_empty(), "a release needs no log entry");
+    assert!(w.results.iter().all(|(_, result)| result.verdict == Verdict::Accepted));
+    w.complete(session, &first[..1]);
+    w.d.credit(w.now(), session, 2);
+    let again = w.poll();
+    assert_eq!(ids(&again), ["b", "c", "d"]);
+    let facts: Vec<_> = again.iter().map(|(_, delivery)| (delivery.row.attempt, delivery.first)).collect();
+    assert_eq!(facts, [(1, false), (1, false), (1, true)]);
+
+    w.results.clear();
+    w.report(session, &first[1..2], Done::Release);
+    assert!(w.poll().is_empty(), "a repeated release does not end the newer lease");
+    assert_eq!(w.results[0].1.verdict, Verdict::Superseded);
+}
+
+#[test]
+fn work_lost_with_a_stream_uses_an_attempt_only_if_the_process_is_new() {
+    for (instance, attempts_used) in [(7, 0), (8, 1), (0, 1)] {
+        let mut w = backlog();
+        let hello = Hello { instance: 7, ..w.hello("e", "shop", &["send"], 2) };
+        let session = w.open_with(hello.clone()).session;
+        let delivered = of(&w.poll(), session);
+        w.open_with(Hello { instance, held: vec![held(&delivered[0])], ..hello });
+        let again = w.poll();
+        assert_eq!(w.proposals.len(), attempts_used, "instance {instance}");
+        assert_eq!(ids(&again), [if attempts_used == 0 { "b" } else { "c" }]);
+    }
+}
+
+#[test]
+fn work_of_a_lost_poll_goes_to_the_next_poll_of_that_executor() {
+    let mut w = backlog();
+    let poll = |w: &mut World, executor: &str, instance: u64, lost_polls: Vec<u64>| {
+        let hello = Hello { poll: true, instance, lost_polls, ..w.hello(executor, "shop", &["send"], 1) };
+        let session = w.open_with(hello).session;
+        let delivered = w.poll();
+        w.d.close(session);
+        (ids(&delivered).join(" "), delivered[0].1.row.attempt)
+    };
+    assert_eq!(poll(&mut w, "e", 1, vec![]), ("a".into(), 1));
+    assert_eq!(poll(&mut w, "e", 0, vec![]), ("b".into(), 1));
+    assert_eq!(poll(&mut w, "other", 2, vec![1]), ("c".into(), 1));
+    assert_eq!(poll(&mut w, "e", 3, vec![0, 1]), ("a".into(), 1));
+    assert_eq!(poll(&mut w, "e", 4, vec![0, 1]), ("d".into(), 1));
+}
+
+#[test]
+fn work_of_an_abandoned_poll_is_dispatched_again_at_once() {
+    let mut w = backlog();
+    let session = w.open_with(Hello { poll: true, ..w.hello("e", "shop", &["send"], 2) }).session;
+    assert_eq!(ids(&w.poll()), ["a", "b"]);
+    w.d.abandon(w.now(), session);
+    w.open("f", "shop", &["send"], 2);
+    assert_eq!(ids(&w.poll()), ["a", "b"]);
+    assert!(w.proposals.is_empty());
+}
+
+#[test]
+fn the_first_credit_may_be_less_than_the_window() {
+    let mut w = backlog();
+    let session = w.open_with(Hello { credit: 1, ..w.hello("e", "shop", &["send"], 4) }).session;
+    assert_eq!(ids(&w.poll()), ["a"]);
+    w.d.credit(w.now(), session, 9);
+    assert_eq!(ids(&w.poll()), ["b", "c", "d"]);
+}
