@@ -44,7 +44,7 @@ pub struct Builder {
     handlers: HashMap<String, Arc<dyn Handler>>,
     settings: Settings,
     max_in_flight: Option<u32>,
-    drain_timeout: Duration,
+    drain_timeout: Option<Duration>,
     observers: Observers,
 }
 
@@ -55,7 +55,7 @@ impl Builder {
             handlers: HashMap::new(),
             settings: Settings::default(),
             max_in_flight: None,
-            drain_timeout: Duration::from_secs(30),
+            drain_timeout: None,
             observers: Observers::default(),
         }
     }
@@ -90,8 +90,9 @@ impl Builder {
         self
     }
 
-    /// Deliveries held at the same time, over all partitions: those being worked on, those waiting for a free handler
-    /// and those whose report is not yet durable. Default four times the concurrency.
+    /// Limits the deliveries that are running or waiting for a handler, over all partitions. The default is four times
+    /// the concurrency. Only fast handlers reach this limit: work that has waited for 250 ms is released, and the
+    /// executor then asks for less.
     pub fn max_in_flight(mut self, deliveries: u32) -> Self {
         self.max_in_flight = Some(deliveries);
         self
@@ -104,21 +105,21 @@ impl Builder {
         self
     }
 
-    /// Extends leases while a handler runs, until it has taken this long in all. Default: never extended, a handler has
-    /// the topic's lease.
+    /// Lets a handler run for this long from its start, by extending its lease. The topic's maximum run time still
+    /// applies. By default a handler has the topic's lease.
     pub fn extend_leases(mut self, longest: Duration) -> Self {
         self.settings.extend_up_to = Some(longest);
         self
     }
 
-    /// How long a shutdown waits for handlers and for their reports to be durable. Default 30 s. What is left then is
-    /// delivered again when its lease ends.
+    /// Limits how long a shutdown waits for running handlers and their reports. Work that is left then is delivered
+    /// again when its lease ends. By default, every running handler gets its whole time.
     pub fn drain_timeout(mut self, timeout: Duration) -> Self {
-        self.drain_timeout = timeout;
+        self.drain_timeout = Some(timeout);
         self
     }
 
-    /// Is told of every answered report, in the runtime's own task: it should return at once.
+    /// Calls `observer` with the result of each handler's report. It runs in the executor's task, and must not block.
     pub fn observe(mut self, observer: impl Fn(&Settled) + Send + Sync + 'static) -> Self {
         self.observers.settled = Some(Arc::new(observer));
         self

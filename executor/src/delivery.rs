@@ -1,23 +1,63 @@
 //! A fired trigger, handed to a handler.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use proto::v1::FencingToken;
+use tokio::sync::mpsc;
 use tokio::time::Instant;
+
+use crate::outcome::Outcome;
 
 /// A fired trigger, handed to a handler under a lease. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Delivery {
     facts: Arc<proto::v1::Delivery>,
     deadline: Instant,
+    snoozed: Arc<AtomicBool>,
+    cleanup: Option<mpsc::WeakSender<()>>,
 }
 
 impl Delivery {
     pub(crate) fn new(facts: Arc<proto::v1::Delivery>, deadline: Instant) -> Self {
-        Delivery { facts, deadline }
+        Delivery { facts, deadline, snoozed: Arc::default(), cleanup: None }
+    }
+
+    /// Connects the delivery to an executor that does not return until all senders of this channel are dropped.
+    pub(crate) fn with_cleanup(self, cleanup: &mpsc::Sender<()>) -> Self {
+        Delivery { cleanup: Some(cleanup.downgrade()), ..self }
+    }
+
+    /// Returns a guard that keeps the executor from returning, for cleanup that outlives the handler.
+    pub(crate) fn cleanup_guard(&self) -> Option<mpsc::Sender<()>> {
+        self.cleanup.as_ref()?.upgrade()
+    }
+
+    /// Returns an outcome that postpones the work by `after` (1 ms to 24 h) without using an attempt. The handler must
+    /// return that outcome.
+    ///
+    /// It counts as an ordinary retry with the same delay after 1,000 snoozes of one trigger, for the triggers of
+    /// gifts, orders and payments, and on servers before release 0.3.0.
+    ///
+    /// ```
+    /// # use std::time::Duration;
+    /// async fn export(delivery: executor::Delivery) -> executor::Outcome {
+    ///     delivery.snooze(Duration::from_secs(60), "the report is not ready yet")
+    /// }
+    /// ```
+    #[must_use = "the handler must return this outcome"]
+    pub fn snooze(&self, after: Duration, reason: impl Display) -> Outcome {
+        self.snoozed.store(true, Ordering::Relaxed);
+        Outcome::Retry { error: reason.to_string(), after: Some(after) }
+    }
+
+    /// Whether [`Delivery::snooze`] was called on this delivery or on a clone of it.
+    pub fn is_snoozed(&self) -> bool {
+        self.snoozed.load(Ordering::Relaxed)
     }
 
     /// A delivery of these facts, whose lease begins now: for tests of handlers.
@@ -100,12 +140,17 @@ impl Delivery {
         self.facts.token.unwrap_or_default()
     }
 
-    /// The same for every attempt at this piece of work and for no other: for downstream systems that know repeats.
+    /// Returns a key for downstream systems. It is the same for every attempt, also after a requeue, and different for
+    /// any other work.
     pub fn idempotency_key(&self) -> String {
+        if !self.facts.idempotency_key.is_empty() {
+            return self.facts.idempotency_key.clone();
+        }
+        // Servers before release 0.3.0 send none.
         format!("{}/{}/{}", self.namespace(), self.id(), self.generation())
     }
 
-    /// How long it may be worked on, counted from receipt.
+    /// Returns the length of the lease. The handler gets all of it, from its own start.
     pub fn lease(&self) -> Duration {
         self.facts.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default()
     }

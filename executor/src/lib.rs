@@ -38,6 +38,7 @@ mod outcome;
 pub mod providers;
 mod refused;
 mod runtime;
+mod shutdown;
 mod trouble;
 
 pub use builder::{Builder, Error};

@@ -14,9 +14,9 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// Runs a command or makes an HTTP call per trigger of a topic, or does the work of the gift business.
 ///
-/// What keeps it from its work is logged, at once and then every minute, and it goes on trying: it ends when it is told to, by
-/// SIGTERM or SIGINT. Exit codes: 0 ended as asked; 1 an error, work in hand was left to others, or it was ended without ever having
-/// got to work; 2 wrong usage.
+/// It logs connection problems at once and then every minute, and keeps trying. On SIGTERM or SIGINT it releases the
+/// jobs that have not started, finishes those that are running, and exits. Exit codes: 0 a clean stop; 1 an error, work
+/// was left unfinished or unreported, or it never connected; 2 wrong usage.
 #[derive(Parser)]
 #[command(name = "bosingak-executor", version)]
 struct Args {

@@ -3,14 +3,14 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use proto::v1::{Failure, Success, delivery_outcome};
+use proto::v1::{Failure, Snooze, Success, delivery_outcome};
 
 /// Characters of an error text that are kept.
 const ERROR_CHARS_MAX: usize = 1_024;
 /// The longest wait that the server takes.
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// What became of a delivery.
+/// What became of a delivery. To postpone it without using an attempt, see [`crate::Delivery::snooze`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Done; the trigger is completed.
@@ -52,10 +52,6 @@ impl Outcome {
     }
 
     pub(crate) fn into_proto(self) -> delivery_outcome::Outcome {
-        let cut = |error: String| match error.char_indices().nth(ERROR_CHARS_MAX) {
-            Some((end, _)) => error[..end].to_owned(),
-            None => error,
-        };
         match self {
             Outcome::Success => delivery_outcome::Outcome::Success(Success { result: None }),
             Outcome::Result(result) => delivery_outcome::Outcome::Success(Success { result: Some(result) }),
@@ -67,6 +63,19 @@ impl Outcome {
                 delivery_outcome::Outcome::Fail(Failure { error: cut(error), retry_after: None })
             }
         }
+    }
+}
+
+/// Returns the report of a snooze, within the limits of the server.
+pub(crate) fn snooze(after: Duration, reason: String) -> delivery_outcome::Outcome {
+    let after = after.clamp(Duration::from_millis(1), RETRY_AFTER_MAX).try_into().ok();
+    delivery_outcome::Outcome::Snooze(Snooze { after, reason: cut(reason) })
+}
+
+fn cut(error: String) -> String {
+    match error.char_indices().nth(ERROR_CHARS_MAX) {
+        Some((end, _)) => error[..end].to_owned(),
+        None => error,
     }
 }
 

@@ -10,7 +10,9 @@ use std::time::Duration;
 use client::retry::{Backoff, Policy};
 use client::{Client, Reason};
 use futures::FutureExt;
-use proto::v1::{OutcomeVerdict, WorkRequest, WorkResponse, work_request, work_response};
+use proto::v1::{
+    LeadersResponse, OutcomeVerdict, WorkRequest, WorkResponse, delivery_outcome, work_request, work_response,
+};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -22,6 +24,7 @@ use crate::engine::{Action, Engine, Event, Settings, Settled, StreamId, WorkId};
 use crate::handler::Handler;
 use crate::outcome::{Outcome, RETRY_AFTER_MAX};
 use crate::refused::refused_outcomes;
+use crate::shutdown::Deadline;
 use crate::trouble::{Watch, Word};
 
 /// Messages read ahead of the engine; beyond that the streams' own flow control holds.
@@ -32,6 +35,9 @@ const GATHER: usize = 256;
 /// A node that does not want this executor is not asked many times a second whether it has changed its mind. Below what a stream has to greet
 /// back, 4 s.
 const UNWANTED_PAUSE: Duration = Duration::from_secs(3);
+
+/// The shortest interval between two warnings about a rejected cluster epoch.
+const EPOCH_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Asking who leads: a node that does not say so at once is passed over for another.
 const ASKING: Policy = Policy {
@@ -46,7 +52,7 @@ pub struct Executor {
     client: Client,
     settings: Settings,
     handlers: HashMap<String, Arc<dyn Handler>>,
-    drain_timeout: Duration,
+    drain_timeout: Option<Duration>,
     observers: Observers,
 }
 
@@ -83,10 +89,10 @@ impl Executor {
         client: Client,
         mut settings: Settings,
         handlers: HashMap<String, Arc<dyn Handler>>,
-        drain_timeout: Duration,
+        drain_timeout: Option<Duration>,
         observers: Observers,
     ) -> Self {
-        // Executors that lost the same leader should not come back in step.
+        // The seed identifies this process, and keeps executors that lost the same leader from reconnecting in step.
         settings.seed = uuid::Uuid::now_v7().as_u64_pair().1;
         Executor { client, settings, handlers, drain_timeout, observers }
     }
@@ -101,14 +107,18 @@ impl Executor {
         &self.settings.topics
     }
 
-    /// Works until `shutdown` is ready, then finishes what is in hand, within the drain time-out. Never gives up on a
-    /// cluster that cannot be reached or does not want it: it logs a warning, at once and then every minute, and goes on
-    /// trying. Dropping the future stops at once; what was in hand is delivered again when its lease ends.
+    /// Works until `shutdown` is ready. It then releases the work that has not started, and waits for the running
+    /// handlers and their reports: see [`Builder::drain_timeout`].
+    ///
+    /// If the cluster is unreachable or rejects the executor, it keeps trying, and logs a warning at once and then
+    /// every minute. Dropping the future stops all handlers at once, and their work is delivered again when its lease
+    /// ends.
     pub async fn run(self, shutdown: impl Future<Output = ()>) -> Summary {
         let (events, mut inbox) = mpsc::channel(EVENTS_MAX);
         let (finished, mut finishes) = mpsc::unbounded_channel();
+        let (cleanup, mut cleaned_up) = mpsc::channel(1);
         let mut driver = Driver {
-            engine: Engine::new(self.settings),
+            engine: Engine::new(self.settings).with_fallback_addresses(self.client.endpoints().to_vec()),
             started: Instant::now(),
             client: self.client,
             handlers: self.handlers,
@@ -117,6 +127,8 @@ impl Executor {
             reached: BTreeSet::new(),
             events,
             finished,
+            cleanup,
+            epoch_warned_at: None,
             tasks: JoinSet::new(),
             streams: HashMap::new(),
             works: HashMap::new(),
@@ -125,27 +137,35 @@ impl Executor {
             drained: false,
         };
         tokio::pin!(shutdown);
-        let mut give_up: Option<Instant> = None;
+        let mut deadline: Option<Deadline> = None;
         let (mut gathered, mut ended) = (Vec::new(), Vec::new());
         loop {
             driver.advance();
+            let give_up = deadline.as_mut().and_then(|deadline| deadline.at(Instant::now(), !driver.works.is_empty()));
             if driver.drained || give_up.is_some_and(|at| Instant::now() >= at) {
-                return driver.summarize();
+                // This drops the remaining handlers. Their commands get time to exit.
+                let summary = driver.summarize();
+                cleaned_up.recv().await;
+                return summary;
             }
             driver.look();
             let wake = [driver.engine.wake_at(), driver.trouble.wake_at()].into_iter().flatten().min();
             let wake = [wake.map(|at| driver.started + at), give_up].into_iter().flatten().min();
             tokio::select! {
+                // The shutdown comes first, so that no handler starts after it.
+                biased;
+                () = &mut shutdown, if deadline.is_none() => {
+                    deadline = Some(Deadline::new(Instant::now(), self.drain_timeout));
+                    driver.handle(Event::Drain);
+                }
                 _ = inbox.recv_many(&mut gathered, GATHER) => {}
                 _ = finishes.recv_many(&mut ended, GATHER) => {}
                 () = sleep_until(wake) => {}
-                () = &mut shutdown, if give_up.is_none() => {
-                    give_up = Some(Instant::now() + self.drain_timeout);
-                    driver.handle(Event::Drain);
-                }
             }
-            for (work, outcome) in ended.drain(..) {
-                driver.finished(work, outcome);
+            // A busy inbox must not delay the outcomes.
+            ended.extend(std::iter::from_fn(|| finishes.try_recv().ok()).take(GATHER));
+            for finished in ended.drain(..) {
+                driver.finished(finished);
             }
             for news in gathered.drain(..) {
                 driver.hear(news);
@@ -166,10 +186,19 @@ async fn sleep_until(at: Option<Instant>) {
 enum News {
     /// For the engine.
     Event(Event),
+    /// The response to a request for leaders.
+    Leaders(LeadersResponse),
     /// Somebody was asked who leads, and this went wrong, if anything.
     Asked(Option<client::Error>),
     /// A stream to this partition ended, and this went wrong, if anything.
     Ended(u32, Option<client::Error>),
+}
+
+/// The end of a handler.
+struct Finished {
+    work: WorkId,
+    outcome: Outcome,
+    snoozed: bool,
 }
 
 struct Driver {
@@ -182,7 +211,10 @@ struct Driver {
     /// Partitions whose leader greeted back.
     reached: BTreeSet<u32>,
     events: mpsc::Sender<News>,
-    finished: mpsc::UnboundedSender<(WorkId, Outcome)>,
+    finished: mpsc::UnboundedSender<Finished>,
+    /// See [`Delivery::cleanup_guard`].
+    cleanup: mpsc::Sender<()>,
+    epoch_warned_at: Option<Instant>,
     /// Readers of streams and handlers; all end with the driver.
     tasks: JoinSet<()>,
     streams: HashMap<StreamId, OpenStream>,
@@ -203,13 +235,32 @@ impl Driver {
     fn hear(&mut self, news: News) {
         match news {
             News::Event(event) => self.handle(event),
+            News::Leaders(response) => self.leaders(response),
             News::Asked(error) => self.trouble.asked(error),
             News::Ended(partition, error) => self.trouble.ended(partition, error),
         }
     }
 
+    fn leaders(&mut self, response: LeadersResponse) {
+        let now = self.started.elapsed();
+        if response.epoch.is_some_and(|epoch| !self.engine.accept_leaders_epoch(now, epoch, &mut self.actions)) {
+            return self.handle(Event::LeadersFailed);
+        }
+        let leaders = response.leaders.into_iter().map(|leader| (leader.partition, leader.endpoint, leader.term));
+        self.handle(Event::Leaders(leaders.collect()));
+    }
+
     /// Says what is wrong, when it is time to.
     fn look(&mut self) {
+        if let Some((rejected, current)) = self.engine.take_rejected_epoch()
+            && self.epoch_warned_at.is_none_or(|at| at.elapsed() >= EPOCH_WARNING_INTERVAL)
+        {
+            self.epoch_warned_at = Some(Instant::now());
+            tracing::warn!(
+                "rejected a node of cluster epoch {rejected}, because a restore has raised the epoch to {current}: \
+                 stop the nodes of the old cluster, or restart this executor if it should work for them"
+            );
+        }
         let missing = self.engine.without_stream();
         let trouble = match self.trouble.look(self.started.elapsed(), missing.as_deref()) {
             None => return,
@@ -238,9 +289,14 @@ impl Driver {
         self.engine.handle(self.started.elapsed(), event, &mut self.actions);
     }
 
-    fn finished(&mut self, work: WorkId, outcome: Outcome) {
+    fn finished(&mut self, Finished { work, outcome, snoozed }: Finished) {
         self.works.remove(&work);
-        self.handle(Event::Finished { work, outcome });
+        match outcome {
+            Outcome::Retry { error, after: Some(after) } if snoozed => {
+                self.engine.snoozed(self.started.elapsed(), work, after, error);
+            }
+            outcome => self.handle(Event::Finished { work, outcome }),
+        }
     }
 
     fn advance(&mut self) {
@@ -268,7 +324,7 @@ impl Driver {
                 }
             }
             Action::Start { work, delivery, deadline } => {
-                let delivery = Delivery::new(delivery, self.started + deadline);
+                let delivery = Delivery::new(delivery, self.started + deadline).with_cleanup(&self.cleanup);
                 self.start(work, delivery);
             }
             Action::Abort { work } => {
@@ -288,20 +344,17 @@ impl Driver {
             let answer = client.leaders().await;
             // The receiver only goes with this task.
             let _ = events.send(News::Asked(answer.as_ref().err().cloned())).await;
-            let event = match answer {
-                Ok(answer) => {
-                    let leaders = answer.leaders.into_iter();
-                    Event::Leaders(leaders.map(|l| (l.partition, l.endpoint, l.term)).collect())
-                }
+            let news = match answer {
+                Ok(answer) => News::Leaders(answer),
                 Err(error) => {
                     tracing::debug!(%error, "nobody says who leads");
                     if is_unwanted(&error) {
                         tokio::time::sleep(UNWANTED_PAUSE).await;
                     }
-                    Event::LeadersFailed
+                    News::Event(Event::LeadersFailed)
                 }
             };
-            let _ = events.send(News::Event(event)).await;
+            let _ = events.send(news).await;
         });
     }
 
@@ -339,20 +392,24 @@ impl Driver {
         let finished = self.finished.clone();
         let handler = self.handlers.get(delivery.topic()).cloned();
         let task = self.tasks.spawn(async move {
-            let id = delivery.id().to_owned();
             let outcome = match handler {
-                Some(handler) => guarded(handler, delivery).await,
+                Some(handler) => guarded(handler, delivery.clone()).await,
                 None => Outcome::retry(format!("no handler for topic {}", delivery.topic())),
             };
             if let Some(after) = outcome.too_long_a_wait() {
-                tracing::warn!(%id, ?after, longest = ?RETRY_AFTER_MAX, "a handler asks to wait longer than can be: the longest counts");
+                let id = delivery.id();
+                tracing::warn!(%id, ?after, longest = ?RETRY_AFTER_MAX, "a handler's delay is cut to the longest");
             }
-            let _ = finished.send((work, outcome));
+            let _ = finished.send(Finished { work, outcome, snoozed: delivery.is_snoozed() });
         });
         self.works.insert(work, task);
     }
 
     fn settled(&mut self, settled: &Settled) {
+        // The summary and the observer count the outcomes of handlers, and released work had no handler.
+        if matches!(settled.outcome, delivery_outcome::Outcome::Release(_)) {
+            return;
+        }
         match settled.verdict {
             OutcomeVerdict::Accepted => self.summary.accepted += 1,
             OutcomeVerdict::AlreadyDecided => self.summary.already_decided += 1,

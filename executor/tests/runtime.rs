@@ -247,6 +247,72 @@ async fn a_shutdown_finishes_what_is_in_hand() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn by_default_a_shutdown_waits_for_a_long_job_and_releases_the_rest() {
+    let mut net = Net::with(&["a:1"]);
+    net.lead(0, "a:1", 1);
+    let handler = |_: Delivery| tokio::time::sleep(Duration::from_secs(100));
+    let running = run(Executor::builder(net.client(&["a:1"])).handler("t", handler).concurrency(1));
+    let mut session = net.session().await;
+    session.welcome_in_epoch(1);
+    session.lease_seconds = 120;
+    session.deliver("t", "runs", 1);
+    session.deliver("t", "waits", 1);
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    let stopping = tokio::spawn(running.stop());
+    let released = session.outcomes().await;
+    assert!(matches!(released[0].outcome, Some(delivery_outcome::Outcome::Release(_))), "{released:?}");
+    session.accept(&released);
+    let finished = session.outcomes().await;
+    assert!(matches!(finished[0].outcome, Some(delivery_outcome::Outcome::Success(_))), "{finished:?}");
+    session.accept(&finished);
+    let summary = stopping.await.expect("it does not panic");
+    assert_eq!((summary.started, summary.accepted, summary.left), (1, 1, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_can_snooze() {
+    let mut net = Net::with(&["a:1"]);
+    net.lead(0, "a:1", 1);
+    let handler = |delivery: Delivery| async move { delivery.snooze(Duration::MAX, "not yet") };
+    let _running = run(Executor::builder(net.client(&["a:1"])).handler("t", handler));
+    let mut session = net.session().await;
+    session.welcome_in_epoch(1);
+    session.deliver("t", "x", 1);
+    let after = Some(prost_types::Duration { seconds: 86_400, nanos: 0 });
+    let snooze = proto::v1::Snooze { after, reason: "not yet".into() };
+    assert_eq!(session.outcomes().await[0].outcome, Some(delivery_outcome::Outcome::Snooze(snooze)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreachable_leader_is_reached_through_the_given_address() {
+    let mut net = Net::with(&["balancer:1"]);
+    net.lead(0, "private:1", 1);
+    let _running = run(Executor::builder(net.client(&["balancer:1"])).handler("t", succeed));
+    let session = tokio::time::timeout(Duration::from_secs(10), net.session()).await.expect("it falls back");
+    assert!(!session.hello.direct && session.hello.instance != 0, "{:?}", session.hello);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_restored_cluster_is_found_again_while_an_old_node_answers() {
+    let mut net = Net::with(&["old:1", "restored:1"]);
+    net.epochs.lock().unwrap().extend([("old:1".to_owned(), 2), ("restored:1".to_owned(), 2)]);
+    net.lead(0, "restored:1", 1);
+    let _running = run(Executor::builder(net.client(&["old:1", "restored:1"])).handler("t", succeed));
+    let first = net.session().await;
+    first.welcome_in_epoch(2);
+    // From now on, the node that the executor asks belongs to the old cluster.
+    net.epochs.lock().unwrap().insert("old:1".to_owned(), 1);
+    net.lead(0, "old:1", 9);
+    drop(first);
+    let mut old = net.session().await;
+    assert_eq!(old.node, "old:1");
+    old.welcome_in_epoch(1);
+    old.deliver("t", "x", 1);
+    assert_eq!(old.heard().await, None);
+    assert_eq!(net.session().await.node, "restored:1");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_drain_that_takes_too_long_is_given_up() {
     let mut net = Net::with(&["a:1"]);
     net.lead(0, "a:1", 1);

@@ -78,7 +78,15 @@ fn close(work: &PayWork, delivery: &Delivery) -> Cancel {
         reason: "가상계좌로는 선물할 수 없습니다".to_owned(),
         amount_won: work.amount_won,
         balance_won: Some(work.amount_won),
-        idempotency_key: format!("{}/{}", delivery.idempotency_key(), delivery.attempt()),
+        // The provider replays its first response to a key, so each attempt needs its own. A requeue restarts the
+        // attempt numbers and keeps the delivery's key, but changes the generation.
+        idempotency_key: format!(
+            "{}/{}/{}/{}",
+            delivery.namespace(),
+            delivery.id(),
+            delivery.generation(),
+            delivery.attempt()
+        ),
     }
 }
 

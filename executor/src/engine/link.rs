@@ -11,6 +11,9 @@ const BACKOFF: Backoff =
     Backoff { initial: Duration::from_millis(20), max: Duration::from_millis(400), multiplier_percent: 200 };
 /// A stream that has not greeted back after this is given up.
 const GREETING_MAX: Duration = Duration::from_secs(4);
+/// The failed tries after which an advertised address that used to work counts as unreachable. They outlast an
+/// election.
+const FAILURES_BEFORE_FALLBACK: u32 = 9;
 
 /// The connection of one partition.
 #[derive(Debug, Default)]
@@ -20,10 +23,27 @@ pub(super) struct Link {
     /// Who led when the last stream was lost.
     failed: Option<Leader>,
     failures: u32,
+    route: Route,
+}
+
+/// The choice between a leader's advertised address and the fallback addresses.
+#[derive(Debug, Default)]
+struct Route {
+    /// The current stream goes to a fallback address.
+    is_fallback: bool,
+    /// The advertised address that gave no response at the last try.
+    unreachable: Option<String>,
+    direct_has_worked: bool,
+    fallback_has_worked: bool,
+    /// The last try at a fallback address failed.
+    fallback_failed: bool,
+    /// The index of the fallback address to use.
+    next: usize,
 }
 
 #[derive(Clone, Debug)]
 struct Leader {
+    /// Empty during a search for the leader.
     endpoint: String,
     /// 0 when a hint named it without a term.
     term: u64,
@@ -101,8 +121,24 @@ impl Link {
         }
     }
 
-    /// The endpoint to dial now, if it is time and somebody is known to lead.
-    pub fn dial(&mut self, now: Duration, stream: StreamId) -> Option<String> {
+    /// Lets the next stream go to a fallback address although no leader is known.
+    pub fn search(&mut self) {
+        if self.wants_leader() {
+            self.leader = Some(Leader { endpoint: String::new(), term: 0 });
+        }
+    }
+
+    /// Forgets the terms of a cluster that has been replaced, and its leader unless a stream is in use.
+    pub fn forget_terms(&mut self) {
+        (self.leader, self.failed, self.failures) = (None, None, 0);
+        match &mut self.state {
+            State::Down { until } => *until = Duration::ZERO,
+            State::Dialing { leader, .. } | State::Up { leader, .. } => leader.term = 0,
+        }
+    }
+
+    /// Returns the endpoint to dial, if a try is due and there is an endpoint to try.
+    pub fn dial(&mut self, now: Duration, stream: StreamId, fallback: &[String]) -> Option<String> {
         let State::Down { until } = self.state else {
             return None;
         };
@@ -110,9 +146,27 @@ impl Link {
             return None;
         }
         let leader = self.leader.clone()?;
-        let endpoint = leader.endpoint.clone();
+        let endpoint = self.route.choose(&leader.endpoint, fallback).to_owned();
         self.state = State::Dialing { stream, leader, until: now.saturating_add(GREETING_MAX) };
         Some(endpoint)
+    }
+
+    /// Whether the stream goes to the leader's advertised address.
+    pub fn is_direct(&self) -> bool {
+        !self.route.is_fallback
+    }
+
+    /// Records that the stream is ending without a response, unless it has had its welcome.
+    pub fn no_response(&mut self) {
+        if let State::Dialing { leader, .. } = &self.state {
+            let is_lasting = !self.route.direct_has_worked || self.failures >= FAILURES_BEFORE_FALLBACK;
+            self.route.unreachable = (self.is_direct() && is_lasting).then(|| leader.endpoint.clone());
+        }
+    }
+
+    /// Records that the stream reached a cluster that has been replaced. The next try waits for the longest backoff.
+    pub fn rejected(&mut self) {
+        self.failures = self.failures.max(8);
     }
 
     /// The server greeted back.
@@ -120,6 +174,7 @@ impl Link {
         if let State::Dialing { stream, leader, .. } = &self.state {
             self.state = State::Up { stream: *stream, leader: leader.clone() };
             self.failures = 0;
+            self.route.worked();
         }
     }
 
@@ -127,6 +182,10 @@ impl Link {
     pub fn lost(&mut self, now: Duration, hint: Option<&str>, random: u32) {
         let term = self.leader.as_ref().map_or(0, |leader| leader.term);
         self.failures += 1;
+        if self.route.is_fallback && matches!(self.state, State::Dialing { .. }) {
+            self.route.fallback_failed = true;
+            self.route.unreachable = None;
+        }
         // The first hint is followed at once; nodes that send each other's callers to and fro are not.
         let wait = match (self.failures, hint) {
             (1, _) => Duration::ZERO,
@@ -154,6 +213,26 @@ impl Link {
     }
 }
 
+impl Route {
+    /// Alternates between the advertised address and the fallback addresses until one works. It starts with the
+    /// advertised address, which saves a hop, unless only fallback addresses have ever worked.
+    fn choose<'a>(&mut self, advertised: &'a str, fallback: &'a [String]) -> &'a str {
+        let fallback_failed = std::mem::take(&mut self.fallback_failed);
+        self.next = self.next.wrapping_add(usize::from(fallback_failed));
+        let is_unreachable = advertised.is_empty() || self.unreachable.as_deref() == Some(advertised);
+        let prefers_fallback = self.fallback_has_worked && !self.direct_has_worked && !fallback_failed;
+        let others: Vec<&String> = fallback.iter().filter(|address| *address != advertised).collect();
+        self.is_fallback = !others.is_empty() && (is_unreachable || prefers_fallback);
+        if self.is_fallback { others[self.next % others.len()] } else { advertised }
+    }
+
+    fn worked(&mut self) {
+        self.unreachable = None;
+        self.fallback_has_worked |= self.is_fallback;
+        self.direct_has_worked |= !self.is_fallback;
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -163,7 +242,7 @@ mod tests {
     fn up() -> Link {
         let mut link = Link::default();
         link.learned("a", 3);
-        assert_eq!(link.dial(MS, 1).as_deref(), Some("a"));
+        assert_eq!(link.dial(MS, 1, &[]).as_deref(), Some("a"));
         link.welcomed();
         link
     }
@@ -183,14 +262,14 @@ mod tests {
         let mut link = up();
         link.lost(MS, None, 0);
         assert!(link.wants_leader());
-        assert_eq!(link.dial(MS, 2), None);
+        assert_eq!(link.dial(MS, 2, &[]), None);
         let mut link = up();
         link.lost(MS, Some("b"), 0);
-        assert_eq!(link.dial(MS, 2).as_deref(), Some("b"));
+        assert_eq!(link.dial(MS, 2, &[]).as_deref(), Some("b"));
         link.lost(2 * MS, Some("a"), 0);
-        assert_eq!(link.dial(2 * MS, 3), None);
+        assert_eq!(link.dial(2 * MS, 3, &[]), None);
         assert_eq!(link.wake_at(), Some(22 * MS));
-        assert_eq!(link.dial(22 * MS, 3).as_deref(), Some("a"));
+        assert_eq!(link.dial(22 * MS, 3, &[]).as_deref(), Some("a"));
     }
 
     /// Red when `learned` leaves the wait for the failed leader in place: fail-over would cost it.
@@ -201,20 +280,20 @@ mod tests {
             link.lost(MS, None, 0);
             link.learned("a", 3);
             let at = link.wake_at().expect("it waits");
-            assert_eq!(link.dial(at, 2).as_deref(), Some("a"));
+            assert_eq!(link.dial(at, 2, &[]).as_deref(), Some("a"));
         }
         link.lost(MS, None, 0);
         link.learned("a", 3);
-        assert_eq!(link.dial(MS, 3), None);
+        assert_eq!(link.dial(MS, 3, &[]), None);
         link.learned("b", 4);
-        assert_eq!(link.dial(MS, 3).as_deref(), Some("b"));
+        assert_eq!(link.dial(MS, 3, &[]).as_deref(), Some("b"));
     }
 
     #[test]
     fn a_server_that_does_not_greet_is_given_up() {
         let mut link = Link::default();
         link.learned("a", 3);
-        link.dial(MS, 1);
+        link.dial(MS, 1, &[]);
         assert!(!link.is_overdue(4_000 * MS));
         assert!(link.is_overdue(4_001 * MS));
     }

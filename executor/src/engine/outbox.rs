@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use client::retry::Backoff;
 use prost::Message;
-use proto::v1::{Delivery, DeliveryOutcome, HeldLease, delivery_outcome};
+use proto::v1::{Delivery, DeliveryOutcome, Failure, HeldLease, delivery_outcome};
 
 /// Outcomes in one message: large enough to amortise, small enough not to hold up deliveries behind it.
 pub(super) const REPORT_MAX: usize = 1_000;
@@ -22,7 +22,12 @@ pub(super) struct Outbox {
     unsent: BTreeSet<u64>,
     /// Reports answered with a passing error wait here.
     resting: BTreeSet<(Duration, u64)>,
+    /// The reports that are releases.
+    releases: BTreeMap<Position, u64>,
 }
+
+/// The place of a delivery in its shard: topic, shard, due time and generation.
+type Position = (String, u32, (i64, i32), u64);
 
 /// A report and what it is about.
 #[derive(Debug)]
@@ -38,6 +43,9 @@ impl Outbox {
     pub fn report(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) -> u64 {
         self.next_sequence += 1;
         self.by_key.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
+        if matches!(outcome, delivery_outcome::Outcome::Release(_)) {
+            self.releases.insert(position(&delivery), self.next_sequence);
+        }
         let report = Report { delivery, outcome, failures: 0, resting_until: None };
         self.reports.insert(self.next_sequence, report);
         self.unsent.insert(self.next_sequence);
@@ -59,7 +67,7 @@ impl Outbox {
     }
 
     /// The next message of unsent reports, oldest first; empty when there are none. They count as sent.
-    pub fn take_unsent(&mut self, now: Duration) -> Vec<DeliveryOutcome> {
+    pub fn take_unsent(&mut self, now: Duration, accepts_snooze: bool) -> Vec<DeliveryOutcome> {
         while let Some(&(until, sequence)) = self.resting.first()
             && until <= now
         {
@@ -76,7 +84,7 @@ impl Outbox {
             && let Some(sequence) = self.unsent.pop_first()
         {
             if let Some(report) = self.reports.get(&sequence) {
-                let outcome = report.outcome(sequence);
+                let outcome = report.outcome(sequence, accepts_snooze);
                 bytes += outcome.encoded_len();
                 outcomes.push(outcome);
             }
@@ -89,10 +97,32 @@ impl Outbox {
         let report = self.reports.remove(&sequence)?;
         self.by_key.remove(&(report.delivery.id.clone(), report.delivery.generation));
         self.unsent.remove(&sequence);
+        if matches!(report.outcome, delivery_outcome::Outcome::Release(_)) {
+            self.releases.remove(&position(&report.delivery));
+        }
         if let Some(until) = report.resting_until {
             self.resting.remove(&(until, sequence));
         }
         Some(report)
+    }
+
+    pub fn has_releases(&self) -> bool {
+        !self.releases.is_empty()
+    }
+
+    /// Whether an earlier delivery of the same shard was released, and the server may not know that yet.
+    pub fn has_earlier_release(&self, delivery: &Delivery) -> bool {
+        if self.releases.is_empty() {
+            return false;
+        }
+        let earlier = self.releases.range(..position(delivery)).next_back();
+        earlier.is_some_and(|((topic, shard, ..), _)| *topic == delivery.topic && *shard == delivery.shard)
+    }
+
+    /// Withdraws all releases, and returns their deliveries in the order of their shards.
+    pub fn take_releases(&mut self) -> Vec<Arc<Delivery>> {
+        let sequences = std::mem::take(&mut self.releases).into_values();
+        sequences.filter_map(|sequence| Some(self.settled(sequence)?.delivery)).collect()
     }
 
     /// The report could not be taken now: again after a while.
@@ -116,7 +146,7 @@ impl Outbox {
 
     /// The leases of what is reported and unanswered.
     pub fn held(&self) -> impl Iterator<Item = HeldLease> + '_ {
-        self.reports.values().map(|report| super::held_lease(&report.delivery))
+        self.reports.values().map(|report| super::partition::held_lease(&report.delivery))
     }
 
     /// How many reports there are.
@@ -143,16 +173,27 @@ impl Outbox {
 }
 
 impl Report {
-    fn outcome(&self, sequence: u64) -> DeliveryOutcome {
+    fn outcome(&self, sequence: u64, accepts_snooze: bool) -> DeliveryOutcome {
+        let outcome = match self.outcome.clone() {
+            delivery_outcome::Outcome::Snooze(snooze) if !accepts_snooze => {
+                delivery_outcome::Outcome::Retry(Failure { error: snooze.reason, retry_after: snooze.after })
+            }
+            outcome => outcome,
+        };
         DeliveryOutcome {
             namespace: self.delivery.namespace.clone(),
             id: self.delivery.id.clone(),
             generation: self.delivery.generation,
             token: self.delivery.token,
-            outcome: Some(self.outcome.clone()),
+            outcome: Some(outcome),
             sequence,
             partition: self.delivery.partition,
             attempt: self.delivery.attempt,
         }
     }
+}
+
+fn position(delivery: &Delivery) -> Position {
+    let due = delivery.due.unwrap_or_default();
+    (delivery.topic.clone(), delivery.shard, (due.seconds, due.nanos), delivery.generation)
 }

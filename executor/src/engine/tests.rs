@@ -1,7 +1,13 @@
 //! The engine by scripts: what is told, and what it says.
 
+mod backlog;
+mod control;
+mod routes;
+
+use proto::v1::{DeliveryOutcome, FencingToken, HeldLease, WorkRequest, work_request};
+
+use super::streams::HELD_MAX;
 use super::*;
-use proto::v1::FencingToken;
 
 const MS: Duration = Duration::from_millis(1);
 const S: Duration = Duration::from_secs(1);
@@ -22,12 +28,21 @@ impl Script {
         Script { engine, now: Duration::ZERO, said: Vec::new(), last_work: 0, counter: 0 }
     }
 
-    /// Connected to partition 0 at node `a` by stream 1.
+    /// Connected to partition 0 at node `a` by stream 1. The server accepts no releases.
     fn connected(settings: Settings) -> Self {
+        Script::welcomed(settings, Welcome::default())
+    }
+
+    /// The same with a server that accepts releases.
+    fn connected_to_current(settings: Settings) -> Self {
+        Script::welcomed(settings, Welcome { accepts_release: true, ..Welcome::default() })
+    }
+
+    fn welcomed(settings: Settings, welcome: Welcome) -> Self {
         let mut script = Script::new(settings);
         script.advance(Duration::ZERO);
         script.event(Event::Leaders(vec![(0, "a".into(), 1)]));
-        script.message(1, work_response::Message::Welcome(Welcome::default()));
+        script.message(1, work_response::Message::Welcome(welcome));
         script.said.clear();
         script
     }
@@ -61,17 +76,28 @@ impl Script {
     }
 
     fn deliver(&mut self, stream: StreamId, id: &str, generation: u64, attempt: u32) -> FencingToken {
+        self.deliver_with(stream, id, generation, |delivery| delivery.attempt = attempt)
+    }
+
+    fn deliver_with(
+        &mut self,
+        stream: StreamId,
+        id: &str,
+        generation: u64,
+        edit: impl Fn(&mut Delivery),
+    ) -> FencingToken {
         self.counter += 1;
         let token = FencingToken { epoch: 1, term: 1, counter: self.counter };
-        let delivery = Delivery {
+        let mut delivery = Delivery {
             id: id.to_owned(),
             topic: "t".to_owned(),
             generation,
-            attempt,
+            attempt: 1,
             token: Some(token),
             lease: Some(prost_types::Duration { seconds: 10, nanos: 0 }),
             ..Delivery::default()
         };
+        edit(&mut delivery);
         let deliveries = Deliveries { deliveries: vec![delivery] };
         self.message(stream, work_response::Message::Deliveries(deliveries));
         token
@@ -104,7 +130,8 @@ impl Script {
                         panic!("the first message is the hello")
                     };
                     let held: Vec<_> = hello.held.iter().map(|lease| lease.id.as_str()).collect();
-                    format!("dial {stream} {endpoint} held [{}]", held.join(" "))
+                    let route = if hello.direct { "" } else { " forwarded" };
+                    format!("dial {stream} {endpoint} held [{}]{route}", held.join(" "))
                 }
                 Action::HangUp { stream } => format!("hang up {stream}"),
                 Action::Send { stream, request } => format!("send {stream} {}", sent(&request)),
@@ -134,7 +161,9 @@ fn sent(request: &WorkRequest) -> String {
                     Some(delivery_outcome::Outcome::Success(_)) => "success".to_owned(),
                     Some(delivery_outcome::Outcome::Retry(f)) => format!("retry({})", f.error),
                     Some(delivery_outcome::Outcome::Fail(f)) => format!("fail({})", f.error),
-                    _ => "nothing".to_owned(),
+                    Some(delivery_outcome::Outcome::Release(_)) => "release".to_owned(),
+                    Some(delivery_outcome::Outcome::Snooze(_)) => "snooze".to_owned(),
+                    None => "nothing".to_owned(),
                 };
                 let counter = o.token.map_or(0, |token| token.counter);
                 format!("{}:{} {kind} token {counter}", o.sequence, o.id)
@@ -143,7 +172,7 @@ fn sent(request: &WorkRequest) -> String {
         }
         Message::Extend(extend) => {
             let ids: Vec<_> = extend.leases.iter().map(|lease| lease.id.as_str()).collect();
-            format!("extend {}", ids.join(" "))
+            format!("extend {}{}", ids.join(" "), if extend.not_started { " not started" } else { "" })
         }
         Message::Drain(_) => "drain".to_owned(),
     }
@@ -261,23 +290,23 @@ fn a_handler_that_hangs_is_dropped_before_its_lease_ends() {
 }
 
 #[test]
-fn what_waits_for_a_handler_is_extended_and_what_runs_is_not() {
+fn waiting_work_is_extended_if_the_server_accepts_no_release() {
     let mut script = Script::connected(Settings { concurrency: 1, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
     let token = script.deliver(1, "y", 2, 1);
     script.said();
     script.advance(5 * S);
-    assert_eq!(script.said(), ["send 1 extend y"]);
+    assert_eq!(script.said(), ["send 1 extend y not started"]);
     let lease = HeldLease { id: "y".into(), generation: 2, token: Some(token), ..HeldLease::default() };
     let extended = ExtendResults { extended: vec![lease.clone()], lost: vec![] };
     script.message(1, work_response::Message::Extended(extended));
-    // x ends its lease at 9.5 s; y starts with what is left of the lease it was given at 5 s.
     script.advance(4_500 * MS);
     assert!(script.said().contains(&"start y attempt 1".to_owned()));
-    script.advance(4_999 * MS);
-    assert_eq!(script.said(), Vec::<String>::new());
-    script.advance(MS);
-    assert!(script.said()[1].contains("y retry(not done within its lease"));
+    script.advance(500 * MS);
+    assert_eq!(script.said(), ["send 1 extend y"]);
+    // Without a response, the handler has only the lease that was granted at 5 s.
+    script.advance(4_500 * MS);
+    assert!(script.said()[1].contains("y retry(its lease of 10 s could not be extended in time"));
 }
 
 #[test]
@@ -408,11 +437,12 @@ fn an_idle_executor_is_drained_at_once() {
 /// Red when a hello names everything: servers of the first release refuse it, and the executor never gets a stream again.
 #[test]
 fn a_hello_names_no_more_leases_than_a_server_takes() {
-    let mut script = Script::connected(Settings { concurrency: 1, ..Settings::default() });
+    let mut script = Script::connected(Settings { concurrency: 1, seed: 7, ..Settings::default() });
     let delivery = |generation| Delivery { id: "x".into(), generation, ..Delivery::default() };
     let deliveries = (0..=HELD_MAX as u64).map(delivery).collect();
     script.message(1, work_response::Message::Deliveries(Deliveries { deliveries }));
-    assert_eq!(script.engine.hello(0).held.len(), HELD_MAX);
+    let hello = script.engine.hello(0);
+    assert_eq!((hello.held.len(), hello.instance), (HELD_MAX, 0));
 }
 
 /// Red when long error texts come in one message, which a server may be told not to take.

@@ -27,9 +27,10 @@ pub struct Settings {
     pub max_in_flight: u32,
     /// A handler is dropped this long before its lease ends; at most a quarter of the lease counts.
     pub lease_margin: Duration,
-    /// Leases of running handlers are extended until this long after receipt.
+    /// Leases of running handlers are extended until this long after the handler's start.
     pub extend_up_to: Option<Duration>,
-    /// Of all randomness.
+    /// The seed of all randomness. It also identifies the process to the server, so it must differ at every start, or
+    /// be 0.
     pub seed: u64,
 }
 
@@ -76,7 +77,7 @@ pub enum Event {
         /// With what.
         outcome: Outcome,
     },
-    /// Finish what is in hand, take no more.
+    /// Finish the work that is running, release the work that is waiting, and accept no more.
     Drain,
 }
 
@@ -120,7 +121,7 @@ pub enum Action {
         /// Which.
         work: WorkId,
     },
-    /// A report has its answer.
+    /// A report has its result. Releases are reports too.
     Settled(Settled),
     /// Everything in hand is finished and durable: follows [`Event::Drain`].
     Drained,

@@ -1,158 +1,163 @@
-//! Deliveries in hand: which wait for a free handler, which are worked on, when each lease ends or should be extended.
+//! The deliveries that an executor holds: which wait for a handler, which run, and which starts next.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::v1::Delivery;
+use proto::v1::{Delivery, HeldLease};
 
+use super::lease::Lease;
 use super::{Settings, WorkId};
 
-/// Of a topic that says nothing else, and of a server that says nothing.
-const LEASE_DEFAULT: Duration = Duration::from_secs(30);
-
-/// Deliveries in hand, over all partitions.
+/// The deliveries of all partitions that have no outcome yet.
 #[derive(Debug, Default)]
 pub(super) struct Works {
     next: WorkId,
     works: HashMap<WorkId, Work>,
     by_key: HashMap<(String, u64), WorkId>,
-    /// Wait for a free handler, in the order they came.
+    /// Waiting work in order of arrival. It may contain the ids of work that was removed.
     queue: VecDeque<WorkId>,
     running: usize,
+    /// The delivery that runs alone, or waits to do so. No other handler starts meanwhile.
+    alone: Option<WorkId>,
     timers: BTreeSet<(Duration, WorkId)>,
 }
 
-/// One delivery in hand.
+/// One delivery.
 #[derive(Debug)]
 pub(super) struct Work {
     pub delivery: Arc<Delivery>,
-    pub running: bool,
-    /// Its end gives one credit back to the stream of its partition.
-    pub owes_credit: bool,
-    lease: Duration,
-    margin: Duration,
-    received: Duration,
-    lease_until: Duration,
-    /// Never extended beyond this; `None`: not at all.
-    extend_until: Option<Duration>,
-    /// When an extension was asked for that is not answered yet.
-    asked: Option<Duration>,
+    pub lease: Lease,
     timer: Duration,
 }
 
-/// What a timer of a delivery means.
+/// The meaning of a timer that has fired.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Due {
-    /// Ask for more time.
-    Extend(WorkId),
-    /// The lease is over.
+    Extend { work: WorkId, not_started: bool },
     Expired(WorkId),
 }
 
 impl Works {
-    /// Takes a delivery; it waits for a free handler.
-    pub fn received(&mut self, now: Duration, delivery: Arc<Delivery>, settings: &Settings) -> WorkId {
+    /// Adds a delivery to the end of the queue.
+    pub fn received(&mut self, now: Duration, delivery: Arc<Delivery>, settings: &Settings) {
         self.next += 1;
         let id = self.next;
-        let lease = delivery.lease.and_then(|lease| lease.try_into().ok()).unwrap_or(LEASE_DEFAULT);
-        let mut work = Work {
-            running: false,
-            owes_credit: true,
-            lease,
-            margin: settings.lease_margin.min(lease / 4),
-            received: now,
-            lease_until: now.saturating_add(lease),
-            extend_until: settings.extend_up_to.map(|longest| now.saturating_add(longest)),
-            asked: None,
-            timer: Duration::ZERO,
-            delivery,
-        };
-        work.timer = work.next_timer();
+        let lease = Lease::new(now, &delivery, settings);
+        if delivery.run_alone {
+            self.alone.get_or_insert(id);
+        }
+        let work = Work { timer: lease.next_timer(), lease, delivery };
         self.timers.insert((work.timer, id));
         self.by_key.insert((work.delivery.id.clone(), work.delivery.generation), id);
         self.queue.push_back(id);
         self.works.insert(id, work);
-        id
     }
 
-    /// The next delivery for a handler, while fewer than `concurrency` run: what it is and when it will be dropped.
-    pub fn start(&mut self, concurrency: usize) -> Option<(WorkId, Arc<Delivery>, Duration)> {
-        while self.running < concurrency {
+    /// Returns the delivery that gets the next free handler, unless one has to run alone.
+    pub fn next_to_start(&mut self, concurrency: usize) -> Option<WorkId> {
+        while self.alone.is_none() && self.running < concurrency {
             let id = self.queue.pop_front()?;
-            // Deliveries that ended while they waited are still in the queue.
-            let Some(work) = self.works.get_mut(&id) else {
-                continue;
-            };
-            work.running = true;
-            self.running += 1;
-            let end = work.lease_until.max(work.extend_until.unwrap_or_default());
-            let started = (id, work.delivery.clone(), end.saturating_sub(work.margin));
-            self.set_timer(id);
-            return Some(started);
+            match self.works.get(&id) {
+                Some(work) if work.delivery.run_alone => self.alone = Some(id),
+                Some(_) => return Some(id),
+                None => {}
+            }
         }
         None
     }
 
-    /// Done with, one way or another.
+    /// Marks a delivery as running. Returns it, with the deadline of its handler.
+    pub fn start(&mut self, now: Duration, id: WorkId, settings: &Settings) -> Option<(Arc<Delivery>, Duration)> {
+        let work = self.works.get_mut(&id)?;
+        let started = (work.delivery.clone(), work.lease.start(now, settings));
+        self.running += 1;
+        self.set_timer(id);
+        Some(started)
+    }
+
+    /// Whether a delivery runs alone or waits to do so.
+    pub fn has_alone(&self) -> bool {
+        self.alone.is_some()
+    }
+
+    /// Returns the delivery that waits to run alone, once all other handlers have ended.
+    pub fn ready_to_run_alone(&self) -> Option<WorkId> {
+        self.alone.filter(|_| self.running == 0)
+    }
+
+    /// Returns the waiting work in order of arrival, except for a delivery that waits to run alone.
+    pub fn waiting(&self) -> impl Iterator<Item = (WorkId, &Work)> {
+        let ids = self.queue.iter().filter(|id| Some(**id) != self.alone);
+        ids.filter_map(|id| Some((*id, self.works.get(id)?)))
+    }
+
+    /// Removes the waiting work that `test` selects, and returns it in order of arrival.
+    pub fn take_waiting(&mut self, test: impl Fn(&Work) -> bool) -> Vec<Work> {
+        let ids: Vec<WorkId> = self.waiting().filter(|(_, work)| test(work)).map(|(id, _)| id).collect();
+        let taken = ids.into_iter().filter_map(|id| self.remove(id)).collect();
+        self.queue.retain(|id| self.works.contains_key(id));
+        taken
+    }
+
+    /// Removes the delivery that waits to run alone, if `test` selects it.
+    pub fn take_alone(&mut self, test: impl Fn(&Work) -> bool) -> Option<Work> {
+        let id = self.alone.filter(|id| self.get(*id).is_some_and(|work| !work.is_running() && test(work)))?;
+        self.remove(id)
+    }
+
     pub fn remove(&mut self, id: WorkId) -> Option<Work> {
         let work = self.works.remove(&id)?;
         self.timers.remove(&(work.timer, id));
         self.by_key.remove(&(work.delivery.id.clone(), work.delivery.generation));
-        if work.running {
-            self.running -= 1;
-        }
+        self.running -= usize::from(work.is_running());
+        self.alone = self.alone.filter(|alone| *alone != id);
         Some(work)
     }
 
-    /// The next timer that has run out.
+    /// Returns the next timer that has fired. The caller removes work that has expired.
     pub fn due(&mut self, now: Duration) -> Option<Due> {
-        let &(at, id) = self.timers.first()?;
-        if at > now {
-            return None;
-        }
-        let work = self.works.get_mut(&id)?;
-        if now >= work.expires_at() {
+        let &(_, id) = self.timers.first().filter(|(at, _)| *at <= now)?;
+        let lease = &mut self.works.get_mut(&id)?.lease;
+        if now >= lease.expires_at() {
             return Some(Due::Expired(id));
         }
-        work.asked = Some(now);
+        let not_started = lease.request_extension(now);
         self.set_timer(id);
-        Some(Due::Extend(id))
+        Some(Due::Extend { work: id, not_started })
     }
 
-    /// The server extended a lease, as was asked for.
-    pub fn extended(&mut self, key: (&str, u64)) {
-        let Some(id) = self.find(key) else { return };
-        if let Some(work) = self.works.get_mut(&id)
-            && let Some(asked_at) = work.asked
-        {
-            // From the asking, not from the answer: the server may have counted from any moment between.
-            work.lease_until = work.lease_until.max(asked_at.saturating_add(work.lease));
-            work.asked = None;
-            self.set_timer(id);
-        }
-    }
-
-    /// A new stream: extensions asked for on the old one may never be answered. Credit is counted afresh.
-    pub fn adopted(&mut self, id: WorkId, owes_credit: bool) {
+    /// Records that the server has extended a lease.
+    pub fn extended(&mut self, id: WorkId) {
         if let Some(work) = self.works.get_mut(&id) {
-            work.asked = None;
-            work.owes_credit = owes_credit;
+            work.lease.extended();
             self.set_timer(id);
         }
     }
 
-    /// The delivery in hand of this id and generation.
-    pub fn find(&self, (id, generation): (&str, u64)) -> Option<WorkId> {
+    /// Records that a new stream has adopted a lease.
+    pub fn adopted(&mut self, id: WorkId) {
+        if let Some(work) = self.works.get_mut(&id) {
+            work.lease.adopted();
+            self.set_timer(id);
+        }
+    }
+
+    pub fn find(&self, id: &str, generation: u64) -> Option<WorkId> {
         self.by_key.get(&(id.to_owned(), generation)).copied()
     }
 
-    /// A delivery in hand.
+    /// Finds the delivery of exactly this lease. A newer delivery of the same trigger has another token.
+    pub fn find_lease(&self, lease: &HeldLease) -> Option<WorkId> {
+        let id = self.find(&lease.id, lease.generation)?;
+        (self.get(id)?.delivery.token == lease.token).then_some(id)
+    }
+
     pub fn get(&self, id: WorkId) -> Option<&Work> {
         self.works.get(&id)
     }
 
-    /// Deliveries of a partition, in the order they came.
+    /// Returns the deliveries of a partition in order of arrival.
     pub fn of_partition(&self, partition: u32) -> Vec<WorkId> {
         let mut ids: Vec<WorkId> =
             self.works.iter().filter(|(_, work)| work.delivery.partition == partition).map(|(id, _)| *id).collect();
@@ -160,22 +165,20 @@ impl Works {
         ids
     }
 
-    /// Whether anything of a partition is in hand.
     pub fn has_partition(&self, partition: u32) -> bool {
         self.works.values().any(|work| work.delivery.partition == partition)
     }
 
-    /// When the next timer runs out.
+    /// Returns the time of the next timer.
     pub fn wake_at(&self) -> Option<Duration> {
         self.timers.first().map(|(at, _)| *at)
     }
 
-    /// Nothing is in hand.
-    pub fn is_empty(&self) -> bool {
-        self.works.is_empty()
+    pub fn len(&self) -> usize {
+        self.works.len()
     }
 
-    /// Handlers at work, and deliveries that wait for one.
+    /// Returns the numbers of running and of waiting deliveries.
     pub fn counts(&self) -> (usize, usize) {
         (self.running, self.works.len() - self.running)
     }
@@ -183,37 +186,14 @@ impl Works {
     fn set_timer(&mut self, id: WorkId) {
         if let Some(work) = self.works.get_mut(&id) {
             self.timers.remove(&(work.timer, id));
-            work.timer = work.next_timer();
+            work.timer = work.lease.next_timer();
             self.timers.insert((work.timer, id));
         }
     }
 }
 
 impl Work {
-    /// When the work must have ended.
-    fn expires_at(&self) -> Duration {
-        let lease_end = self.lease_until.saturating_sub(self.margin);
-        match self.extend_until {
-            Some(longest) if self.running => {
-                lease_end.min(longest.max(self.received.saturating_add(self.lease)).saturating_sub(self.margin))
-            }
-            _ => lease_end,
-        }
-    }
-
-    /// What waits for a handler is extended always: it has not had its chance. What runs, only when that is wanted.
-    fn may_extend(&self) -> bool {
-        let wanted = !self.running || self.extend_until.is_some_and(|longest| longest > self.lease_until);
-        wanted && self.asked.is_none()
-    }
-
-    fn next_timer(&self) -> Duration {
-        let expires = self.expires_at();
-        if self.may_extend() { expires.min(self.lease_until.saturating_sub(self.lease / 2)) } else { expires }
-    }
-
-    /// Its lease, for messages.
-    pub fn lease(&self) -> Duration {
-        self.lease
+    pub fn is_running(&self) -> bool {
+        self.lease.started().is_some()
     }
 }

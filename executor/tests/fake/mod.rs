@@ -18,6 +18,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt};
 
 type Leaders = Arc<Mutex<Vec<PartitionLeader>>>;
+type Epochs = Arc<Mutex<HashMap<String, u64>>>;
 type Refusal = Arc<Mutex<Option<Status>>>;
 
 /// Nodes by name, and who is said to lead.
@@ -25,6 +26,8 @@ pub struct Net {
     pub leaders: Leaders,
     /// What every node answers to whoever wants to work.
     pub refusal: Refusal,
+    /// The cluster epoch that each node reports with its leaders.
+    pub epochs: Epochs,
     nodes: Arc<Mutex<HashMap<String, mpsc::UnboundedSender<std::io::Result<DuplexStream>>>>>,
     wires: Arc<Mutex<HashMap<String, Vec<JoinHandle<()>>>>>,
     sessions: mpsc::UnboundedSender<Session>,
@@ -35,6 +38,7 @@ pub struct Net {
 pub struct Session {
     pub node: String,
     pub hello: Hello,
+    pub lease_seconds: i64,
     requests: Streaming<WorkRequest>,
     answers: mpsc::UnboundedSender<Result<WorkResponse, Status>>,
     counter: u64,
@@ -46,6 +50,7 @@ impl Net {
         let net = Net {
             leaders: Arc::default(),
             refusal: Arc::default(),
+            epochs: Arc::default(),
             nodes: Arc::default(),
             wires: Arc::default(),
             sessions,
@@ -63,6 +68,7 @@ impl Net {
             endpoints,
             leaders: self.leaders.clone(),
             refusal: self.refusal.clone(),
+            epochs: self.epochs.clone(),
             sessions: self.sessions.clone(),
         };
         let server = Server::builder()
@@ -125,6 +131,13 @@ impl Session {
         self.say(work_response::Message::Welcome(welcome));
     }
 
+    /// Sends the welcome of a server that accepts releases.
+    pub fn welcome_in_epoch(&self, epoch: u64) {
+        let adopted = self.hello.held.clone();
+        let welcome = Welcome { adopted, accepts_release: true, epoch: Some(epoch), ..Welcome::default() };
+        self.say(work_response::Message::Welcome(welcome));
+    }
+
     pub fn say(&self, message: work_response::Message) {
         // One that has hung up does not hear it.
         let _ = self.answers.send(Ok(WorkResponse { message: Some(message) }));
@@ -138,7 +151,7 @@ impl Session {
             generation: 4096,
             attempt,
             partition: self.hello.partition,
-            lease: Some(prost_types::Duration { seconds: 10, nanos: 0 }),
+            lease: Some(prost_types::Duration { seconds: self.lease_seconds, nanos: 0 }),
             token: Some(FencingToken { epoch: 1, term: 1, counter: self.counter }),
             ..Delivery::default()
         };
@@ -182,6 +195,7 @@ struct Node {
     endpoints: Vec<String>,
     leaders: Leaders,
     refusal: Refusal,
+    epochs: Epochs,
     sessions: mpsc::UnboundedSender<Session>,
 }
 
@@ -201,7 +215,7 @@ impl ExecutorService for Node {
             return Err(Status::invalid_argument("the first message must be the hello"));
         };
         let (answers, stream) = mpsc::unbounded_channel();
-        let session = Session { node: self.name.clone(), hello, requests, answers, counter: 0 };
+        let session = Session { node: self.name.clone(), hello, lease_seconds: 10, requests, answers, counter: 0 };
         // A test that is over does not care.
         let _ = self.sessions.send(session);
         Ok(Response::new(UnboundedReceiverStream::new(stream).boxed()))
@@ -209,7 +223,11 @@ impl ExecutorService for Node {
 
     async fn leaders(&self, _: Request<LeadersRequest>) -> Result<Response<LeadersResponse>, Status> {
         let leaders = self.leaders.lock().unwrap().clone();
-        Ok(Response::new(LeadersResponse { leaders, endpoints: self.endpoints.clone(), epoch: None }))
+        Ok(Response::new(LeadersResponse {
+            leaders,
+            endpoints: self.endpoints.clone(),
+            epoch: self.epochs.lock().unwrap().get(&self.name).copied(),
+        }))
     }
 
     async fn poll(&self, _: Request<PollRequest>) -> Result<Response<PollResponse>, Status> {

@@ -1,0 +1,92 @@
+//! Decides which deliveries start, which are released, and how many more to ask for.
+
+use std::time::Duration;
+
+use proto::v1::Delivery;
+
+use super::prefetch::WAIT_MAX;
+use super::works::Work;
+use super::{Action, Engine, WorkId};
+
+/// The longest time that a job which runs alone waits for the results of earlier reports. A partition without a leader
+/// must not stop the whole executor.
+const RESULTS_WAIT_MAX: Duration = Duration::from_secs(2);
+
+impl Engine {
+    /// Whether a new delivery is released at once, because it would overtake released work of its shard.
+    pub(super) fn would_overtake(&self, delivery: &Delivery) -> bool {
+        let partition = &self.partitions[&delivery.partition];
+        partition.accepts_release && partition.outbox.has_earlier_release(delivery)
+    }
+
+    /// Starts handlers, and releases the work that cannot start soon.
+    ///
+    /// Work from a server that accepts no release waits and starts even during a drain: it would lose an attempt
+    /// otherwise.
+    pub(super) fn admit(&mut self, now: Duration, actions: &mut Vec<Action>) {
+        if self.draining {
+            self.release_waiting();
+        }
+        while let Some(work) = self.works.next_to_start(self.settings.concurrency) {
+            self.start(now, work, actions);
+        }
+        if self.works.has_alone() || self.release_at().is_some_and(|at| at <= now) {
+            self.release_waiting();
+        }
+        let ready = self.works.ready_to_run_alone();
+        self.alone_starts_at = ready.map(|_| self.alone_starts_at.unwrap_or(now.saturating_add(RESULTS_WAIT_MAX)));
+        // If the job crashes the process, every report that is not durable costs another job an attempt.
+        if let Some(work) = ready
+            && (self.partitions.values().all(|p| p.outbox.is_empty()) || self.alone_starts_at <= Some(now))
+        {
+            self.alone_starts_at = None;
+            self.start(now, work, actions);
+        }
+    }
+
+    /// Returns the time at which the oldest waiting work is released.
+    pub(super) fn release_at(&self) -> Option<Duration> {
+        if !self.partitions.values().any(|partition| partition.accepts_release) {
+            return None;
+        }
+        let mut waiting = self.works.waiting();
+        let (_, oldest) = waiting.find(|(_, work)| self.partitions[&work.delivery.partition].accepts_release)?;
+        Some(oldest.lease.received().saturating_add(WAIT_MAX))
+    }
+
+    /// Decides how much of the credit of finished work goes back to the servers.
+    pub(super) fn grant_credit(&mut self, now: Duration) {
+        if self.draining || self.works.has_alone() {
+            return self.prefetch.suspend();
+        }
+        if self.prefetch.is_throttled() {
+            let open = self.partitions.iter_mut().filter(|(_, p)| p.accepts_release && p.takes_credit());
+            let mut windows: Vec<_> = open.map(|(number, partition)| (*number, &mut partition.window)).collect();
+            self.prefetch.share_out(now, self.works.len(), &self.settings, &mut windows);
+        }
+        for partition in self.partitions.values_mut().filter(|partition| partition.takes_credit()) {
+            if !self.prefetch.is_throttled() || !partition.accepts_release {
+                partition.window.grant_all(now);
+            }
+        }
+    }
+
+    fn start(&mut self, now: Duration, work: WorkId, actions: &mut Vec<Action>) {
+        if let Some((delivery, deadline)) = self.works.start(now, work, &self.settings) {
+            actions.push(Action::Start { work, delivery, deadline });
+        }
+    }
+
+    /// Releases all waiting work, not only the oldest: a later job of a shard must not start before an earlier one.
+    fn release_waiting(&mut self) {
+        let can_release = |work: &Work| self.partitions[&work.delivery.partition].accepts_release;
+        let mut released = self.works.take_waiting(can_release);
+        if self.draining {
+            released.extend(self.works.take_alone(can_release));
+        }
+        for work in released {
+            self.prefetch.throttle();
+            self.partitions.entry(work.delivery.partition).or_default().release(work.delivery);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The state of an executor at one partition, and the messages that it owes there.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use proto::v1::work_request::Message;
+use proto::v1::{Credit, Delivery, Drain, Extend, HeldLease, OutcomeReport, Release, WorkRequest, delivery_outcome};
+
+use super::Action;
+use super::link::Link;
+use super::outbox::Outbox;
+use super::prefetch::Window;
+
+/// The longest wait for the server to confirm a drain.
+const DRAIN_CONFIRMATION_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Default)]
+pub(super) struct Partition {
+    pub link: Link,
+    pub outbox: Outbox,
+    pub window: Window,
+    /// Whether the last server that sent a welcome accepts the outcomes release and snooze.
+    pub accepts_release: bool,
+    /// The server rejected a report, so it may count a lease as held that the next hello does not list.
+    pub has_unlisted_lease: bool,
+    /// Set while deliveries that the server sent before it saw the drain may still arrive.
+    pub drain_unconfirmed_until: Option<Duration>,
+    /// Leases to extend with the next flush, without and with `not_started`.
+    extend: [Vec<HeldLease>; 2],
+}
+
+impl Partition {
+    /// Reports the outcome of a delivery, which frees its credit.
+    pub fn report(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) {
+        self.window.ended();
+        self.outbox.report(delivery, outcome);
+    }
+
+    /// Returns a delivery that has not started to the server.
+    pub fn release(&mut self, delivery: Arc<Delivery>) {
+        self.report(delivery, delivery_outcome::Outcome::Release(Release {}));
+    }
+
+    /// Credit waits for the results of releases. Work that it brought earlier might have to be released too, to keep
+    /// the order of its shard, and so on without end.
+    pub fn takes_credit(&self) -> bool {
+        self.link.up().is_some() && !self.outbox.has_releases()
+    }
+
+    pub fn extend(&mut self, lease: HeldLease, not_started: bool) {
+        self.extend[usize::from(not_started)].push(lease);
+    }
+
+    /// Asks the server to send no more deliveries. A stream that is still opening does so after its welcome.
+    pub fn drain(&mut self, now: Duration, actions: &mut Vec<Action>) {
+        let until = now.saturating_add(DRAIN_CONFIRMATION_MAX);
+        let Some(stream) = self.link.up() else {
+            self.drain_unconfirmed_until = self.link.stream().map(|_| until);
+            return;
+        };
+        actions.push(Action::Send { stream, request: request(Message::Drain(Drain {})) });
+        self.drain_unconfirmed_until = self.accepts_release.then_some(until);
+        if self.accepts_release {
+            // A drain has no response, but an empty extension has one, and it follows all earlier deliveries.
+            actions.push(Action::Send { stream, request: request(Message::Extend(Extend::default())) });
+        }
+    }
+
+    /// Sends all reports, credit and extensions that are due, if the stream is open.
+    pub fn flush(&mut self, now: Duration, actions: &mut Vec<Action>) {
+        self.drain_unconfirmed_until = self.drain_unconfirmed_until.filter(|until| *until > now);
+        let Some(stream) = self.link.up() else {
+            return;
+        };
+        let mut send = |message| actions.push(Action::Send { stream, request: request(message) });
+        loop {
+            let outcomes = self.outbox.take_unsent(now, self.accepts_release);
+            if outcomes.is_empty() {
+                break;
+            }
+            send(Message::Outcomes(OutcomeReport { outcomes }));
+        }
+        let credit = self.window.take_unsent();
+        if credit > 0 {
+            send(Message::Credit(Credit { deliveries: credit }));
+        }
+        for (leases, not_started) in std::mem::take(&mut self.extend).into_iter().zip([false, true]) {
+            if !leases.is_empty() {
+                send(Message::Extend(Extend { leases, not_started }));
+            }
+        }
+    }
+
+    /// Forgets everything that belonged to the stream. The next hello lists the leases that are held.
+    pub fn lost(&mut self, now: Duration, hint: Option<&str>, random: u32) {
+        self.link.lost(now, hint, random);
+        self.outbox.disconnected();
+        self.window = Window::default();
+        self.extend = Default::default();
+        self.drain_unconfirmed_until = None;
+    }
+}
+
+pub(super) fn request(message: Message) -> WorkRequest {
+    WorkRequest { message: Some(message) }
+}
+
+pub(super) fn held_lease(delivery: &Delivery) -> HeldLease {
+    HeldLease {
+        namespace: delivery.namespace.clone(),
+        id: delivery.id.clone(),
+        generation: delivery.generation,
+        token: delivery.token,
+        attempt: delivery.attempt,
+    }
+}
