@@ -8,9 +8,12 @@ use client::Client;
 
 use crate::builder::{Builder, Error};
 use crate::business::config::Config;
-use crate::handlers::{Exec, Http};
+use crate::handlers::{Exec, Http, signing_keys};
 use crate::providers::Secret;
 use crate::runtime::Executor;
+
+/// The value of [`RunOptions::drain_timeout`] that stands for "auto".
+const DRAIN_AUTO: u64 = u64::MAX;
 
 /// What to run, and how much of it at a time.
 #[derive(Clone, Debug, clap::Args)]
@@ -19,20 +22,22 @@ pub struct RunOptions {
     #[arg(long = "topic", required_unless_present = "gift", conflicts_with = "gift", value_name = "TOPIC")]
     pub topics: Vec<String>,
     /// Run this line of shell per trigger: payload on standard input, facts in BOSINGAK_* variables. Exit 0 is success,
-    /// 65 fails for good, everything else is retried.
+    /// 65 fails for good, everything else is retried. To postpone the job without using an attempt, write "retry-after:
+    /// SECONDS" as the last line of standard error and exit with 75. A command that must stop gets SIGTERM, then
+    /// SIGKILL.
     #[arg(long, value_name = "COMMAND", group = "work", conflicts_with = "headers")]
     pub exec: Option<String>,
     /// POST the payload to this URL per trigger, as application/json when it is JSON. 2xx is success; 400, 409, 410 and the
-    /// like fail for good; no answer, 5xx, 401, 403, 404, 405, 408, 415, 422, 425 and 429 are retried. docs/http-delivery.md
-    /// says more.
+    /// like fail for good; no answer, 5xx, 401, 403, 404, 405, 408, 415, 422, 425 and 429 are retried. 429 with
+    /// Retry-After uses no attempt. See docs/http-delivery.md.
     #[arg(long, value_name = "URL", group = "work")]
     pub http: Option<String>,
     /// With --http: send this header too; may be given more than once. @FILE reads headers from a file, one a line, which
     /// keeps secrets out of the list of processes.
     #[arg(long = "header", value_name = "NAME: VALUE", requires = "http")]
     pub headers: Vec<String>,
-    /// With --http: sign each request with the key in this file, so that the receiver knows that it comes from here. docs/http-delivery.md says
-    /// how to check it.
+    /// With --http: sign each request with the key in this file, as the Standard Webhooks specification defines. During
+    /// a rotation the file has a second key, on a line that starts with "whsec_". See docs/http-delivery.md.
     #[arg(long, requires = "http", value_name = "FILE")]
     pub sign_key_file: Option<PathBuf>,
     /// Do the work of the gift business (payments, messages) with the providers in this TOML file.
@@ -47,21 +52,21 @@ pub struct RunOptions {
     /// Handlers that run at the same time.
     #[arg(long, default_value_t = 16, value_name = "N")]
     pub concurrency: usize,
-    /// Extend leases while a handler runs, up to this many seconds in all.
+    /// Let a handler run for this many seconds from its start, by extending its lease.
     #[arg(long, value_name = "SECONDS")]
     pub extend_leases: Option<u64>,
-    /// How many seconds a shutdown waits for what is in hand.
-    #[arg(long, default_value_t = 30, value_name = "SECONDS")]
+    /// How many seconds a shutdown waits for running jobs. With "auto", each of them gets its whole time.
+    #[arg(long, default_value = "auto", value_parser = drain_timeout, value_name = "SECONDS")]
     pub drain_timeout: u64,
 }
 
 impl RunOptions {
     /// An executor with these settings but no handlers.
     pub fn builder(&self, client: Client, namespace: &str) -> Builder {
-        let mut builder = Executor::builder(client)
-            .namespace(namespace)
-            .concurrency(self.concurrency)
-            .drain_timeout(Duration::from_secs(self.drain_timeout));
+        let mut builder = Executor::builder(client).namespace(namespace).concurrency(self.concurrency);
+        if self.drain_timeout != DRAIN_AUTO {
+            builder = builder.drain_timeout(Duration::from_secs(self.drain_timeout));
+        }
         if let Some(name) = &self.name {
             builder = builder.name(name);
         }
@@ -87,7 +92,8 @@ impl RunOptions {
             if let Some(file) = &self.sign_key_file {
                 let key = Secret::from_file("sign_key_file", file);
                 let key = key.map_err(|error| Error { field: "sign_key_file", message: error.message })?;
-                http = http.signed_with(key.expose().as_bytes());
+                let keys = signing_keys(key.expose()).map_err(|message| Error { field: "sign_key_file", message })?;
+                http = keys.iter().fold(http, |http, key| http.also_signed_with(key.as_bytes()));
             }
             for topic in &self.topics {
                 builder = builder.handler(topic, http.clone());
@@ -106,6 +112,10 @@ impl RunOptions {
         }
         Ok(Some(builder))
     }
+}
+
+fn drain_timeout(text: &str) -> Result<u64, &'static str> {
+    if text == "auto" { Ok(DRAIN_AUTO) } else { text.parse().map_err(|_| "expected a number of seconds, or auto") }
 }
 
 /// Adds headers as they are given on the command line. The text of an error shows no value: it may be a secret.

@@ -7,14 +7,22 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, ChildStderr, Command};
+use tokio::sync::oneshot;
 
 use crate::delivery::Delivery;
 use crate::handler::Handler;
+use crate::handlers::process_group::ProcessGroup;
 use crate::handlers::{rfc3339, token_text};
 use crate::outcome::Outcome;
 
 /// Exit code of sysexits.h for input that will never be right: the trigger fails for good.
 const EX_DATAERR: i32 = 65;
+/// Exit code of sysexits.h for a temporary failure.
+const EX_TEMPFAIL: i32 = 75;
+/// The time between SIGTERM and SIGKILL.
+const GRACE: Duration = Duration::from_secs(5);
+/// The same at the end of the lease, when the next attempt is about to start.
+const GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
 /// How much of the end of standard error is kept for the error text.
 const STDERR_TAIL_BYTES: usize = 2_048;
 /// A command that has ended may have left others with its standard error open; they are not waited for.
@@ -23,8 +31,12 @@ const STDERR_GRACE: Duration = Duration::from_millis(200);
 /// Runs a command per trigger: the payload is its standard input, facts are in its environment as `BOSINGAK_*`.
 ///
 /// Exit 0 is success, 65 (EX_DATAERR) fails for good, everything else, as 75 (EX_TEMPFAIL), is retried; the end of
-/// standard error is the error text. Standard output is that of the executor. The command leads a process group of its
-/// own, which is killed when the lease ends.
+/// standard error is the error text. Standard output is that of the executor.
+///
+/// To snooze, the command writes `retry-after: SECONDS` as the last line of standard error and exits with 75.
+///
+/// The command leads its own process group. When the trigger is aborted or a shutdown times out, the group gets
+/// SIGTERM, and SIGKILL 5 s later. At the end of the lease, SIGKILL follows after 1 s.
 ///
 /// Environment: `BOSINGAK_NAMESPACE`, `_ID`, `_TOPIC`, `_SHARD_KEY`, `_PARTITION`, `_GENERATION`, `_ATTEMPT`, `_DUE` and
 /// `_FIRED` (RFC 3339, UTC), `_FENCING_TOKEN` (`epoch.term.counter`), `_IDEMPOTENCY_KEY`, `_LEASE_MS` (time left),
@@ -46,48 +58,30 @@ impl Exec {
         Exec::new("sh", [OsString::from("-c"), line.into()])
     }
 
-    async fn run(self, delivery: Delivery) -> Outcome {
-        let mut command = Command::new(&self.program);
-        command
+    fn spawn(&self, delivery: &Delivery) -> std::io::Result<Child> {
+        Command::new(&self.program)
             .args(&self.args)
-            .envs(environment(&delivery))
+            .envs(environment(delivery))
             .stdin(Stdio::piped())
             .stdout(Stdio::inherit())
             .stderr(Stdio::piped())
-            .process_group(0);
-        let child = match command.spawn() {
+            .process_group(0)
+            .spawn()
+    }
+
+    async fn run(self, delivery: Delivery) -> Outcome {
+        let cleanup = delivery.cleanup_guard();
+        let child = match self.spawn(&delivery) {
             Ok(child) => child,
-            Err(error) => {
-                return Outcome::retry(format!("{}: {error}", self.program.to_string_lossy()));
-            }
+            Err(error) => return Outcome::retry(format!("{}: {error}", self.program.to_string_lossy())),
         };
-        let mut group = Group { child };
-        let (stdin, stderr) = (group.child.stdin.take(), group.child.stderr.take());
-        let payload = delivery.payload().clone();
-        let feed = async move {
-            if let Some(mut stdin) = stdin {
-                // A command need not read what it is given.
-                let _ = stdin.write_all(&payload).await;
-            }
-        };
-        let mut tail = Vec::new();
-        let status = {
-            let read = read_tail(stderr, &mut tail);
-            tokio::pin!(read);
-            let ended = async { tokio::join!(group.child.wait(), feed).0 };
-            tokio::pin!(ended);
-            tokio::select! {
-                status = &mut ended => {
-                    let _ = tokio::time::timeout(STDERR_GRACE, read).await;
-                    status
-                }
-                () = &mut read => ended.await,
-            }
-        };
-        match status {
-            Ok(status) => outcome(status, &tail),
-            Err(error) => Outcome::retry(format!("waiting for the command: {error}")),
-        }
+        // The command has its own task, because stopping it takes time after this future has been dropped.
+        let (sender, receiver) = oneshot::channel();
+        tokio::spawn(async move {
+            supervise(child, &delivery, sender).await;
+            drop(cleanup);
+        });
+        receiver.await.unwrap_or_else(|_| Outcome::retry("the command was stopped"))
     }
 }
 
@@ -97,20 +91,42 @@ impl Handler for Exec {
     }
 }
 
-/// A command and everything it started; killed when dropped before its end.
-struct Group {
-    child: Child,
-}
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        // `id` is none once the command was waited for: its number may be somebody else's by now.
-        let id = self.child.id().and_then(|id| i32::try_from(id).ok());
-        if let Some(group) = id.and_then(rustix::process::Pid::from_raw) {
-            // It may be gone in this very moment.
-            let _ = rustix::process::kill_process_group(group, rustix::process::Signal::KILL);
+/// Runs a command to its end and sends its outcome, or stops it when the receiver of the outcome is dropped.
+async fn supervise(mut child: Child, delivery: &Delivery, mut result: oneshot::Sender<Outcome>) {
+    let (stdin, stderr) = (child.stdin.take(), child.stderr.take());
+    let mut group = ProcessGroup::new(child);
+    let feed = async move {
+        if let Some(mut stdin) = stdin {
+            // A command need not read its input.
+            let _ = stdin.write_all(delivery.payload()).await;
         }
-    }
+    };
+    let ended = async {
+        tokio::select! {
+            (status, ()) = async { tokio::join!(group.wait(), feed) } => return Some(status),
+            () = result.closed() => {}
+        }
+        group.terminate(if delivery.time_left().is_zero() { GRACE_AT_LEASE_END } else { GRACE }).await;
+        None
+    };
+    let mut tail = Vec::new();
+    let status = {
+        // Standard error stays open during the termination, or the command would die of SIGPIPE.
+        let read = read_tail(stderr, &mut tail);
+        tokio::pin!(read, ended);
+        tokio::select! {
+            status = &mut ended => {
+                let _ = tokio::time::timeout(STDERR_GRACE, read).await;
+                status
+            }
+            () = &mut read => ended.await,
+        }
+    };
+    let _ = result.send(match status {
+        Some(Ok(status)) => outcome(delivery, status, &tail),
+        Some(Err(error)) => Outcome::retry(format!("waiting for the command: {error}")),
+        None => return,
+    });
 }
 
 /// Reads to the end, keeps the tail, and passes everything on to the executor's standard error.
@@ -130,7 +146,7 @@ async fn read_tail(stderr: Option<ChildStderr>, tail: &mut Vec<u8>) {
     }
 }
 
-fn outcome(status: ExitStatus, stderr: &[u8]) -> Outcome {
+fn outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
     use std::os::unix::process::ExitStatusExt;
     if status.success() {
         return Outcome::Success;
@@ -145,7 +161,18 @@ fn outcome(status: ExitStatus, stderr: &[u8]) -> Outcome {
     let from = text.char_indices().rev().nth(899).map_or(0, |(at, _)| at);
     let said = text[from..].trim();
     let error = if said.is_empty() { ended } else { format!("{ended}: {said}") };
-    if status.code() == Some(EX_DATAERR) { Outcome::fail(error) } else { Outcome::retry(error) }
+    match (status.code(), retry_after(said)) {
+        (Some(EX_DATAERR), _) => Outcome::fail(error),
+        (Some(EX_TEMPFAIL), Some(after)) => delivery.snooze(after, error),
+        _ => Outcome::retry(error),
+    }
+}
+
+/// Parses a last line of the form `retry-after: SECONDS`.
+fn retry_after(stderr: &str) -> Option<Duration> {
+    let (name, seconds) = stderr.lines().next_back()?.split_once(':')?;
+    let after = Duration::try_from_secs_f64(seconds.trim().parse().ok()?).ok()?;
+    (name.trim().eq_ignore_ascii_case("retry-after") && !after.is_zero()).then_some(after)
 }
 
 fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
@@ -245,7 +272,7 @@ mod tests {
     async fn dropping_kills_the_whole_group() {
         let directory = tempfile::tempdir().expect("a directory");
         let pid_file = directory.path().join("pid");
-        let line = format!("sh -c 'echo $$ > {}; exec sleep 60'; true", pid_file.display());
+        let line = format!("sh -c 'trap \"\" TERM; echo $$ > {}; exec sleep 60'; true", pid_file.display());
         let mut work = Exec::shell(line).handle(delivery(""));
         let pid: i32 = loop {
             // Driven a little at a time, until the grandchild has said its number.
@@ -258,7 +285,7 @@ mod tests {
         };
         drop(work);
         let grandchild = rustix::process::Pid::from_raw(pid).expect("not zero");
-        let deadline = Instant::now() + Duration::from_secs(10);
+        let deadline = Instant::now() + Duration::from_secs(30);
         // Gone, or a zombie that waits for a parent that will not come.
         while rustix::process::test_kill_process(grandchild).is_ok() {
             let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
@@ -266,7 +293,45 @@ mod tests {
                 break;
             }
             assert!(Instant::now() < deadline, "still alive: {stat}");
-            tokio::task::yield_now().await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
+    }
+
+    #[tokio::test]
+    async fn exit_code_75_with_a_delay_snoozes() {
+        for (line, expected_ms) in [
+            ("echo busy >&2; echo 'retry-after: 30' >&2; exit 75", Some(30_000)),
+            ("echo 'Retry-After:0.5' >&2; exit 75", Some(500)),
+            ("echo 'retry-after: 30' >&2; exit 1", None),
+            ("echo 'retry-after: 30' >&2; echo busy >&2; exit 75", None),
+            ("echo 'retry-after: -1' >&2; exit 75", None),
+            ("echo 'retry-after: 0' >&2; exit 75", None),
+            ("echo 'errors: 30' >&2; exit 75", None),
+        ] {
+            let delivery = delivery("");
+            let Outcome::Retry { after, .. } = Exec::shell(line).handle(delivery.clone()).await else {
+                panic!("{line}: expected a retry")
+            };
+            assert_eq!(after, expected_ms.map(Duration::from_millis), "{line}");
+            assert_eq!(delivery.is_snoozed(), expected_ms.is_some(), "{line}");
+        }
+    }
+
+    /// The inner shell outlives the group's leader, writes to standard error, and never exits by itself.
+    #[tokio::test]
+    async fn a_stopped_command_gets_sigterm_and_then_sigkill() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let line = format!(
+            r#"cd {}; sh -c 'trap "echo bye >&2; touch cleaned" TERM; touch ready; while :; do sleep 1; done'; true"#,
+            directory.path().display()
+        );
+        let (cleanup, mut cleaned_up) = tokio::sync::mpsc::channel(1);
+        let mut work = Exec::shell(line).handle(delivery("").with_cleanup(&cleanup));
+        while !directory.path().join("ready").exists() {
+            tokio::time::timeout(Duration::from_millis(5), &mut work).await.expect_err("it runs forever");
+        }
+        drop((work, cleanup));
+        cleaned_up.recv().await;
+        assert!(directory.path().join("cleaned").exists());
     }
 }

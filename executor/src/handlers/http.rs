@@ -19,6 +19,7 @@ use crate::outcome::Outcome;
 use answer::Redirect;
 pub use headers::HeaderError;
 use signature::Signer;
+pub(crate) use signature::signing_keys;
 
 /// Redirects that are followed for one delivery.
 const REDIRECTS_MAX: usize = 5;
@@ -32,10 +33,11 @@ pub struct UrlError(String);
 
 /// Posts the payload of each trigger to a URL, with the facts as headers.
 ///
-/// 2xx is success. No answer within the lease, 5xx, 408, 425, 429, and what says that the receiver is not ready for such a request (401,
-/// 403, 404, 405, 407, 413, 415, 421, 422, a redirect that is not followed) are retried, no earlier than Retry-After says. Every other
-/// answer fails for good. 301, 302, 307 and 308 are followed, with method and body, on the same host and port, or from http:// to https://
-/// on the same host.
+/// 2xx is success. No answer within the lease, 5xx, 408, 425, 429, and what says that the receiver is not ready for
+/// such a request (401, 403, 404, 405, 407, 413, 415, 421, 422, a redirect that is not followed) are retried, no
+/// earlier than Retry-After says. Every other answer fails for good. 429 with Retry-After snoozes the work. 301, 302,
+/// 307 and 308 are followed, with method and body, only if they change nothing but a trailing slash or http:// to
+/// https://.
 ///
 /// Headers: `bosingak-namespace`, `-id`, `-topic`, `-partition`, `-generation`, `-attempt`, `-due` and `-fired` (RFC 3339,
 /// UTC), `-fencing-token` (`epoch.term.counter`), `-traceparent` if there is one,
@@ -49,7 +51,7 @@ pub struct Http {
     client: Client,
     url: Url,
     own: HeaderMap,
-    signer: Option<Signer>,
+    signer: Signer,
 }
 
 impl Http {
@@ -67,7 +69,7 @@ impl Http {
 
     fn with(client: reqwest::ClientBuilder, url: Url) -> Result<Self, UrlError> {
         let client = client.build().map_err(|error| UrlError(outbound::cause_of(&error)))?;
-        Ok(Http { client, url, own: HeaderMap::new(), signer: None })
+        Ok(Http { client, url, own: HeaderMap::new(), signer: Signer::default() })
     }
 
     /// Sends this header too. A name given twice is sent twice. Refused are names that are sent anyway, and those by which HTTP finds the
@@ -78,9 +80,20 @@ impl Http {
         Ok(self)
     }
 
-    /// Signs each request with this key: the header `bosingak-signature` is `t=SECONDS,v1=HEX`, with HMAC-SHA256 over `SECONDS.BODY`.
+    /// Signs each request with this key, and with no other.
+    ///
+    /// The headers `webhook-id`, `webhook-timestamp` and `webhook-signature` follow the Standard Webhooks
+    /// specification. For them, a key of the form `whsec_BASE64` is decoded. The older header `bosingak-signature` is
+    /// `t=SECONDS,v1=HEX`, with HMAC-SHA256 over `SECONDS.BODY` and the key as it is.
     pub fn signed_with(self, key: &[u8]) -> Self {
-        Http { signer: Some(Signer::new(key)), ..self }
+        Http { signer: Signer::default(), ..self }.also_signed_with(key)
+    }
+
+    /// Adds a signature with this key to `webhook-signature`, for a key rotation. `bosingak-signature` uses only the
+    /// first key.
+    pub fn also_signed_with(mut self, key: &[u8]) -> Self {
+        self.signer.add_key(key);
+        self
     }
 
     async fn post(self, delivery: Delivery) -> Outcome {
@@ -89,9 +102,7 @@ impl Http {
             // A label that cannot be a header would never be one.
             Err(error) => return Outcome::fail(error),
         };
-        if let Some(signature) = self.signer.as_ref().and_then(|signer| signer.header(delivery.payload())) {
-            headers.insert(signature::HEADER, signature);
-        }
+        self.signer.sign(&delivery, &mut headers);
         let mut url = self.url.clone();
         for _ in 0..=REDIRECTS_MAX {
             let request = self
@@ -106,7 +117,7 @@ impl Http {
                 Err(error) => return Outcome::retry(outbound::cause_of(&error)),
             };
             match answer::redirect(&url, response.status(), response.headers()) {
-                Redirect::None => return answer::outcome(response).await,
+                Redirect::None => return answer::outcome(&delivery, response).await,
                 Redirect::Follow(next) => url = next,
                 Redirect::Refuse(why) => return Outcome::retry(why),
             }

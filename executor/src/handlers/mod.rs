@@ -2,8 +2,10 @@
 
 mod exec;
 mod http;
+mod process_group;
 
 pub use exec::Exec;
+pub(crate) use http::signing_keys;
 pub use http::{HeaderError, Http, UrlError};
 
 use std::time::SystemTime;

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use reqwest::header::{HeaderMap, LOCATION};
 use reqwest::{Response, StatusCode, Url};
 
+use crate::delivery::Delivery;
 use crate::outbound::retry_after;
 use crate::outcome::Outcome;
 
@@ -24,6 +25,8 @@ pub(super) enum Redirect {
 
 /// Reads a redirect. The request goes on as it is, with method and body: 307 and 308 say so, and 301 and 302 allow it (RFC 9110, 15.4).
 /// A 303 asks for a GET, which would bring no work, and whose 200 would be taken for work that was done.
+///
+/// Only a redirect to the same resource is followed. Any other page, such as a login form, may respond with 200 too.
 pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> Redirect {
     if !status.is_redirection() {
         return Redirect::None;
@@ -36,11 +39,19 @@ pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> R
     let Some(mut to) = location.and_then(|location| from.join(location).ok()) else {
         return refuse("it does not say where to");
     };
-    let upgraded = from.host() == to.host() && (from.scheme(), to.scheme()) == ("http", "https");
+    let same_server = (from.host(), from.port()) == (to.host(), to.port());
+    let upgraded = same_server && (from.scheme(), to.scheme()) == ("http", "https");
     if from.origin() != to.origin() && !upgraded {
         // Not the whole URL: it may hold what is nobody's business.
         let place = to.origin().ascii_serialization();
         return refuse(&format!("not followed to {place}, which is another server; post to its URL if that is right"));
+    }
+    if from.path().trim_end_matches('/') != to.path().trim_end_matches('/') || from.query() != to.query() {
+        // The query is left out, because it may contain a secret.
+        let path = to.path();
+        return refuse(&format!(
+            "not followed to {path}, which has another path or query; check the URL and the login"
+        ));
     }
     if to.username().is_empty() && to.password().is_none() {
         // Only a URL without a host refuses them.
@@ -51,7 +62,7 @@ pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> R
 }
 
 /// What became of the work, by an answer that is no redirect.
-pub(super) async fn outcome(response: Response) -> Outcome {
+pub(super) async fn outcome(delivery: &Delivery, response: Response) -> Outcome {
     let status = response.status();
     if status.is_success() {
         return Outcome::Success;
@@ -62,7 +73,11 @@ pub(super) async fn outcome(response: Response) -> Outcome {
         "" => format!("HTTP {status}"),
         said => format!("HTTP {status}: {said}"),
     };
-    if may_pass(status) { Outcome::Retry { error, after } } else { Outcome::Fail { error } }
+    match after {
+        Some(after) if status == StatusCode::TOO_MANY_REQUESTS => delivery.snooze(after, error),
+        _ if may_pass(status) => Outcome::Retry { error, after },
+        _ => Outcome::Fail { error },
+    }
 }
 
 /// Whether the answer is about the receiver rather than the work: it is busy, or not, or not yet, set up for such a request.
@@ -88,14 +103,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn redirects_stay_on_the_host() {
+    fn redirects_change_only_a_trailing_slash_or_the_scheme() {
         let from = "http://me:hush@shop.example/orders";
         for (status, location, expected) in [
             (200, "/orders/", "none"),
             (307, "/orders/", "http://me:hush@shop.example/orders/"),
             (308, "http://shop.example/orders/", "http://me:hush@shop.example/orders/"),
             (301, "https://shop.example/orders", "https://me:hush@shop.example/orders"),
-            (302, "//shop.example:80/b?c=d", "http://me:hush@shop.example/b?c=d"),
+            (302, "//shop.example:80/orders/", "http://me:hush@shop.example/orders/"),
+            (302, "/login?next=%2Forders&token=hush", "not followed to /login, which has another path or query"),
+            (307, "/orders?login=1", "not followed to /orders, which has another path or query"),
+            (301, "https://shop.example/", "not followed to /, which has another path or query"),
+            (301, "https://shop.example:8443/orders", "not followed to https://shop.example:8443, which is another"),
             (302, "https://login.example/?token=hush", "not followed to https://login.example, which is another"),
             (307, "http://shop.example:8080/orders", "not followed to http://shop.example:8080, which is another"),
             (307, "ftp://shop.example/orders", "not followed to ftp://shop.example, which is another"),

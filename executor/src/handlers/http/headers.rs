@@ -120,6 +120,15 @@ mod tests {
     }
 
     #[test]
+    fn the_idempotency_key_is_that_of_the_server_if_it_sends_one() {
+        for (given, sent) in [("", "shop/x/9"), ("shop/x/4", "shop/x/4")] {
+            let (namespace, id, idempotency_key) = ("shop".into(), "x".into(), given.into());
+            let facts = proto::v1::Delivery { namespace, id, generation: 9, idempotency_key, ..Default::default() };
+            assert_eq!(of(&Delivery::from_proto(facts), &HeaderMap::new()).expect("headers")["idempotency-key"], sent);
+        }
+    }
+
+    #[test]
     fn trace_context_is_sent_when_there_is_one() {
         for (given, sent) in [("", None), ("00-1-2-01", Some(HeaderValue::from_static("00-1-2-01")))] {
             let delivery =

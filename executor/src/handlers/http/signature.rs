@@ -1,48 +1,137 @@
-//! A signature of each request, by which a receiver knows that it comes from its own executor and is no recording.
+//! Signs requests, so that a receiver can verify their sender and reject replays.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use reqwest::header::HeaderValue;
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use reqwest::header::HeaderMap;
 use ring::hmac;
 
+use crate::delivery::Delivery;
 use crate::providers::message::hex;
 
-/// Name of the header.
-pub(super) const HEADER: &str = "bosingak-signature";
+/// The prefix of a base64 key in the Standard Webhooks specification.
+const PREFIX: &str = "whsec_";
+/// The keys in one file: the old and the new one.
+const KEYS_MAX: usize = 2;
 
-/// Signs requests.
-#[derive(Clone, Debug)]
-pub(super) struct Signer(hmac::Key);
+/// The keys that sign a request. Without keys, it adds no headers.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Signer {
+    /// The key of `bosingak-signature`: the first key, never decoded.
+    legacy: Option<hmac::Key>,
+    /// The keys of `webhook-signature`.
+    standard: Vec<hmac::Key>,
+}
 
 impl Signer {
-    /// With this key.
-    pub fn new(key: &[u8]) -> Signer {
-        Signer(hmac::Key::new(hmac::HMAC_SHA256, key))
+    pub fn add_key(&mut self, key: &[u8]) {
+        self.legacy.get_or_insert_with(|| hmac::Key::new(hmac::HMAC_SHA256, key));
+        let decoded = decode(key);
+        if decoded.is_none() && key.starts_with(PREFIX.as_bytes()) {
+            tracing::warn!("a signing key starts with {PREFIX} but is not base64, so it is used as plain text");
+        }
+        self.standard.push(hmac::Key::new(hmac::HMAC_SHA256, decoded.as_deref().unwrap_or(key)));
     }
 
-    /// The header of a request that is sent now.
-    pub fn header(&self, body: &[u8]) -> Option<HeaderValue> {
+    /// Adds the signature headers to a request that is sent now.
+    pub fn sign(&self, delivery: &Delivery, headers: &mut HeaderMap) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
-        self.text(now, body).parse().ok()
+        for (name, value) in self.headers(&delivery.idempotency_key(), now, delivery.payload()).into_iter().flatten() {
+            if let Ok(value) = value.parse() {
+                headers.insert(name, value);
+            }
+        }
     }
 
-    /// `t=SECONDS,v1=HEX`: HMAC-SHA256 over the seconds, a full stop and the body.
-    fn text(&self, seconds: u64, body: &[u8]) -> String {
-        let mut signed = hmac::Context::with_key(&self.0);
-        signed.update(format!("{seconds}.").as_bytes());
-        signed.update(body);
-        format!("t={seconds},v1={}", hex(signed.sign().as_ref()))
+    fn headers(&self, idempotency_key: &str, seconds: u64, body: &[u8]) -> Option<[(&'static str, String); 4]> {
+        let legacy = mac(self.legacy.as_ref()?, &format!("{seconds}."), body);
+        // Dots separate the signed fields, so a dot in the id would let one signature fit two requests.
+        let id = idempotency_key.replace('%', "%25").replace('.', "%2E");
+        let prefix = format!("{id}.{seconds}.");
+        let signatures: Vec<String> =
+            self.standard.iter().map(|key| format!("v1,{}", STANDARD.encode(mac(key, &prefix, body)))).collect();
+        Some([
+            ("bosingak-signature", format!("t={seconds},v1={}", hex(legacy.as_ref()))),
+            ("webhook-id", id),
+            ("webhook-timestamp", seconds.to_string()),
+            ("webhook-signature", signatures.join(" ")),
+        ])
     }
+}
+
+/// Splits the text of a key file into keys. A line that starts with `whsec_` is one key. Other adjacent lines form one
+/// key together, because a plain key may contain line breaks.
+pub(crate) fn signing_keys(text: &str) -> Result<Vec<String>, String> {
+    let lines: Vec<&str> = text.lines().collect();
+    let is_plain = |line: &str| !line.trim_start().starts_with(PREFIX);
+    let keys = lines.chunk_by(|a, b| is_plain(a) && is_plain(b)).map(|lines| lines.join("\n").trim().to_owned());
+    let keys: Vec<String> = keys.filter(|key| !key.is_empty()).collect();
+    if keys.len() > KEYS_MAX {
+        return Err(format!("expected one key, or {KEYS_MAX} during a rotation, but found {}", keys.len()));
+    }
+    Ok(keys)
+}
+
+fn decode(key: &[u8]) -> Option<Vec<u8>> {
+    let encoded = std::str::from_utf8(key).ok()?.strip_prefix(PREFIX)?;
+    STANDARD_NO_PAD.decode(encoded.trim_end_matches('=')).ok().filter(|decoded| !decoded.is_empty())
+}
+
+fn mac(key: &hmac::Key, prefix: &str, body: &[u8]) -> hmac::Tag {
+    let mut context = hmac::Context::with_key(key);
+    context.update(prefix.as_bytes());
+    context.update(body);
+    context.sign()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn headers(keys: &[&str], idempotency_key: &str) -> [String; 4] {
+        let mut signer = Signer::default();
+        keys.iter().for_each(|key| signer.add_key(key.as_bytes()));
+        let headers = signer.headers(idempotency_key, 1_800_000_000, br#"{"order": 42}"#);
+        headers.expect("it has a key").map(|(_, value)| value)
+    }
+
+    /// The expected values come from Python's `hmac` module. The second key is "NEW KEY" in base64.
     #[test]
-    fn it_is_what_others_compute() {
-        // printf %s '1800000000.{"order": 42}' | openssl dgst -sha256 -hmac KEY
-        let expected = "t=1800000000,v1=a45c288d1534bfc430b6f03447cb1284e5fea20606bbac78271b39b63c5d3464";
-        assert_eq!(Signer::new(b"KEY").text(1_800_000_000, br#"{"order": 42}"#), expected);
+    fn signatures_match_another_implementation() {
+        assert_eq!(
+            headers(&["KEY", "whsec_TkVXIEtFWQ=="], "shop/order-42/81921"),
+            [
+                "t=1800000000,v1=a45c288d1534bfc430b6f03447cb1284e5fea20606bbac78271b39b63c5d3464",
+                "shop/order-42/81921",
+                "1800000000",
+                "v1,4NjUXRa+1hVwi/5Fgv8HTFYye3Y+ix5jUpcoHwJnoxg= v1,8/+383Y4VDx/kOVdsary8IrX10/IKYp9VBq0W+q3+Sk=",
+            ]
+        );
+    }
+
+    #[test]
+    fn the_older_header_does_not_decode_its_key() {
+        let (encoded, plain) = (headers(&["whsec_S0VZ"], "id"), headers(&["KEY"], "id"));
+        assert_ne!(encoded[0], plain[0]);
+        assert_eq!(encoded[3], plain[3]);
+    }
+
+    #[test]
+    fn the_id_has_no_dots() {
+        assert_eq!(headers(&["KEY"], "shop/a.b%2E/1")[1], "shop/a%2Eb%252E/1");
+    }
+
+    #[test]
+    fn a_file_has_one_key_or_two() {
+        for (text, expected) in [
+            ("plain", &["plain"][..]),
+            ("two \n\nlines", &["two \n\nlines"]),
+            ("plain\nwhsec_QQ==", &["plain", "whsec_QQ=="]),
+            ("whsec_QQ== \n\nwhsec_Qg==", &["whsec_QQ==", "whsec_Qg=="]),
+        ] {
+            assert_eq!(signing_keys(text).expect(text), expected);
+        }
+        signing_keys("plain\nwhsec_QQ==\nwhsec_Qg==").expect_err("three keys");
     }
 }

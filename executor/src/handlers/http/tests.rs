@@ -80,7 +80,8 @@ async fn status_codes_decide() {
         (415, None, "again: "),
         (422, None, "again: "),
         (425, None, "again: "),
-        (429, Some(("retry-after", "7")), "again after 7s: "),
+        (429, Some(("retry-after", "7")), "snoozed, again after 7s: "),
+        (429, None, "again: "),
         (500, None, "again: "),
         (503, Some(("retry-after", "7")), "again after 7s: HTTP 503 Service Unavailable: because"),
         (302, None, "again: HTTP 302 Found: it does not say where to"),
@@ -95,7 +96,9 @@ async fn status_codes_decide() {
             response
         };
         let (url, server) = serve(Router::new().fallback(answer)).await;
-        let outcome = told(&Http::new(&url).expect("a URL").handle(delivery("", LEASE)).await);
+        let delivery = delivery("", LEASE);
+        let outcome = told(&Http::new(&url).expect("a URL").handle(delivery.clone()).await);
+        let outcome = if delivery.is_snoozed() { format!("snoozed, {outcome}") } else { outcome };
         assert!(outcome.starts_with(expected), "{status}: {outcome}");
         server.abort();
     }
@@ -120,6 +123,8 @@ async fn facts_are_headers_and_the_payload_is_the_body() {
     assert_eq!(headers["authorization"], "Bearer hush");
     let signature = headers["bosingak-signature"].to_str().expect("text");
     assert!(signature.starts_with("t=") && signature.contains(",v1="), "{signature}");
+    assert_eq!(headers["webhook-id"], "shop/order-1/8192");
+    assert!(headers.contains_key("webhook-timestamp") && headers.contains_key("webhook-signature"));
     server.abort();
 }
 

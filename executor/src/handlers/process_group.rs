@@ -1,0 +1,57 @@
+//! Stops a command together with the processes that it started.
+
+use std::io;
+use std::process::ExitStatus;
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
+use tokio::process::Child;
+
+/// The interval at which a group that got SIGTERM is checked for remaining processes.
+const POLL: Duration = Duration::from_millis(20);
+
+/// A command that leads its own process group. Dropping it before the command has ended kills the group.
+pub(super) struct ProcessGroup {
+    leader: Child,
+    /// `None` once the group needs no more signals. Its id may then be reused.
+    id: Option<Pid>,
+}
+
+impl ProcessGroup {
+    pub fn new(leader: Child) -> Self {
+        let id = leader.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
+        ProcessGroup { leader, id }
+    }
+
+    /// Waits for the command. Processes that it leaves behind keep running.
+    pub async fn wait(&mut self) -> io::Result<ExitStatus> {
+        let status = self.leader.wait().await;
+        self.id = None;
+        status
+    }
+
+    /// Sends SIGTERM to the group, and SIGKILL if any process is left after `grace`.
+    pub async fn terminate(mut self, grace: Duration) {
+        let Some(id) = self.id else { return };
+        let _ = kill_process_group(id, Signal::TERM);
+        let all_exited = async {
+            let _ = self.leader.wait().await;
+            // A shell exits at once, while the program that it started may still be cleaning up.
+            while test_kill_process_group(id).is_ok() {
+                tokio::time::sleep(POLL).await;
+            }
+        };
+        if tokio::time::timeout(grace, all_exited).await.is_ok() {
+            self.id = None;
+        }
+    }
+}
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        if let Some(id) = self.id {
+            // This fails only if the group has just ended.
+            let _ = kill_process_group(id, Signal::KILL);
+        }
+    }
+}
