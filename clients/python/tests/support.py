@@ -1,12 +1,17 @@
 """The cluster that all tests share. tests/e2e/tests/cluster/python.rs starts it, and runs the tests in its folder."""
 
+import contextlib
+import http.server
 import json
 import ssl
+import threading
 import time
 import tomllib
 from pathlib import Path
 
 import urllib3
+
+from bosingak import Client
 
 OPERATOR = "shop/operator.access"
 ACCESS = tomllib.loads(Path(OPERATOR).read_text())
@@ -50,3 +55,31 @@ def ask(method, path, body=None):
 def in_state(client, id, state):
     """The trigger, once it is in this state."""
     return until(lambda: (trigger := client.get(id)).state == state and trigger)
+
+
+class Forgetful(http.server.BaseHTTPRequestHandler):
+    """Passes requests on to a node, and hangs up instead of giving the first `server.losses` successful answers."""
+
+    def do_POST(self):
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        key = {name: value for name, value in self.headers.items() if name == "Idempotency-Key"}
+        answer = NODES.request("POST", ACCESS["addresses"][0] + self.path, body=body, headers=HEADERS | key)
+        if answer.status < 300 and self.server.losses:
+            self.server.losses -= 1
+            return
+        self.send_response_only(answer.status)
+        self.send_header("Content-Type", answer.headers["Content-Type"])
+        self.end_headers()
+        self.wfile.write(answer.data)
+
+
+@contextlib.contextmanager
+def losing(count, **options):
+    """A client whose first answers are lost."""
+    with http.server.HTTPServer(("127.0.0.1", 0), Forgetful) as server:
+        server.losses = count
+        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
+        try:
+            yield Client(f"127.0.0.1:{server.server_port}", **options)
+        finally:
+            server.shutdown()

@@ -1,42 +1,11 @@
 """Access files and TLS, and nodes that refuse, stay silent or lose their answers."""
 
-import contextlib
-import http.server
 import socket
-import threading
 import unittest
 from pathlib import Path
 
 from bosingak import Client, ConfigurationError, NotFoundError, UnavailableError
-from support import ACCESS, HEADERS, NODES, OPERATOR, tls
-
-
-class Forgetful(http.server.BaseHTTPRequestHandler):
-    """Passes requests on to a node, and hangs up instead of giving the first `server.losses` successful answers."""
-
-    def do_POST(self):
-        body = self.rfile.read(int(self.headers["Content-Length"]))
-        key = {name: value for name, value in self.headers.items() if name == "Idempotency-Key"}
-        answer = NODES.request("POST", ACCESS["addresses"][0] + self.path, body=body, headers=HEADERS | key)
-        if answer.status < 300 and self.server.losses:
-            self.server.losses -= 1
-            return
-        self.send_response_only(answer.status)
-        self.send_header("Content-Type", answer.headers["Content-Type"])
-        self.end_headers()
-        self.wfile.write(answer.data)
-
-
-@contextlib.contextmanager
-def losing(count, **options):
-    """A client whose first answers are lost."""
-    with http.server.HTTPServer(("127.0.0.1", 0), Forgetful) as server:
-        server.losses = count
-        threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        try:
-            yield Client(f"127.0.0.1:{server.server_port}", **options)
-        finally:
-            server.shutdown()
+from support import ACCESS, OPERATOR, losing, tls
 
 
 class Retries(unittest.TestCase):

@@ -1,6 +1,8 @@
 """Client and worker for Bosingak, a replicated scheduler."""
 
+from ._async_client import AsyncClient
 from ._client import Client
+from ._dead_letters import BulkPreview
 from ._errors import (
     AlreadyEndedError,
     AlreadyExistsError,
@@ -17,16 +19,20 @@ from ._errors import (
     VersionMismatchError,
 )
 from ._models import Debounced, Event, FencingToken, Receipt, Scheduled, State, Trigger
-from ._requests import Content, Filter, LocalTime, RetryPolicy
-from ._series import Occurrence, Rule, Series
-from ._work import Delivery, GiveUp, LeaseLost, Retry
+from ._requests import BulkFilter, Content, Filter, IfExists, LocalTime, RetryPolicy
+from ._series import Occurrence, Rule, Series, SeriesRun
+from ._transaction import Transacted, Transaction
+from ._work import Delivery, GiveUp, LeaseLost, Retry, Snooze
 from ._worker import Worker
 
 __all__ = [
     "AlreadyEndedError",
     "AlreadyExistsError",
     "AlreadyFiredError",
+    "AsyncClient",
     "BosingakError",
+    "BulkFilter",
+    "BulkPreview",
     "Client",
     "ConfigurationError",
     "ConflictError",
@@ -37,6 +43,7 @@ __all__ = [
     "FencingToken",
     "Filter",
     "GiveUp",
+    "IfExists",
     "InvalidError",
     "LeaseLost",
     "LocalTime",
@@ -50,7 +57,11 @@ __all__ = [
     "Rule",
     "Scheduled",
     "Series",
+    "SeriesRun",
+    "Snooze",
     "State",
+    "Transacted",
+    "Transaction",
     "Trigger",
     "UnauthenticatedError",
     "UnavailableError",

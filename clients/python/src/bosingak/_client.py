@@ -5,16 +5,17 @@ import math
 import os
 import ssl
 import time
-import uuid
 from collections.abc import Generator, Iterator, Sequence
 from datetime import datetime
 from typing import Self, Unpack
 
 from . import _access, _requests
-from ._errors import ConfigurationError, UnavailableError, of_problem
+from ._dead_letters import DeadLetterCalls
+from ._errors import ConfigurationError, UnavailableError, invalid, of_problem
 from ._models import Debounced, Event, Json, Receipt, Scheduled, Trigger
-from ._requests import Content, Duration, Filter, LocalTime, segment
+from ._requests import Content, Duration, Filter, IfExists, LocalTime, or_random, segment
 from ._series import SeriesCalls
+from ._transaction import Transacted, Transaction
 from ._transport import Transport
 
 _REWATCH_PAUSE_S = 0.1
@@ -51,6 +52,7 @@ class Client:
         self.namespace = namespace or os.environ.get("BOSINGAK_NAMESPACE") or "default"
         self._transport = Transport(_access.resolve(addresses, access, api_key, tls), self.namespace, timeout)
         self.series = SeriesCalls(self._transport)
+        self.dead_letters = DeadLetterCalls(self._transport)
 
     def __enter__(self) -> Self:
         return self
@@ -69,20 +71,33 @@ class Client:
         id: str | None = None,
         at: datetime | LocalTime | None = None,
         after: Duration | None = None,
+        if_exists: IfExists = "same",
+        request_id: str | None = None,
         **content: Unpack[Content],
     ) -> Scheduled:
-        """Schedules a trigger `at` a time or `after` a delay. An id is drawn if none is given.
+        """Schedules a trigger `at` a time or `after` a delay. A random id is generated if none is given.
 
-        The same request with the same id gets the first answer. Other content raises `AlreadyExistsError`.
+        `if_exists` decides what happens when a trigger already has the id:
+
+        - "same": the same request gets the first response. Other content raises `AlreadyExistsError`.
+        - "keep": nothing changes, whatever the content.
+        - "replace": replaces the trigger. Raises `AlreadyFiredError` or `AlreadyEndedError` when it is too late.
+        - "restart": like "replace", but starts a new trigger if the old one has ended or is a dead letter.
+
+        The last two need an `id`. Their retries are recognized by `request_id`, which is random by default.
         """
-        id = _or_drawn(id)
-        # An empty id would have the server draw another one for each try.
-        segment("id", id)
-        body = {"id": id, "topic": topic, "when": _requests.when(at, after), **_requests.content(content)}
+        if if_exists in ("replace", "restart"):
+            if id is None:
+                raise invalid("id", f"expected the id of the trigger to {if_exists}")
+            request_id = or_random(request_id)
+        elif request_id is not None:
+            raise invalid("request_id", 'expected it only with if_exists "replace" or "restart"; pass it as id')
+        id = or_random(id)
+        body = {**_requests.schedule(topic, id, at, after, if_exists, content), "requestId": request_id}
         try:
             return Scheduled._read(id, self._transport.call("POST", "triggers", body))
         except UnavailableError as error:
-            error.request_id = id
+            error.request_id = request_id or id
             raise
 
     def debounce(
@@ -106,7 +121,7 @@ class Client:
             **_requests.content(content),
         }
         path = f"debounce/{segment('id', id)}"
-        return Debounced._read(self._transport.call("POST", path, body, request_id=_or_drawn(request_id)))
+        return Debounced._read(self._transport.call("POST", path, body, request_id=or_random(request_id)))
 
     def get(self, id: str) -> Trigger:
         """The trigger as it is now. Raises `NotFoundError` if there is none, or its retention is over."""
@@ -134,6 +149,36 @@ class Client:
         body = {"when": _requests.when(at, after)}
         return Scheduled._read(id, self._change(id, "reschedule", body, expected_generation, request_id))
 
+    def run_now(self, id: str, *, expected_generation: int | None = None, request_id: str | None = None) -> Receipt:
+        """Makes a scheduled trigger due now, as a new generation. It fails as `cancel` does."""
+        return Receipt._read(self._change(id, "run-now", {}, expected_generation, request_id)["receipt"])
+
+    def abort(self, id: str, *, expected_generation: int | None = None, request_id: str | None = None) -> Receipt:
+        """Stops a trigger that waits for a worker or a retry, or is running. One that has not fired is cancelled.
+
+        The receipt's `execution` shows whether the work may have run. Raises `AlreadyEndedError` when it is too late.
+        """
+        return Receipt._read(self._change(id, "abort", {}, expected_generation, request_id)["receipt"])
+
+    def retry_now(self, id: str, *, expected_generation: int | None = None, request_id: str | None = None) -> Receipt:
+        """Ends the wait of a trigger for its next attempt, and returns the receipt of the last failed attempt.
+
+        Raises `ConflictError` with the reason NOT_RETRYING if no attempt has failed.
+        """
+        return Receipt._read(self._change(id, "retry-now", {}, expected_generation, request_id)["receipt"])
+
+    def transact(
+        self, transaction: Transaction, *, request_id: str | None = None, traceparent: str | None = None
+    ) -> Transacted:
+        """Applies all operations of the transaction, or none. `traceparent` applies to schedules that have none.
+
+        Raises the error of the first operation that fails. Its `metadata["operation"]` is the position, from 0.
+        """
+        operations = tuple(transaction._operations)
+        body = {"operations": operations, "traceparent": traceparent}
+        answer = self._transport.call("POST", "transact", body, request_id=or_random(request_id))
+        return Transacted._read(operations, answer)
+
     def watch(
         self, id: str | None = None, *, cursor: str | None = None, **filter: Unpack[Filter]
     ) -> Generator[Event, None, None]:
@@ -142,10 +187,19 @@ class Client:
         When its node dies the watch continues at another. If that cannot tell what was missed, it begins anew with
         `listed` and `synced`. Raises `UnavailableError` when no node answers within the timeout.
         """
+        with contextlib.closing(self._watch(id, cursor, filter)) as events:
+            yield from (event for event in events if event)
+
+    def _watch(self, id: str | None, cursor: str | None, filter: Filter) -> Generator[Event | None, None, None]:
+        """Also yields None at each heartbeat and reconnection, so that the caller can close an idle watch."""
         query = {"id": id, **_requests.query(filter)}
         while True:
             with contextlib.closing(self._transport.events("watch", {**query, "cursor": cursor or None})) as events:
-                for name, data in events:
+                for message in events:
+                    if message is None:
+                        yield None
+                        continue
+                    name, data = message
                     if name != "problem":
                         event = Event._read(data)
                         cursor = event.cursor
@@ -154,13 +208,8 @@ class Client:
                     error = of_problem(data)
                     if not isinstance(error, UnavailableError) and error.reason != "STALE_CURSOR":
                         raise error
+            yield None
             time.sleep(_REWATCH_PAUSE_S)
 
     def _change(self, id: str, verb: str, body: Json, generation: int | None, request_id: str | None) -> Json:
-        path, body = f"triggers/{segment('id', id)}/{verb}", {**body, "expectedGeneration": generation}
-        return self._transport.call("POST", path, body, request_id=_or_drawn(request_id))
-
-
-def _or_drawn(id: str | None) -> str:
-    # Version 4 has no time in it, so the clock of this machine does not matter.
-    return str(uuid.uuid4()) if id is None else id
+        return self._transport.change(f"triggers/{segment('id', id)}/{verb}", body, generation, request_id)

@@ -75,7 +75,8 @@ class UnavailableError(BosingakError):
 
     Attributes:
         outcome_unknown: One of the tries may have had its effect.
-        request_id: Repeat the call with this as `request_id`, or as `id` of `schedule`, and it counts once.
+        request_id: Repeat the call with this as `request_id`, and it counts once. For `schedule` with `if_exists`
+            "same" or "keep", pass it as `id`.
     """
 
     outcome_unknown: bool = False
@@ -109,6 +110,11 @@ def of_problem(problem: Json) -> BosingakError:
         # One without a reason comes from a proxy, which may have passed the request on.
         error.outcome_unknown = error.reason in ("", "OUTCOME_UNKNOWN")
     return error
+
+
+def is_transient(error: Exception) -> bool:
+    """Returns whether the same request may succeed later."""
+    return isinstance(error, UnavailableError) or (isinstance(error, BosingakError) and error.status >= 500)
 
 
 def invalid(field: str, expected: str) -> InvalidError:

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any, Literal, NamedTuple, Self
 
 Json = dict[str, Any]
-State = Literal["scheduled", "fired", "completed", "dead_lettered", "cancelled"]
+State = Literal["scheduled", "fired", "completed", "dead_lettered", "cancelled", "aborted"]
 Priority = Literal["high", "normal", "low"]
 
 
@@ -24,6 +24,12 @@ def short(name: str, prefix: str) -> Any:
     return name.removeprefix(prefix).lower()
 
 
+def optional(answer: Json, field: str, prefix: str) -> Any:
+    """Returns the short name of an enum value, or None if it is unspecified or an older server omits the field."""
+    name = short(answer.get(field, ""), prefix)
+    return None if name in ("", "unspecified") else name
+
+
 class FencingToken(NamedTuple):
     """Grows with every delivery of a trigger. Systems downstream can refuse what comes with a smaller one."""
 
@@ -34,9 +40,12 @@ class FencingToken(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Receipt:
-    """What the log decided about a trigger. `executor` and `attempt` are of the report that decided, if one did."""
+    """What the log decided about a trigger. `executor` and `attempt` are of the report that decided, if one did.
 
-    outcome: Literal["scheduled", "fired", "completed", "cancelled", "dead_lettered", "retrying"]
+    `execution` is set for an aborted trigger, and shows whether a worker may have received it.
+    """
+
+    outcome: Literal["scheduled", "fired", "completed", "cancelled", "dead_lettered", "retrying", "aborted"]
     partition: int
     log_index: int
     generation: int
@@ -44,6 +53,7 @@ class Receipt:
     decided: datetime | None
     executor: str
     attempt: int
+    execution: Literal["never_delivered", "may_have_run"] | None = None
 
     @classmethod
     def _read(cls, answer: Json) -> Self:
@@ -56,17 +66,26 @@ class Receipt:
             decided=moment(answer.get("decided")),
             executor=answer["executor"],
             attempt=answer["attempt"],
+            execution=optional(answer, "execution", "EXECUTION_"),
         )
 
 
 @dataclass(frozen=True, kw_only=True)
 class Scheduled:
-    """A trigger that a majority of nodes has stored. `replayed`: an earlier request stored it."""
+    """A trigger that a majority of nodes has stored.
+
+    Attributes:
+        replayed: An earlier request stored it. It may have run or been cancelled since, so check `state`.
+        existed: `if_exists` "keep", "replace" or "restart" found a trigger with this id.
+        state: The present state of the trigger. None after `reschedule`, and from servers before 0.3.0.
+    """
 
     id: str
     due: datetime
     generation: int
     replayed: bool
+    existed: bool = False
+    state: State | None = None
 
     @classmethod
     def _read(cls, id: str, answer: Json) -> Self:
@@ -75,17 +94,23 @@ class Scheduled:
             due=datetime.fromisoformat(answer["due"]),
             generation=int(answer["generation"]),
             replayed=answer.get("replayed", False),
+            existed=answer.get("existed", False),
+            state=optional(answer, "state", "TRIGGER_STATE_"),
         )
 
 
 @dataclass(frozen=True, kw_only=True)
 class Debounced:
-    """A round of debounced calls. Its trigger is `due` unless another call comes, and by the `deadline` at most."""
+    """A round of debounced calls. Its trigger is `due` unless another call comes, and by the `deadline` at most.
+
+    `waits_for` is the trigger of the previous round, if that has not ended. This round then fires after it.
+    """
 
     trigger_id: str
     due: datetime
     deadline: datetime
     calls: int
+    waits_for: str = ""
 
     @classmethod
     def _read(cls, answer: Json) -> Self:
@@ -94,6 +119,7 @@ class Debounced:
             due=datetime.fromisoformat(answer["due"]),
             deadline=datetime.fromisoformat(answer["deadline"]),
             calls=answer["calls"],
+            waits_for=answer.get("waitsFor", ""),
         )
 
 
@@ -108,6 +134,7 @@ class Work:
     payload: bytes
     labels: dict[str, str]
     shard_key: str
+    traceparent: str = ""
 
     @property
     def text(self) -> str:
@@ -128,6 +155,7 @@ class Work:
             "payload": base64.b64decode(answer["payload"]),
             "labels": answer["labels"],
             "shard_key": answer["shardKey"],
+            "traceparent": answer.get("traceparent", ""),
         }
 
 

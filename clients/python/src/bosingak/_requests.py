@@ -4,6 +4,7 @@ import base64
 import json
 import math
 import re
+import uuid
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -17,6 +18,7 @@ Duration = timedelta | float | str
 """A timedelta, seconds, or text such as `250ms` or `1h30m`."""
 
 ClockChange = Literal["compatible", "earlier", "later", "reject"]
+IfExists = Literal["same", "keep", "replace", "restart"]
 
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 _PART = r"([0-9]+(?:\.[0-9]+)?)(ms|[smhdw])"
@@ -57,19 +59,30 @@ class Template(TypedDict, total=False):
 
 
 class Content(Template, total=False):
-    """What a trigger holds, and how late it may start."""
+    """What a trigger holds, how late it may start, and the W3C trace context that its deliveries carry."""
 
     skip_when_later_than: Duration
+    traceparent: str | None
 
 
-class Filter(TypedDict, total=False):
-    """Keyword arguments that choose triggers. All must hold. `due_to` is exclusive."""
+class BulkFilter(TypedDict, total=False):
+    """Keyword arguments that choose the triggers of a bulk change. All must hold. `due_to` is exclusive."""
 
     topic: str
-    state: State | Collection[State]
     labels: Mapping[str, str]
     due_from: datetime
     due_to: datetime
+
+
+class Filter(BulkFilter, total=False):
+    """Keyword arguments that choose triggers. All must hold. `due_to` is exclusive."""
+
+    state: State | Collection[State]
+
+
+def or_random(id: str | None) -> str:
+    # Version 4 has no time in it, so the clock of this machine does not matter.
+    return str(uuid.uuid4()) if id is None else id
 
 
 def segment(field: str, name: str) -> str:
@@ -113,6 +126,14 @@ def when(at: datetime | LocalTime | None, after: Duration | None) -> Json:
     return {"at": moment("at", at)}
 
 
+def schedule(
+    topic: str, id: str, at: datetime | LocalTime | None, after: Duration | None, if_exists: IfExists, given: Content
+) -> Json:
+    # The server would replace an empty id with a new random one in each try.
+    segment("id", id)
+    return {"id": id, "topic": topic, "when": when(at, after), "ifExists": if_exists, **content(given)}
+
+
 def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotations__) -> Json:
     refuse_unknown(given, known)
     body: Json = {
@@ -131,6 +152,8 @@ def content(given: Mapping[str, Any], known: Collection[str] = Content.__annotat
         }
     if late := duration("skip_when_later_than", given.get("skip_when_later_than")):
         body["late"] = {"skipWhenLaterThan": late}
+    if traceparent := given.get("traceparent"):
+        body["traceparent"] = traceparent
     return body
 
 
@@ -141,6 +164,17 @@ def query(given: Filter) -> Json:
         "topic": given.get("topic"),
         "state": [state] if isinstance(state, str) else list(state),
         "label": [f"{key}={value}" for key, value in (given.get("labels") or {}).items()],
+        "dueFrom": start and moment("due_from", start),
+        "dueTo": end and moment("due_to", end),
+    }
+
+
+def bulk_filter(given: BulkFilter) -> Json:
+    refuse_unknown(given, BulkFilter.__annotations__)
+    start, end = given.get("due_from"), given.get("due_to")
+    return {
+        "topic": given.get("topic"),
+        "labels": dict(given.get("labels") or {}),
         "dueFrom": start and moment("due_from", start),
         "dueTo": end and moment("due_to", end),
     }

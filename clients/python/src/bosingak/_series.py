@@ -9,7 +9,7 @@ from typing import Any, Literal, Self, TypedDict, Unpack
 from . import _requests
 from ._errors import invalid
 from ._models import Json, seconds, short
-from ._requests import ClockChange, Duration, Template, segment
+from ._requests import ClockChange, Duration, Template, or_random, segment
 from ._transport import Transport
 
 
@@ -70,6 +70,7 @@ class Series:
     runs: int
     not_run: list[Occurrence]
     excluded: list[str]
+    skipped_in_a_row: int = 0
 
     @classmethod
     def _read(cls, answer: Json) -> Self:
@@ -90,11 +91,29 @@ class Series:
             runs=int(status.get("counts", {}).get("ran", 0)),
             not_run=[Occurrence._read(one) for one in status["notRun"]],
             excluded=status["excluded"],
+            skipped_in_a_row=status.get("skippedInARow", 0),
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class SeriesRun:
+    """The result of `series.run_now`. `trigger_id` is the new trigger if it started, or else the unfinished one."""
+
+    result: Literal["started", "buffered", "skipped"]
+    trigger_id: str
+    replayed: bool
+
+    @classmethod
+    def _read(cls, answer: Json) -> Self:
+        return cls(
+            result=short(answer["result"], "RUN_NOW_RESULT_"),
+            trigger_id=answer["triggerId"],
+            replayed=answer["replayed"],
         )
 
 
 class SeriesCalls:
-    """`Client.series`. Work that is already scheduled goes on after each of these calls."""
+    """`Client.series`. Only `delete` with `abort_pending` affects work that is already scheduled."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -125,6 +144,7 @@ class SeriesCalls:
         missed: Literal["latest", "none", "all"] = "latest",
         overlap: Literal["skip", "buffer_one", "allow"] = "skip",
         expected_version: int | None = None,
+        traceparent: str | None = None,
         **settings: Unpack[RuleAndTemplate],
     ) -> Series:
         """Creates or changes a series. The same content again changes nothing, so it can run at every deployment.
@@ -139,6 +159,7 @@ class SeriesCalls:
             "overlap": overlap,
             "trigger": {"topic": topic, **_requests.content(template, Template.__annotations__)},
             "expectedVersion": expected_version,
+            "traceparent": traceparent,
         }
         return Series._read(self._transport.call("PUT", _path(id), body))
 
@@ -150,9 +171,15 @@ class SeriesCalls:
         """All series of the namespace. Pages are read as needed."""
         return map(Series._read, self._transport.pages("series", {"pageSize": page_size}, "series"))
 
-    def delete(self, id: str) -> None:
-        """Removes the series, if there is one."""
-        self._transport.call("DELETE", _path(id))
+    def delete(self, id: str, *, abort_pending: bool = False) -> None:
+        """Removes the series, if there is one. `abort_pending` also aborts its unfinished work, such as retries."""
+        # Servers before 0.3.0 reject the parameter, even if it is false.
+        self._transport.call("DELETE", _path(id), query={"abortPending": "true" if abort_pending else None})
+
+    def run_now(self, id: str, *, request_id: str | None = None) -> SeriesRun:
+        """Runs the work once, now, under the overlap policy and even while paused. The schedule does not change."""
+        answer = self._transport.call("POST", f"{_path(id)}/run-now", {}, request_id=or_random(request_id))
+        return SeriesRun._read(answer)
 
     def pause(self, id: str) -> Series:
         """Stops the series until it is resumed."""

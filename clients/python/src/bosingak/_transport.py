@@ -16,7 +16,7 @@ from urllib3.exceptions import ConnectTimeoutError, HTTPError, SSLError
 from ._access import Access
 from ._errors import BosingakError, ConfigurationError, UnavailableError, invalid, of_problem
 from ._models import Json
-from ._requests import segment
+from ._requests import or_random, segment
 
 log = logging.getLogger("bosingak")
 
@@ -59,9 +59,8 @@ class Transport:
         query: Json | None = None,
         request_id: str | None = None,
         timeout: float | None = None,
-        wait: float = 0,
     ) -> Json:
-        """The answer to a request below the namespace. The node may hold it for `wait` seconds beyond the timeout."""
+        """Returns the response to a request below the namespace."""
         headers = {}
         if request_id is not None:
             if not isinstance(request_id, str) or not (request_id.isascii() and request_id.isprintable()):
@@ -72,12 +71,33 @@ class Transport:
             # The node would hang up while we send, which looks like its death.
             raise invalid("body", f"expected at most {_BODY_BYTES_MAX} bytes and a payload of 64 KiB, got {len(data)}")
         try:
-            _, response = self._send(method, self._url(path, query), data, headers, timeout or self.timeout, wait)
+            _, response = self._send(method, self._url(path, query), data, headers, timeout or self.timeout, 0)
         except UnavailableError as error:
             error.request_id = request_id
             raise
         answer: Json = json.loads(response.data)
         return answer
+
+    def poll(self, path: str, body: Json, wait: float) -> tuple[int, Json]:
+        """Returns a node and its response to a long poll, which it may hold for `wait` seconds beyond the timeout.
+
+        A poll is not idempotent, so this raises `UnavailableError` after the first try with an unknown outcome.
+        """
+        url, data = self._url(path, None), json.dumps(body).encode()
+        node, response = self._send("POST", url, data, {}, self.timeout, wait, is_idempotent=False)
+        return node, json.loads(response.data)
+
+    def change(self, path: str, body: Json, generation: int | None, request_id: str | None) -> Json:
+        """Returns the response to a change of one trigger, which all tries request with the same id."""
+        return self.call("POST", path, {**body, "expectedGeneration": generation}, request_id=or_random(request_id))
+
+    def address(self, node: int) -> str:
+        return self._access.addresses[node]
+
+    def leave(self, node: int) -> None:
+        """Sends further requests to the next node. Threads that leave one node together move on by one."""
+        if self._node == node:
+            self._node = (node + 1) % len(self._access.addresses)
 
     def pages(self, path: str, query: Json, items: str) -> Iterator[Json]:
         """The field `items` of all pages of a list. A page may be empty and still have a next one."""
@@ -88,8 +108,11 @@ class Transport:
                 return
             query = {**query, "pageToken": page["nextPageToken"]}
 
-    def events(self, path: str, query: Json) -> Generator[tuple[str, Json], None, None]:
-        """Names and data of server-sent events, until the connection ends. The next request then goes elsewhere."""
+    def events(self, path: str, query: Json) -> Generator[tuple[str, Json] | None, None, None]:
+        """Yields the name and data of each server-sent event, and None for a heartbeat, until the connection ends.
+
+        The next request then goes to another node.
+        """
         node, response = self._send("GET", self._url(path, query), None, {}, self.timeout, _SILENCE_S, stream=True)
         name, rest = "", b""
         try:
@@ -101,12 +124,14 @@ class Transport:
                         name = value.strip()
                     elif field == "data":
                         yield name, json.loads(value)
+                    elif line.startswith(b":"):
+                        yield None
         except HTTPError as error:
             log.debug("a stream from %s broke: %s", self._access.addresses[node], error)
         finally:
             response.close()
             response.release_conn()
-        self._leave(node)
+        self.leave(node)
 
     def _url(self, path: str, query: Json | None) -> str:
         given = urlencode({name: value for name, value in (query or {}).items() if value is not None}, doseq=True)
@@ -121,6 +146,7 @@ class Transport:
         timeout: float,
         wait: float,
         stream: bool = False,
+        is_idempotent: bool = True,
     ) -> tuple[int, urllib3.BaseHTTPResponse]:
         nodes = len(self._access.addresses)
         deadline, backoff = time.monotonic() + timeout, _BACKOFF_FIRST_S
@@ -143,12 +169,12 @@ class Transport:
             if not isinstance(failure, UnavailableError):
                 raise failure
             is_unknown |= failure.outcome_unknown
-            self._leave(node)
+            self.leave(node)
             pause = 0.0
             if failure.reason or tries >= nodes:
                 pause = max(failure.retry_after or 0, backoff * random.uniform(0.5, 1))
                 backoff = min(backoff * 2, _BACKOFF_MAX_S)
-            if time.monotonic() + pause >= deadline:
+            if time.monotonic() + pause >= deadline or (is_unknown and not is_idempotent):
                 failure.outcome_unknown = is_unknown
                 raise failure
             log.debug("%s %s is tried again: %s", method, url, failure)
@@ -192,11 +218,6 @@ class Transport:
             if response.status in (408, 429) or response.status >= 500
             else ConfigurationError(detail, problem)
         )
-
-    def _leave(self, node: int) -> None:
-        # Threads that fail at one node together move on by one.
-        if self._node == node:
-            self._node = (node + 1) % len(self._access.addresses)
 
     def _pool(self, node: int) -> urllib3.HTTPConnectionPool:
         # After a fork the child must not read from the connections of its parent.

@@ -1,0 +1,182 @@
+"""The leases that a worker holds: their renewal, and the reports of their outcomes."""
+
+import threading
+import time
+from collections.abc import Callable, Collection
+from typing import TypeVar
+
+from . import _outcomes
+from ._errors import InvalidError, is_transient, of_problem
+from ._lease import Lease, key_of
+from ._models import Json
+from ._threads import spawn
+from ._transport import Transport, log
+
+Value = TypeVar("Value")
+
+PAUSE_S = 0.1
+# A new leader waits 500 ms for the renewals of the leases that are held.
+_RENEW_EVERY_S = 0.25
+_RENEW_TIMEOUT_S = 3.0
+# The time that a handler has to end after it has lost its lease.
+_GRACE_S = 10.0
+# With the longest errors, they stay within the 1 MiB of a request.
+_REPORTS_MAX = 64
+
+
+class Leases:
+    """Holds each lease from its delivery until its outcome is reported, or its handler is abandoned.
+
+    Python cannot kill a thread. A handler that keeps running after it has lost its lease is therefore abandoned: the
+    worker no longer counts it or waits for it.
+    """
+
+    def __init__(self, transport: Transport, executor: str, is_stopping: Callable[[], bool]) -> None:
+        self._transport, self._executor, self._is_stopping = transport, executor, is_stopping
+        self._closed = threading.Event()
+        # Guards the three collections below, and signals their changes.
+        self._changed = threading.Condition()
+        self._held: set[Lease] = set()
+        self._outcomes: dict[Lease, Json] = {}
+        self._abandoned: set[Lease] = set()
+
+    def start(self) -> None:
+        spawn(self._keep_renewing, "renew")
+        spawn(self._keep_reporting, "report")
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed.set()
+            self._changed.notify_all()
+
+    @property
+    def abandoned(self) -> int:
+        """The number of abandoned handlers that are still running."""
+        return len(self._abandoned)
+
+    def wait_for(self, condition: Callable[[Collection[Lease]], Value]) -> Value:
+        """Waits briefly for a condition on the held leases, and returns its last value."""
+        with self._changed:
+            return self._changed.wait_for(lambda: condition(self._held), PAUSE_S)
+
+    def hold(self, lease: Lease) -> None:
+        with self._changed:
+            self._held.add(lease)
+
+    def finish(self, lease: Lease, outcome: Json) -> None:
+        """Queues the outcome for its report."""
+        with self._changed:
+            self._abandoned.discard(lease)
+            self._held.add(lease)
+            self._outcomes[lease] = outcome
+            self._changed.notify_all()
+
+    def forget(self, lease: Lease) -> None:
+        with self._changed:
+            self._held.discard(lease)
+
+    def lose_all(self, reason: str) -> None:
+        with self._changed:
+            running = self._held - self._outcomes.keys()
+        for lease in running:
+            lease.lose(reason)
+
+    def renew(self, leases: list[Lease], *, not_started: bool) -> None:
+        """Renews the leases once. A failure is only logged, because the next renewal follows soon."""
+        if not leases:
+            return
+        now, by_key = time.monotonic(), {lease.key: lease for lease in leases}
+        # Servers before 0.3.0 reject the field, even if it is false.
+        body = {"leases": [lease.name for lease in leases], **({"notStarted": True} if not_started else {})}
+        try:
+            answer = self._call("extend", body, _RENEW_TIMEOUT_S)
+        except Exception as error:
+            if not_started and isinstance(error, InvalidError):
+                self.renew(leases, not_started=False)
+            else:
+                log.debug("leases were not renewed: %s", error)
+            return
+        for name in answer["extended"]:
+            by_key[key_of(name)].renewed = now
+        for name in answer["lost"]:
+            lease = by_key[key_of(name)]
+            lease.check_deadline()
+            lease.lose("the trigger was aborted, or the attempt has expired")
+
+    def _keep_renewing(self) -> None:
+        while not self._closed.wait(_RENEW_EVERY_S):
+            with self._changed:
+                self._check_handlers()
+                leases = [lease for lease in self._held if not lease.lost.is_set()]
+            waiting = [lease for lease in leases if lease.is_waiting]
+            self.renew([lease for lease in leases if lease not in waiting], not_started=False)
+            self.renew([lease for lease in waiting if lease.is_waiting], not_started=True)
+
+    def _check_handlers(self) -> None:
+        for lease in self._held - self._outcomes.keys():
+            lease.check_deadline()
+            if lease.lost_at is not None and time.monotonic() >= lease.lost_at + _GRACE_S and not lease.is_waiting:
+                log.error("abandoning a handler that is still running %g s after %s", _GRACE_S, lease.describe_loss())
+                self._held.remove(lease)
+                self._abandoned.add(lease)
+                self._changed.notify_all()
+
+    def _keep_reporting(self) -> None:
+        reported = time.monotonic()
+        while True:
+            with self._changed:
+                if not self._outcomes:
+                    self._changed.wait_for(lambda: self._outcomes or self._closed.is_set())
+                    reported = time.monotonic()
+                if self._closed.is_set():
+                    return
+                batch = dict(list(self._outcomes.items())[:_REPORTS_MAX])
+            again = self._report(batch)
+            if again != batch:
+                reported = time.monotonic()
+            with self._changed:
+                for lease in batch:
+                    del self._outcomes[lease]
+                    if lease in again:
+                        # It moves to the end of the queue, so that a partition without a leader delays no others.
+                        self._outcomes[lease] = again[lease]
+                    else:
+                        self._held.remove(lease)
+                if self._is_stopping() and time.monotonic() - reported >= self._transport.timeout:
+                    log.warning("%d outcomes were not reported; their work will come again", len(self._outcomes))
+                    self._held -= self._outcomes.keys()
+                    self._outcomes.clear()
+                self._changed.notify_all()
+            if again == batch:
+                time.sleep(PAUSE_S)
+
+    def _report(self, batch: dict[Lease, Json]) -> dict[Lease, Json]:
+        """Reports outcomes, and returns those to report again."""
+        outcomes = [{**lease.name, "partition": lease.partition, **outcome} for lease, outcome in batch.items()]
+        try:
+            results = self._call("complete", {"outcomes": outcomes})["results"]
+        except Exception as error:
+            if is_transient(error):
+                return batch
+            # An older node rejects the whole request if it does not know one of the outcomes.
+            older = {lease: _outcomes.for_old_server(outcome) or outcome for lease, outcome in batch.items()}
+            if isinstance(error, InvalidError) and older != batch:
+                return older
+            log.error("%d outcomes were rejected; their work will come again: %s", len(batch), error)
+            return {}
+        again = {}
+        for (lease, outcome), result in zip(batch.items(), results, strict=True):
+            if problem := result.get("error"):
+                failure = of_problem(problem)
+                if is_transient(failure):
+                    again[lease] = outcome
+                elif isinstance(failure, InvalidError) and (retry := _outcomes.for_old_server(outcome)):
+                    again[lease] = retry
+                else:
+                    log.error("the outcome of %s was rejected: %s", lease.name["id"], failure)
+            elif result["verdict"] not in ("OUTCOME_VERDICT_ACCEPTED", "OUTCOME_VERDICT_ALREADY_DECIDED"):
+                log.warning("the outcome of %s came too late, and changed nothing", lease.name["id"])
+        return again
+
+    def _call(self, verb: str, body: Json, timeout: float | None = None) -> Json:
+        return self._transport.call("POST", f"work/{verb}", {"executor": self._executor, **body}, timeout=timeout)

@@ -1,0 +1,102 @@
+"""Polls for work: recovers lost responses, adapts to older servers, and rejects a cluster that was replaced."""
+
+import contextlib
+import secrets
+import time
+
+from ._errors import BosingakError, InvalidError, UnavailableError
+from ._models import Json
+from ._outcomes import RELEASE
+from ._transport import Transport, log
+from ._work import Delivery
+
+# A poll is never interrupted, because its deliveries would be lost. So an idle worker needs this long to stop.
+_WAIT_S = 1.0
+# The protocol sets both limits.
+_LOST_POLLS_MAX, _LOST_POLL_S = 16, 60.0
+# A server that rejects poll ids may have been upgraded after this time.
+_PROBE_EVERY_S = 60.0
+_STALE_PAUSE_S = 0.5
+_SEARCH_EVERY_S = 5.0
+
+
+class Poller:
+    """The polls of one worker. Only one thread uses it."""
+
+    def __init__(self, transport: Transport, executor: str, topics: list[str]) -> None:
+        self._transport, self._executor, self._topics = transport, executor, topics
+        # The id of each poll whose response never arrived, and the time of the failure.
+        self._lost: list[tuple[int, float]] = []
+        self._send_ids_from = 0.0
+        # The highest cluster epoch so far, the epoch of the last work from each node, and the logged rejections.
+        self._epoch = 0
+        self._node_epochs: dict[int, int] = {}
+        self._logged: set[tuple[int, int]] = set()
+        self._search_from = 0.0
+
+    def poll(self, count: int) -> list[Delivery]:
+        """Returns up to `count` deliveries, or none after a short wait."""
+        node, answer = self._request(count)
+        deliveries = [Delivery._read(one) for one in answer["deliveries"]]
+        if not deliveries:
+            self._search(node)
+            return []
+        epoch = self._node_epochs[node] = max(delivery.token.epoch for delivery in deliveries)
+        if epoch < self._epoch:
+            self._reject(node, epoch, deliveries)
+            return []
+        self._epoch = epoch
+        return deliveries
+
+    def _request(self, count: int) -> tuple[int, Json]:
+        body = {"executor": self._executor, "topics": self._topics, "max": count, "wait": f"{_WAIT_S}s"}
+        if time.monotonic() >= self._send_ids_from:
+            # Not `random`: applications seed it, and then all their workers would use the same ids.
+            poll_id = 1 + secrets.randbits(63)
+            self._lost = [(id, failed) for id, failed in self._lost if time.monotonic() < failed + _LOST_POLL_S]
+            lost = [str(id) for id, _ in self._lost]
+            try:
+                return self._transport.poll("work/poll", {**body, "pollId": str(poll_id), "lostPollIds": lost}, _WAIT_S)
+            except InvalidError as error:
+                # Servers before 0.3.0 reject fields that they do not know.
+                if not error.fields.keys() & {"pollId", "lostPollIds"}:
+                    raise
+                self._send_ids_from = time.monotonic() + _PROBE_EVERY_S
+            except BosingakError as error:
+                if error.outcome_unknown if isinstance(error, UnavailableError) else error.status >= 500:
+                    self._remember_lost(poll_id)
+                raise
+        return self._transport.poll("work/poll", body, _WAIT_S)
+
+    def _remember_lost(self, poll_id: int) -> None:
+        if len(self._lost) == _LOST_POLLS_MAX:
+            # The first polls of an outage are the most likely ones to have reached a node, so they stay.
+            del self._lost[_LOST_POLLS_MAX // 2]
+        self._lost.append((poll_id, time.monotonic()))
+
+    def _reject(self, node: int, epoch: int, deliveries: list[Delivery]) -> None:
+        if (node, epoch) not in self._logged:
+            self._logged.add((node, epoch))
+            log.error(
+                "rejecting work from %s: its cluster epoch %d is lower than %d, so a restore has replaced its cluster. "
+                "Stop that node, or restart this worker if that cluster is the right one",
+                self._transport.address(node),
+                epoch,
+                self._epoch,
+            )
+        outcomes = [{**one._lease.name, "partition": one._lease.partition, **RELEASE} for one in deliveries]
+        # If this fails, the leases expire.
+        with contextlib.suppress(BosingakError):
+            body = {"executor": self._executor, "outcomes": outcomes}
+            self._transport.call("POST", "work/complete", body, timeout=_WAIT_S)
+        self._transport.leave(node)
+        time.sleep(_STALE_PAUSE_S)
+
+    def _search(self, node: int) -> None:
+        """Moves on from an idle node that may belong to the cluster from before a restore.
+
+        Only deliveries carry the epoch, so an old node without work would otherwise keep the worker forever.
+        """
+        if self._epoch > 1 and self._node_epochs.get(node) != self._epoch and time.monotonic() >= self._search_from:
+            self._search_from = time.monotonic() + _SEARCH_EVERY_S
+            self._transport.leave(node)

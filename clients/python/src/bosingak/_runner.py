@@ -1,0 +1,159 @@
+"""Runs handlers: plain functions in threads, and coroutines in one event loop."""
+
+import asyncio
+import contextlib
+import contextvars
+import functools
+import inspect
+import os
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from . import _outcomes
+from ._models import Json
+from ._signals import in_handler
+from ._threads import Threads, spawn
+from ._work import Delivery, LeaseLost
+
+Finish = Callable[[Json], None]
+
+_LOOP_CLOSE_S = 5.0
+
+
+def check_handler(handler: object) -> None:
+    """Raises `TypeError` unless a call of the handler can run its body."""
+    if not callable(handler):
+        raise TypeError(f"expected a function as the handler, got {handler!r}")
+    function: Any = handler
+    while not (inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function)):
+        if isinstance(function, functools.partial):
+            function = function.func
+        elif inspect.isfunction(type(function).__call__):
+            function = type(function).__call__
+        else:
+            return
+    raise TypeError(f"the handler {handler!r} contains `yield`, so calling it would not run it")
+
+
+class Runner:
+    """Starts handlers. Coroutines run in `loop`, or else in a loop that the runner creates for the first of them."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop | None) -> None:
+        self._threads = Threads("handler")
+        self._loop = loop
+        self._own_loop: _OwnLoop | None = None
+        self._lock = threading.Lock()
+        self._context = contextvars.copy_context() if loop else contextvars.Context()
+        self._context.run(in_handler.set, True)
+        # The loop has only weak references to its tasks.
+        self._tasks: set[asyncio.Task[Json]] = set()
+
+    def start(self, handler: Callable[[Delivery], object], delivery: Delivery, finish: Finish) -> None:
+        """Starts the handler, and calls `finish` with its outcome when it ends."""
+        self._threads.run(lambda: self._call(handler, delivery, finish))
+
+    def close(self) -> None:
+        self._threads.close()
+        if self._own_loop:
+            self._own_loop.close()
+
+    def _call(self, handler: Callable[[Delivery], object], delivery: Delivery, finish: Finish) -> None:
+        pid = os.getpid()
+        in_handler.set(True)
+        try:
+            result = handler(delivery)
+            if inspect.isawaitable(result):
+                loop = self._event_loop()
+                loop.call_soon_threadsafe(self._create_task, result, delivery, finish, context=self._context.copy())
+                return
+            _check_result(result)
+            outcome = _outcomes.of_return(delivery)
+        # This includes SystemExit, which would end only this thread and leave the lease to be renewed forever.
+        except BaseException as error:
+            if os.getpid() != pid:
+                raise
+            outcome = _outcomes.of_error(delivery, error)
+        if os.getpid() == pid:
+            finish(outcome)
+
+    def _event_loop(self) -> asyncio.AbstractEventLoop:
+        with self._lock:
+            if self._loop is None:
+                self._own_loop = _OwnLoop()
+                self._loop = self._own_loop.loop
+            return self._loop
+
+    def _create_task(self, awaitable: object, delivery: Delivery, finish: Finish) -> None:
+        loop, lease = asyncio.get_running_loop(), delivery._lease
+        task = loop.create_task(_await(awaitable, delivery), name=f"bosingak-{delivery.id}")
+
+        def cancel() -> None:
+            # A handler that suppresses the cancellation and returns has not finished its work.
+            lease.is_watched = True
+            task.cancel()
+
+        def on_lost() -> None:
+            # The application may have closed its loop.
+            with contextlib.suppress(RuntimeError):
+                loop.call_soon_threadsafe(cancel)
+
+        def on_done(_: object) -> None:
+            self._tasks.discard(task)
+            lease.on_lost = None
+            if not task.cancelled():
+                error = task.exception()
+                finish(task.result() if error is None else _outcomes.of_error(delivery, error))
+            elif lease.lost.is_set():
+                finish(_outcomes.of_error(delivery, LeaseLost(lease.describe_loss())))
+            else:
+                finish(_outcomes.of_error(delivery, asyncio.CancelledError("the handler was cancelled")))
+
+        self._tasks.add(task)
+        task.add_done_callback(on_done)
+        lease.on_lost = on_lost
+        if lease.lost.is_set():
+            on_lost()
+
+
+class _OwnLoop:
+    """An event loop in a thread of its own."""
+
+    def __init__(self) -> None:
+        self.loop = asyncio.new_event_loop()
+        self._is_closing = False
+        self._thread = spawn(self._serve, "loop")
+
+    def close(self) -> None:
+        self.loop.call_soon_threadsafe(self._stop)
+        # Remaining tasks are cancelled, but one of them may ignore that or block the loop.
+        self._thread.join(_LOOP_CLOSE_S)
+
+    def _stop(self) -> None:
+        self._is_closing = True
+        self.loop.stop()
+
+    def _serve(self) -> None:
+        asyncio.set_event_loop(self.loop)
+        with asyncio.Runner(loop_factory=lambda: self.loop):
+            while not self._is_closing:
+                # A task that a handler has created must not end the loop of all handlers.
+                with contextlib.suppress(SystemExit, KeyboardInterrupt):
+                    self.loop.run_forever()
+
+
+async def _await(result: object, delivery: Delivery) -> Json:
+    try:
+        # A wrapper may return the handler's coroutine without awaiting it.
+        while inspect.isawaitable(result):
+            result = await result
+        _check_result(result)
+    # In a task, SystemExit would stop the whole loop.
+    except SystemExit as error:
+        return _outcomes.of_error(delivery, error)
+    return _outcomes.of_return(delivery)
+
+
+def _check_result(result: object) -> None:
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("the handler returned a generator, whose code has not run; remove `yield`")

@@ -1,0 +1,54 @@
+"""A thread pool that never delays the exit of the process."""
+
+import os
+import queue
+import threading
+from collections.abc import Callable
+
+
+def spawn(task: Callable[[], None], name: str) -> threading.Thread:
+    thread = threading.Thread(target=task, name=f"bosingak-{name}", daemon=True)
+    thread.start()
+    return thread
+
+
+class Threads:
+    """Runs each task at once, in an idle thread or a new one. The caller limits the number of tasks.
+
+    `ThreadPoolExecutor` does not fit, because the interpreter waits for its threads at exit, even if they hang.
+    """
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._tasks: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        self._lock = threading.Lock()
+        self._idle = 0
+        self._is_closed = False
+
+    def run(self, task: Callable[[], None]) -> None:
+        with self._lock:
+            if self._idle:
+                self._idle -= 1
+            else:
+                spawn(self._serve, self._name)
+            self._tasks.put(task)
+
+    def close(self) -> None:
+        """Ends idle threads now, and busy threads after their task."""
+        with self._lock:
+            self._is_closed = True
+            for _ in range(self._idle):
+                self._tasks.put(None)
+            self._idle = 0
+
+    def _serve(self) -> None:
+        pid = os.getpid()
+        while task := self._tasks.get():
+            task()
+            # A child that the task has forked ends with this thread, which is its only one.
+            if os.getpid() != pid:
+                return
+            with self._lock:
+                if self._is_closed:
+                    return
+                self._idle += 1

@@ -1,0 +1,161 @@
+"""Which jobs a worker starts and when, against a fake node."""
+
+import threading
+import unittest
+from unittest import mock
+
+from bosingak import Client, Snooze, Worker
+from fake import HANG_UP, Node, delivery
+from support import PATIENCE, until
+
+
+class Jobs:
+    """A worker whose jobs run until the test finishes them. Jobs whose id starts with `quick` end at once."""
+
+    def __init__(self, client, **options):
+        self.started, self.finish = [], threading.Event()
+        self.worker = Worker(client, **options)
+        self.worker.handler("t")(self.handle)
+
+    def handle(self, job):
+        self.started.append(job.id)
+        if not job.id.startswith("quick"):
+            self.finish.wait(2 * PATIENCE)
+
+    def __enter__(self):
+        self.worker.start()
+        return self
+
+    def __exit__(self, *_):
+        self.finish.set()
+        self.worker.stop()
+        self.worker.join()
+
+
+def await_renewals(node):
+    """Waits for two more renewals, in which the worker has had time to do what it should not."""
+    count = len(node.extensions)
+    until(lambda: len(node.extensions) >= count + 2)
+
+
+class Polls(unittest.TestCase):
+    def test_a_worker_asks_only_for_jobs_that_it_can_start(self):
+        with Node([delivery("a"), delivery("b")], [delivery("c")]) as node, Jobs(node.client(), concurrency=3) as jobs:
+            until(lambda: len(jobs.started) == 3)
+            await_renewals(node)
+            self.assertEqual([poll["max"] for poll in node.polls], [3, 1])
+
+    def test_a_lost_response_is_named_in_later_polls(self):
+        with Node(HANG_UP) as node, self.assertLogs("bosingak"), Jobs(node.client()):
+            until(lambda: len(node.polls) >= 3)
+        ids = [poll["pollId"] for poll in node.polls[:3]]
+        self.assertEqual(len(set(ids)), 3)
+        self.assertEqual([poll["lostPollIds"] for poll in node.polls[:3]], [[], ids[:1], ids[:1]])
+
+    def test_a_long_outage_keeps_the_first_and_the_last_lost_polls(self):
+        with Node(*[HANG_UP] * 18) as node, self.assertLogs("bosingak"), Jobs(node.client()):
+            until(lambda: len(node.polls) > 18)
+        ids = [poll["pollId"] for poll in node.polls]
+        self.assertEqual(node.polls[18]["lostPollIds"], ids[:8] + ids[10:18])
+
+    def test_work_that_arrives_after_a_stop_is_released(self):
+        # An old server sends no key, and would count the return of the job as an attempt.
+        for is_old, key, started, kind in [(False, "key", [], "release"), (True, "", ["quick"], "success")]:
+            with self.subTest(is_old=is_old), Node(is_old=is_old) as node:
+                jobs = Jobs(node.client())
+                node.responses.put(
+                    lambda jobs=jobs, key=key: jobs.worker.stop() or [delivery("quick", idempotencyKey=key)]
+                )
+                with jobs:
+                    jobs.worker.join()
+                self.assertEqual((jobs.started, node.kinds()), (started, {"quick": kind}))
+
+    def test_an_old_server_gets_a_retry_for_a_snooze(self):
+        with Node([delivery("a", idempotencyKey="")], is_old=True) as node:
+            worker = Worker(node.client())
+
+            @worker.handler("t")
+            def handle(job):
+                raise Snooze(job.idempotency_key, after="1m")
+
+            with worker:
+                until(lambda: node.outcomes)
+        self.assertEqual(node.outcomes["a"]["retry"], {"error": "default/a/7", "retryAfter": "60.000000s"})
+
+    def test_a_lower_epoch_is_rejected(self):
+        for stale, logged in [([delivery("quick-stale", epoch=1)], "epoch 1 is lower than 9"), ([], "a poll failed")]:
+            restored = Node([delivery("quick-1", epoch=9)], HANG_UP, [delivery("quick-2", epoch=9)])
+            with self.subTest(logged), restored, Node(stale) as old, self.assertLogs("bosingak") as logs:
+                client = Client([restored.address, old.address])
+                client._transport._node = 0
+                with Jobs(client) as jobs:
+                    until(lambda jobs=jobs: "quick-2" in jobs.started)
+                self.assertEqual(jobs.started, ["quick-1", "quick-2"])
+                self.assertIn(logged, "".join(logs.output))
+
+
+class RunAlone(unittest.TestCase):
+    def test_it_waits_for_other_jobs_and_its_run_time_does_not_count(self):
+        suspects = [delivery(id, runAlone=True) for id in ("quick-1", "quick-2")]
+        with Node([*suspects, delivery("other")]) as node, Jobs(node.client()) as jobs:
+            until(lambda: node.outcomes)
+            await_renewals(node)
+            self.assertEqual((jobs.started, len(node.polls), node.kinds()), (["other"], 1, {"quick-2": "release"}))
+            jobs.finish.set()
+            until(lambda: node.kinds().get("quick-1") == "success")
+        waiting = {lease["id"] for one in node.extensions if one.get("notStarted") for lease in one["leases"]}
+        self.assertEqual(waiting, {"quick-1"})
+
+    def test_no_job_starts_while_it_runs(self):
+        with Node([delivery("alone", runAlone=True)], [delivery("quick")]) as node, Jobs(node.client()) as jobs:
+            until(lambda: jobs.started)
+            await_renewals(node)
+            self.assertEqual((jobs.started, len(node.polls)), (["alone"], 1))
+            jobs.finish.set()
+            until(lambda: "quick" in node.outcomes)
+
+    def test_a_stop_releases_it_while_it_waits(self):
+        with Node([delivery("other"), delivery("alone", runAlone=True)]) as node, Jobs(node.client()) as jobs:
+            until(lambda: node.extensions)
+            jobs.worker.stop()
+            until(lambda: node.outcomes)
+        self.assertEqual((jobs.started, node.kinds()), (["other"], {"other": "success", "alone": "release"}))
+
+    def test_it_does_not_start_after_an_abort(self):
+        with Node([delivery("other"), delivery("alone", runAlone=True)], [delivery("quick")]) as node:
+            node.lost.add("alone")
+            with Jobs(node.client()) as jobs:
+                until(lambda: "quick" in node.outcomes)
+        self.assertEqual(jobs.started, ["other", "quick"])
+
+    @mock.patch("bosingak._worker._ISOLATION_S", 0.2)
+    def test_jobs_that_hang_do_not_block_the_worker(self):
+        responses = [delivery("other"), delivery("alone", runAlone=True)], [delivery("quick")]
+        with Node(*responses) as node, Jobs(node.client()):
+            until(lambda: "quick" in node.outcomes)
+
+
+@mock.patch("bosingak._leases._GRACE_S", 0.1)
+class HungHandlers(unittest.TestCase):
+    def test_one_that_has_lost_its_lease_frees_its_place_and_does_not_delay_a_stop(self):
+        responses = [delivery("hangs", maxRunTime="0.1s")], [delivery("quick")]
+        with Node(*responses) as node, self.assertLogs("bosingak"), Jobs(node.client(), concurrency=1) as jobs:
+            until(lambda: node.outcomes)
+            jobs.worker.stop()
+            jobs.worker.join()
+            self.assertEqual(node.kinds(), {"quick": "success"})
+
+    def test_a_stop_waits_only_for_the_drain_timeout(self):
+        node = Node([delivery("hangs")])
+        with node, self.assertLogs("bosingak"), Jobs(node.client(), drain_timeout="1ms") as jobs:
+            until(lambda: jobs.started)
+            jobs.worker.stop()
+            jobs.worker.join()
+            self.assertEqual(node.kinds(), {})
+
+    @mock.patch("bosingak._worker._ABANDONED_EXTRA_MAX", 1)
+    def test_too_many_end_the_worker(self):
+        with Node([delivery("a")], [delivery("b")]) as node, self.assertLogs("bosingak"):
+            node.lost = {"a", "b"}
+            with self.assertRaisesRegex(RuntimeError, "2 handlers hang"), Jobs(node.client(), concurrency=1) as jobs:
+                until(jobs.worker._ended.is_set)
