@@ -96,7 +96,13 @@ pub struct Read {
 impl Read {
     /// Bytes of a torn write behind the end.
     pub fn torn(&self) -> usize {
-        self.bytes[self.end..].iter().rposition(|b| *b != 0).map_or(0, |last| last + 1)
+        const ZEROS: [u8; 4096] = [0; 4096];
+        // Most of the last segment is preallocated zeros. Comparing whole blocks is fast in every build profile.
+        let mut rest = &self.bytes[self.end..];
+        while let Some(before) = rest.strip_suffix(&ZEROS) {
+            rest = before;
+        }
+        rest.iter().rposition(|b| *b != 0).map_or(0, |last| last + 1)
     }
 }
 
