@@ -3,6 +3,7 @@
 mod browser;
 mod calls;
 mod conditions;
+mod control;
 mod document;
 mod gifts;
 mod inputs;
