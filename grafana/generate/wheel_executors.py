@@ -215,7 +215,16 @@ SERIES = [
             f"60 * sum by (namespace, reason) (rate(bosingak_series_not_run_total{{{NODES}}}[$__rate_interval]))",
             "{{namespace}} {{reason}}",
         ),
-        width=24,
+        width=12,
+        stack=True,
+    ),
+    graph(
+        "Series that keep skipping",
+        "short",
+        """Series that skipped three or more occurrences in a row, because earlier work has not ended. Normal is 0. `bosingak cluster status`
+        names them; see BosingakSeriesSkipping.""",
+        query(f"sum by (namespace) (bosingak_series_skipping{{{NODES}}})", "{{namespace}}"),
+        width=12,
         stack=True,
     ),
 ]

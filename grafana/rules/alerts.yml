@@ -375,6 +375,17 @@ groups:
           description: It has been paused for {{ $value | humanizeDuration }}, and work waits or is due within 12 hours.
           runbook_url: docs/runbooks/BosingakPauseForgotten.md
 
+      - alert: BosingakSeriesSkipping
+        # Only the leader of a partition reports the gauge. The window keeps the alert through a change of leaders.
+        expr: sum by (cluster, namespace) (max by (cluster, namespace, partition) (max_over_time(bosingak_series_skipping[2m]))) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A series of namespace {{ $labels.namespace }} keeps skipping in cluster {{ $labels.cluster }}
+          description: "{{ $value }} series skipped three or more occurrences in a row, because earlier work has not ended."
+          runbook_url: docs/runbooks/BosingakSeriesSkipping.md
+
       - alert: BosingakOverloaded
         expr: sum by (cluster, node) (rate(bosingak_overloaded_total[5m])) > 0
         for: 5m

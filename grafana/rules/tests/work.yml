@@ -109,3 +109,25 @@ tests:
               summary: 'Node 1 of cluster c refuses work'
               description: '0.83 commands a second are refused with OVERLOADED because the queue of the proposer is full. Clients try again later.'
               runbook_url: 'docs/runbooks/BosingakOverloaded.md'
+  - name: 'two series of shop keep skipping while their leader changes; one of blog recovers after two minutes'
+    interval: 1m
+    input_series:
+      - {series: 'bosingak_series_skipping{cluster="c", node="1", namespace="shop", partition="0"}', values: '0x4 1x5 stale'}
+      - {series: 'bosingak_series_skipping{cluster="c", node="2", namespace="shop", partition="0"}', values: '_x11 1x9 0x10'}
+      - {series: 'bosingak_series_skipping{cluster="c", node="1", namespace="shop", partition="1"}', values: '0x4 1x15 0x10'}
+      - {series: 'bosingak_series_skipping{cluster="c", node="1", namespace="blog", partition="0"}', values: '0x6 1 1 0x22'}
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: BosingakSeriesSkipping
+        exp_alerts: []
+      - eval_time: 11m
+        alertname: BosingakSeriesSkipping
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', severity: 'warning'}
+            exp_annotations:
+              summary: 'A series of namespace shop keeps skipping in cluster c'
+              description: '2 series skipped three or more occurrences in a row, because earlier work has not ended.'
+              runbook_url: 'docs/runbooks/BosingakSeriesSkipping.md'
+      - eval_time: 25m
+        alertname: BosingakSeriesSkipping
+        exp_alerts: []
