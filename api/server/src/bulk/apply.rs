@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use proto::v1;
 use scheduler::dispatcher::Cause;
-use scheduler::read::{self, TriggerView};
+use scheduler::read::{self, Cursor, TriggerView};
 use scheduler::reply::Refusal;
 use scheduler::upgrade::LEVEL_CORRECTED;
 use tokio::sync::oneshot;
 
 use super::plan::{Action, Plan, Verdict};
 use super::token::Token;
+use super::total::{self, Tally};
 use crate::calls::Anywhere;
 use crate::dispatch::Event;
 use crate::error::Error;
@@ -39,6 +40,7 @@ impl Anywhere<v1::ApplyBulkRequest> for Services {
             sum.changed += page.changed;
             sum.fired += page.fired;
             sum.outstanding += page.outstanding;
+            sum.changed_total = page.changed_total;
             sum.next_page_token = page.next_page_token;
             if sum.next_page_token.is_empty() || call.forwarded || call.left() < reserve {
                 return Ok(sum);
@@ -56,18 +58,55 @@ impl Services {
         call: Call,
     ) -> Result<v1::ApplyBulkResponse, Error> {
         let preview = Token::read("token", &message.token, plan)?;
-        let at = Token { marks: preview.marks, ..Token::read("page_token", &message.page_token, plan)? };
+        let mut at = Token { marks: preview.marks, ..Token::read("page_token", &message.page_token, plan)? };
         if at.marks.len() != self.node.partitions().len() {
             return Err(Error::invalid("token", "expected the token from the last page of a preview"));
+        }
+        if message.page_token.is_empty() {
+            at.tally = Some(Tally::default());
         }
         let partition = self.node.partition(at.partition)?;
         if let Some(answer) = self.elsewhere(partition, message, call).await? {
             return Ok(answer);
         }
         let _slot = self.bulk.take()?;
+        let mark = at.marks[at.partition as usize].clone();
+        // Without the count of the preview there is no total.
+        let mut tally = at.tally.filter(|_| mark.counted.is_some());
+        let (mut answer, cursor) = if let Some(tally) = tally.as_mut().filter(|tally| tally.is_recounting()) {
+            let query = total::recount_query(plan);
+            let page = partition.read(|rows| read::list(rows, &query, at.cursor())).await?;
+            tally.add_recounted(page.items.iter().filter(|view| total::shows_change(plan, view, &mark)).count() as u64);
+            (v1::ApplyBulkResponse::default(), page.next)
+        } else {
+            self.change_page(plan, partition, &at).await?
+        };
+        if let Some(tally) = &mut tally {
+            tally.add_page(answer.changed, answer.fired + answer.outstanding);
+            if cursor.is_none() {
+                tally.end_pass(mark.counted());
+            }
+        }
+        at.tally = tally;
+        let starts_recount = cursor.is_none() && tally.is_some_and(|tally| tally.is_recounting());
+        answer.next_page_token = if starts_recount {
+            Token { after: Default::default(), ..at }.text()
+        } else {
+            at.next(cursor, self.node.config().partitions)
+        };
+        answer.changed_total = tally.filter(|_| answer.next_page_token.is_empty()).map(|tally| tally.total);
+        Ok(answer)
+    }
+
+    /// Changes the triggers of one page. Returns the counts, and the cursor of the partition's next page.
+    async fn change_page(
+        &self,
+        plan: &Plan,
+        partition: &Partition,
+        at: &Token,
+    ) -> Result<(v1::ApplyBulkResponse, Option<Cursor>), Error> {
         let page = partition.read(|rows| read::list(rows, &plan.query, at.cursor())).await?;
-        let next_page_token = at.next(page.next, self.node.config().partitions);
-        let mut answer = v1::ApplyBulkResponse { next_page_token, ..Default::default() };
+        let mut answer = v1::ApplyBulkResponse::default();
         let mut views = Vec::new();
         for view in page.items {
             match plan.judge(&view, &at.marks[at.partition as usize]) {
@@ -96,11 +135,14 @@ impl Services {
                 }) => {
                     answer.fired += u64::from(plan.action != Action::Skip && receipt.fired.is_some());
                 }
-                Err(Error::Refused { refusal: Refusal::VersionMismatch { .. } | Refusal::NotFound, .. }) => {}
+                Err(Error::Refused {
+                    refusal: Refusal::VersionMismatch { .. } | Refusal::NotFound | Refusal::NotDeadLettered(_),
+                    ..
+                }) => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(answer)
+        Ok((answer, page.next))
     }
 
     /// Waits until the dispatcher hands out none of these triggers, and tells which of them executors hold.

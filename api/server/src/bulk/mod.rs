@@ -1,4 +1,4 @@
-//! BulkService: cancels, shifts or skips all triggers that match a filter.
+//! BulkService: cancels, shifts or skips all triggers that match a filter, and requeues or drops dead letters.
 //!
 //! Both calls walk through the partitions in order, a page at a time, each page at the partition's leader. The preview marks how far every
 //! log had come. The change touches only what is older than those marks, with ordinary commands that name the version that was seen.
@@ -7,6 +7,7 @@ mod apply;
 mod plan;
 mod preview;
 mod token;
+mod total;
 
 use std::sync::Arc;
 use std::time::Duration;

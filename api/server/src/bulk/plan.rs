@@ -2,14 +2,15 @@
 
 use prost::Message;
 use proto::v1;
-use scheduler::command::{Cancel, Kind, Reschedule, Skip, When};
+use scheduler::command::{self, Cancel, Kind, Requeue, Reschedule, Skip, When};
+use scheduler::lane::Class;
 use scheduler::machine::HORIZON;
 use scheduler::read::{ListQuery, TriggerView};
 use scheduler::reply::Outcome;
 use sha2::{Digest, Sha256};
 
 use super::token::Mark;
-use crate::convert::{Range, delay_of};
+use crate::convert::{self, Range, delay_of};
 use crate::error::Error;
 use crate::partition::Partition;
 use crate::services::list::query_of;
@@ -24,6 +25,8 @@ pub(super) enum Action {
     /// By so many milliseconds.
     Shift(i64),
     Skip,
+    Requeue,
+    Drop,
 }
 
 /// What a change means for a trigger that matches its filter.
@@ -58,12 +61,14 @@ impl Plan {
         let action = match change.action() {
             v1::BulkAction::Cancel => Action::Cancel,
             v1::BulkAction::Skip => Action::Skip,
+            v1::BulkAction::Requeue => Action::Requeue,
+            v1::BulkAction::Drop => Action::Drop,
             v1::BulkAction::Shift => {
                 let by = delay_of(&mut v, "by", &change.by.unwrap_or_default(), Range(1, HORIZON.as_millis()));
                 Action::Shift(by.as_millis() as i64 * if change.earlier { -1 } else { 1 })
             }
-            v1::BulkAction::Unspecified | v1::BulkAction::Requeue | v1::BulkAction::Drop => {
-                return Err(Error::invalid("change.action", "expected CANCEL, SHIFT or SKIP"));
+            v1::BulkAction::Unspecified => {
+                return Err(Error::invalid("change.action", "expected CANCEL, SHIFT, SKIP, REQUEUE or DROP"));
             }
         };
         let filter = change.filter.unwrap_or_default();
@@ -72,10 +77,21 @@ impl Plan {
         });
         v.require(filter.states.is_empty(), "filter.states", || "expected none: the action decides them".into());
         v.not_reserved("filter.topic", &filter.topic);
-        let query = ListQuery { limit: PAGE, ..query_of(&mut v, namespace.to_owned(), filter) };
+        let mut query = ListQuery { limit: PAGE, ..query_of(&mut v, namespace.to_owned(), filter) };
+        if matches!(action, Action::Requeue | Action::Drop) {
+            query.states = vec![Outcome::DeadLettered];
+        }
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
         v.require(!is_empty, "filter.due_to", || "expected a moment after due_from".into());
         v.finish(Plan { action, query, digest })
+    }
+
+    /// Returns the states that a preview lists.
+    pub fn previewed_states(&self) -> Vec<Outcome> {
+        match self.action {
+            Action::Cancel | Action::Shift(_) | Action::Skip => vec![Outcome::Scheduled, Outcome::Fired],
+            Action::Requeue | Action::Drop => vec![Outcome::DeadLettered],
+        }
     }
 
     pub fn judge(&self, view: &TriggerView, mark: &Mark) -> Verdict {
@@ -83,6 +99,7 @@ impl Plan {
         let is_owned = view.id.starts_with(RESERVED) && !view.id.starts_with(domain::series::WORK_PREFIX);
         match self.action {
             _ if view.generation.index() > mark.index => Verdict::Ignore,
+            Action::Requeue | Action::Drop => self.judge_dead_letter(view, mark),
             // The server's own topics cannot be paused.
             Action::Skip if is_open && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED) => {
                 Verdict::Change
@@ -93,6 +110,21 @@ impl Plan {
             _ if !is_owned && view.receipt.fired.is_some_and(|fired| fired.index > mark.index) => Verdict::Fired,
             _ => Verdict::Ignore,
         }
+    }
+
+    fn judge_dead_letter(&self, view: &TriggerView, mark: &Mark) -> Verdict {
+        // A dropped dead letter keeps its state, but leaves the lane. Dying does not change the generation.
+        if view.lane.class() != Class::Dead || view.receipt.log_index > mark.index {
+            return Verdict::Ignore;
+        }
+        // The single calls decide which of the server's own triggers a caller may touch.
+        let id = view.id.clone();
+        let is_allowed = if self.action == Action::Requeue {
+            convert::requeue(v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()
+        } else {
+            convert::drop_letter(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok()
+        };
+        if is_allowed { Verdict::Change } else { Verdict::Keep }
     }
 
     /// Refuses a skip of work that is not paused.
@@ -115,6 +147,8 @@ impl Plan {
                 Kind::Reschedule(Reschedule { namespace, id, expected_generation, when, ..Reschedule::default() })
             }
             Action::Skip => Kind::Skip(Skip { namespace, id, generation: expected_generation }),
+            Action::Requeue => Kind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() }),
+            Action::Drop => Kind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() }),
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use proto::v1;
 use scheduler::read::{self, ListQuery};
-use scheduler::reply::Outcome;
 
 use super::plan::{Plan, Verdict};
 use super::token::{Mark, Token};
@@ -51,11 +50,11 @@ impl Services {
             return Ok(answer);
         }
         let _slot = self.bulk.take()?;
-        let query = ListQuery { states: vec![Outcome::Scheduled, Outcome::Fired], ..plan.query.clone() };
+        let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
         let (status, page) =
             partition.read(|rows| Ok((read::status(rows)?, read::list(rows, &query, at.cursor())?))).await?;
         if at.marks.len() == at.partition as usize {
-            at.marks.push(Mark { index: status.applied, time: status.watermark_ms });
+            at.marks.push(Mark { index: status.applied, time: status.watermark_ms, counted: Some(0) });
         }
         let mut answer = v1::PreviewBulkResponse::default();
         for view in page.items {
@@ -73,6 +72,9 @@ impl Services {
                 Verdict::Keep => answer.kept += 1,
                 Verdict::Ignore => {}
             }
+        }
+        if let Some(counted) = &mut at.marks[at.partition as usize].counted {
+            *counted = counted.saturating_add(answer.first.len() as u64);
         }
         answer.next_page_token = at.next(page.next, self.node.config().partitions);
         if answer.next_page_token.is_empty() {

@@ -5,6 +5,7 @@ use prost::Message;
 use scheduler::read::Cursor;
 
 use super::plan::Plan;
+use super::total::Tally;
 use crate::error::Error;
 use crate::hex;
 
@@ -17,6 +18,9 @@ pub(super) struct Mark {
     /// The watermark.
     #[prost(uint64, tag = "2")]
     pub time: u64,
+    /// The triggers that the preview counted in this partition. Unset after a node of 0.2.0 has written the token.
+    #[prost(uint64, optional, tag = "3")]
+    pub counted: Option<u64>,
 }
 
 /// Not secret and not stored: whoever may make the call may change these triggers anyway.
@@ -34,6 +38,9 @@ pub(super) struct Token {
     /// The cursor in that partition; empty at its beginning.
     #[prost(bytes = "bytes", tag = "4")]
     pub after: Bytes,
+    /// The counts of the earlier pages of a change. Unset after a node of 0.2.0 has written the token.
+    #[prost(message, optional, tag = "5")]
+    pub tally: Option<Tally>,
 }
 
 impl Token {

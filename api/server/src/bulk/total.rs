@@ -1,0 +1,108 @@
+//! The total of a bulk change, including the pages whose response was lost.
+//!
+//! A retried page does not find the triggers that its first try changed, so the pages can add up to too little. The page
+//! token therefore carries a tally. If the tally of a partition does not account for everything that the preview counted
+//! there, either a response was lost or another caller has changed triggers. To tell these apart, further pages recount
+//! the partition: they look for triggers that show the effect of the action.
+
+use scheduler::lane::Class;
+use scheduler::read::{ListQuery, TriggerView};
+use scheduler::reply::Outcome;
+
+use super::plan::{Action, Plan};
+use super::token::Mark;
+
+/// The counts of a change so far.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(super) struct Tally {
+    /// Triggers changed in the finished partitions.
+    #[prost(uint64, tag = "1")]
+    pub total: u64,
+    /// Changes in the current partition that a page has confirmed.
+    #[prost(uint64, tag = "2")]
+    confirmed: u64,
+    /// Triggers in the current partition that had fired or were with executors.
+    #[prost(uint64, tag = "3")]
+    unchanged: u64,
+    /// Triggers found by the recount of the current partition. Set while the recount runs.
+    #[prost(uint64, optional, tag = "4")]
+    recounted: Option<u64>,
+}
+
+impl Tally {
+    pub fn is_recounting(&self) -> bool {
+        self.recounted.is_some()
+    }
+
+    pub fn add_page(&mut self, changed: u64, unchanged: u64) {
+        self.confirmed = self.confirmed.saturating_add(changed);
+        self.unchanged = self.unchanged.saturating_add(unchanged);
+    }
+
+    pub fn add_recounted(&mut self, found: u64) {
+        self.recounted = self.recounted.map(|before| before.saturating_add(found));
+    }
+
+    /// Ends a pass over a partition in which the preview counted `previewed` triggers. Starts a recount if one is needed.
+    pub fn end_pass(&mut self, previewed: u64) {
+        let changed_max = previewed.saturating_sub(self.unchanged);
+        if self.confirmed < changed_max && !self.is_recounting() {
+            self.recounted = Some(0);
+            return;
+        }
+        let changed = self.recounted.unwrap_or(0).min(changed_max).max(self.confirmed);
+        *self = Tally { total: self.total.saturating_add(changed), ..Tally::default() };
+    }
+}
+
+/// Returns the query of a recount. It is wider than the filter, because a change can remove labels or move due times.
+pub(super) fn recount_query(plan: &Plan) -> ListQuery {
+    let query = ListQuery { labels: Vec::new(), ..plan.query.clone() };
+    match plan.action {
+        Action::Cancel => ListQuery { states: vec![Outcome::Cancelled], ..query },
+        Action::Skip | Action::Drop => ListQuery { states: vec![Outcome::DeadLettered], ..query },
+        Action::Shift(_) | Action::Requeue => ListQuery { states: Vec::new(), due_from: None, due_to: None, ..query },
+    }
+}
+
+/// Returns whether a trigger of the recount looks as the action would have left it.
+pub(super) fn shows_change(plan: &Plan, view: &TriggerView, mark: &Mark) -> bool {
+    // An ended trigger has no content.
+    let content = view.content.as_ref();
+    let has_labels = content.is_none_or(|content| plan.query.labels.iter().all(|label| content.labels.contains(label)));
+    let is_new_version = view.generation.index() > mark.index;
+    let has_ended_since = !is_new_version && view.receipt.log_index > mark.index;
+    let was_moved_since = is_new_version
+        && view.created.as_millis() <= mark.time
+        && content.is_none_or(|content| content.moved_plus_one > 0);
+    has_labels
+        && match plan.action {
+            Action::Cancel => has_ended_since,
+            Action::Skip => has_ended_since && view.receipt.executor.is_empty(),
+            Action::Drop => has_ended_since && view.lane.class() != Class::Dead,
+            Action::Shift(_) | Action::Requeue => was_moved_since,
+        }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recount_runs_only_for_a_gap_and_stays_within_it() {
+        // Of 10 previewed: confirmed, unchanged, the result of the recount if there is one, and the total.
+        for (confirmed, unchanged, recount, total) in
+            [(10, 0, None, 10), (7, 3, None, 7), (4, 1, Some(8), 8), (4, 1, Some(50), 9), (4, 1, Some(0), 4)]
+        {
+            let mut tally = Tally { total: 100, ..Tally::default() };
+            tally.add_page(confirmed, unchanged);
+            tally.end_pass(10);
+            assert_eq!(tally.is_recounting(), recount.is_some());
+            if let Some(found) = recount {
+                tally.add_recounted(found);
+                tally.end_pass(10);
+            }
+            assert_eq!(tally, Tally { total: 100 + total, ..Tally::default() });
+        }
+    }
+}

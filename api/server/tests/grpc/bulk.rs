@@ -1,0 +1,186 @@
+//! Bulk changes of dead letters, and the total of every bulk change.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use proto::v1::bulk_service_client::BulkServiceClient;
+use proto::v1::dead_letter_service_client::DeadLetterServiceClient;
+use proto::v1::topic_service_client::TopicServiceClient;
+use proto::v1::{self, BulkAction};
+
+use crate::support::{One, after};
+use crate::world::{NOON_BEFORE, World, wish};
+
+const TOPIC: &str = "mail";
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// A node with a virtual clock, on which the topic is paused.
+async fn start() -> World {
+    let world = World::open(tempfile::tempdir().unwrap(), NOON_BEFORE, |_| {}).await;
+    pause(&world.one, TOPIC).await;
+    world
+}
+
+async fn pause(one: &One, topic: &str) {
+    let request = v1::PauseDeliveryRequest { name: topic.into(), ..Default::default() };
+    TopicServiceClient::new(one.channel.clone()).pause_delivery(request).await.unwrap();
+}
+
+/// Schedules triggers with the label `half=0` or `half=1`.
+async fn schedule(one: &One, numbers: Range<u64>, delay: Duration) {
+    let item = |number: u64| v1::ScheduleRequest {
+        labels: [("half".to_owned(), (number % 2).to_string())].into(),
+        ..after(&format!("t{number}"), TOPIC, delay)
+    };
+    let items: Vec<_> = numbers.map(item).collect();
+    for items in items.chunks(1_000) {
+        one.scheduler().batch_schedule(v1::BatchScheduleRequest { items: items.to_vec() }).await.unwrap();
+    }
+}
+
+async fn make_dead_letters(one: &One, numbers: Range<u64>) {
+    schedule(one, numbers, Duration::ZERO).await;
+    Bulk::preview(one, BulkAction::Skip, of_topic(TOPIC)).await.apply().await;
+}
+
+async fn dead_letters(one: &One) -> Vec<String> {
+    let mut client = DeadLetterServiceClient::new(one.channel.clone());
+    let found = client.list_dead_letters(v1::ListDeadLettersRequest::default()).await.unwrap().into_inner();
+    let mut ids: Vec<String> = found.triggers.into_iter().map(|trigger| trigger.id).collect();
+    ids.sort();
+    ids
+}
+
+fn of_topic(topic: &str) -> v1::TriggerFilter {
+    v1::TriggerFilter { topic: topic.into(), ..Default::default() }
+}
+
+fn even_half() -> v1::TriggerFilter {
+    v1::TriggerFilter { labels: [("half".to_owned(), "0".to_owned())].into(), ..of_topic(TOPIC) }
+}
+
+/// A change that has been previewed.
+struct Bulk {
+    client: BulkServiceClient<tonic::transport::Channel>,
+    request: v1::ApplyBulkRequest,
+    counted: u64,
+    kept: u64,
+}
+
+impl Bulk {
+    async fn preview(one: &One, action: BulkAction, filter: v1::TriggerFilter) -> Bulk {
+        let mut client = BulkServiceClient::new(one.channel.clone());
+        let by = (action == BulkAction::Shift).then_some(prost_types::Duration { seconds: 60, nanos: 0 });
+        let change = Some(v1::BulkChange { action: action.into(), filter: Some(filter), by, earlier: false });
+        let mut request = v1::PreviewBulkRequest { change: change.clone(), ..Default::default() };
+        let (mut counted, mut kept) = (0, 0);
+        loop {
+            let page = client.preview_bulk(request.clone()).await.unwrap().into_inner();
+            counted += page.topics.values().sum::<u64>();
+            kept += page.kept;
+            if page.next_page_token.is_empty() {
+                let request = v1::ApplyBulkRequest { change, token: page.token, ..Default::default() };
+                return Bulk { client, request, counted, kept };
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+
+    /// Returns the sum of `changed` and the total.
+    async fn apply(&mut self) -> (u64, Option<u64>) {
+        let (mut request, mut changed) = (self.request.clone(), 0);
+        loop {
+            let page = self.client.apply_bulk(request.clone()).await.unwrap().into_inner();
+            changed += page.changed;
+            if page.next_page_token.is_empty() {
+                return (changed, page.changed_total);
+            }
+            assert_eq!(page.changed_total, None);
+            request.page_token = page.next_page_token;
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_previewed_dead_letters_are_requeued_and_only_once() {
+    let one = &start().await.one;
+    make_dead_letters(one, 0..4).await;
+    schedule(one, 4..6, Duration::ZERO).await;
+    let mut requeue = Bulk::preview(one, BulkAction::Requeue, even_half()).await;
+    assert_eq!(requeue.counted, 2);
+    // t4 is older than the preview, but dies after it.
+    make_dead_letters(one, 6..7).await;
+    assert_eq!(requeue.apply().await, (2, Some(2)));
+    assert_eq!(dead_letters(one).await, ["t1", "t3", "t4", "t5", "t6"]);
+
+    // The requeued triggers die again.
+    make_dead_letters(one, 0..0).await;
+    assert_eq!(requeue.apply().await, (0, Some(2)));
+    assert_eq!(dead_letters(one).await.len(), 7);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dropped_dead_letters_are_not_counted_again() {
+    let one = &start().await.one;
+    make_dead_letters(one, 0..4).await;
+    assert_eq!(Bulk::preview(one, BulkAction::Drop, even_half()).await.apply().await, (2, Some(2)));
+    assert_eq!(dead_letters(one).await, ["t1", "t3"]);
+    for action in [BulkAction::Drop, BulkAction::Requeue] {
+        assert_eq!(Bulk::preview(one, action, of_topic(TOPIC)).await.counted, 2);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dead_letters_of_gifts_are_kept() {
+    let world = World::start().await;
+    world.gifts().reserve(wish("g")).await.unwrap();
+    pause(&world.one, "gift.send").await;
+    world.until_midnight_less(-5).await;
+    Bulk::preview(&world.one, BulkAction::Skip, of_topic("gift.send")).await.apply().await;
+    for action in [BulkAction::Requeue, BulkAction::Drop] {
+        let mut bulk = Bulk::preview(&world.one, action, of_topic("gift.send")).await;
+        assert_eq!((bulk.counted, bulk.kept), (0, 1));
+        assert_eq!(bulk.apply().await, (0, Some(0)));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_total_includes_half_applied_pages_and_lost_responses() {
+    // More than one page in each partition.
+    const COUNT: u64 = 1_200;
+    for action in [BulkAction::Cancel, BulkAction::Shift, BulkAction::Skip, BulkAction::Requeue, BulkAction::Drop] {
+        let one = &start().await.one;
+        match action {
+            BulkAction::Requeue | BulkAction::Drop => make_dead_letters(one, 0..COUNT).await,
+            BulkAction::Skip => schedule(one, 0..COUNT, Duration::ZERO).await,
+            _ => schedule(one, 0..COUNT, HOUR).await,
+        }
+        let mut bulk = Bulk::preview(one, action, of_topic(TOPIC)).await;
+        // The same commands as those of a try that applied half of every page.
+        Bulk::preview(one, action, even_half()).await.apply().await;
+        assert_eq!(bulk.apply().await, (COUNT / 2, Some(COUNT)), "{action:?}");
+        // A retry after the response was lost.
+        assert_eq!(bulk.apply().await, (0, Some(COUNT)), "{action:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_total_excludes_triggers_that_another_action_has_changed() {
+    for (action, other) in [
+        (BulkAction::Cancel, BulkAction::Shift),
+        (BulkAction::Shift, BulkAction::Cancel),
+        (BulkAction::Requeue, BulkAction::Drop),
+        (BulkAction::Drop, BulkAction::Requeue),
+    ] {
+        let one = &start().await.one;
+        match action {
+            BulkAction::Requeue | BulkAction::Drop => make_dead_letters(one, 0..10).await,
+            _ => schedule(one, 0..10, HOUR).await,
+        }
+        let mut bulk = Bulk::preview(one, action, of_topic(TOPIC)).await;
+        Bulk::preview(one, other, even_half()).await.apply().await;
+        schedule(one, 10..20, HOUR).await;
+        assert_eq!(bulk.apply().await, (5, Some(5)), "{action:?}");
+        assert_eq!(bulk.apply().await, (0, Some(5)), "{action:?}");
+    }
+}
