@@ -126,7 +126,8 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// Makes a repeat of an [`IfExists::Replace`] the same request. One is made otherwise, which covers the client's own repeats.
+    /// Makes a retry of an [`IfExists::Replace`] or [`IfExists::Restart`] the same request. By default the client
+    /// generates an id, which covers its own retries but not a second call of [`send`](Schedule::send).
     pub fn request_id(mut self, request_id: impl Into<String>) -> Self {
         self.request.request_id = request_id.into();
         self
@@ -150,6 +151,9 @@ impl<'a> Schedule<'a> {
     }
 
     /// Schedules it. `Ok` means durable on a majority.
+    ///
+    /// If the id was used before, check the `state` of the response: the trigger may have run or been cancelled since.
+    /// [`IfExists::Restart`] starts a new trigger in that case.
     pub async fn send(self) -> Result<ScheduleResponse, Error> {
         let via = self.via;
         let request = self.into_request()?;

@@ -3,9 +3,10 @@
 use futures::Stream;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::{
-    CancelRequest, CancelResponse, DebounceRequest, DebounceResponse, ForecastRequest, ForecastResponse, GetRequest,
-    ListRequest, ListResponse, Operation, RescheduleRequest, RescheduleResponse, RunNowRequest, RunNowResponse,
-    ScheduleRequest, ScheduleResponse, TransactRequest, TransactResponse, Trigger, WatchRequest,
+    AbortRequest, AbortResponse, CancelRequest, CancelResponse, DebounceRequest, DebounceResponse, ForecastRequest,
+    ForecastResponse, GetRequest, ListRequest, ListResponse, Operation, RescheduleRequest, RescheduleResponse,
+    RetryNowRequest, RetryNowResponse, RunNowRequest, RunNowResponse, ScheduleRequest, ScheduleResponse,
+    TransactRequest, TransactResponse, Trigger, WatchRequest,
 };
 
 use crate::call::{Client, MESSAGE_BYTES_MAX};
@@ -29,7 +30,8 @@ impl Client {
         self.send(request).await
     }
 
-    /// Cancels a trigger that has not fired. ALREADY_FIRED comes with the receipt of what happened instead.
+    /// Cancels a trigger that has not fired. ALREADY_FIRED comes with the receipt of what happened instead;
+    /// [`abort`](Client::abort) can still stop such a trigger.
     pub async fn cancel(&self, request: CancelRequest) -> Result<CancelResponse, Error> {
         self.send(request).await
     }
@@ -41,6 +43,18 @@ impl Client {
 
     /// Fires a scheduled trigger now, as a new generation.
     pub async fn run_now(&self, request: RunNowRequest) -> Result<RunNowResponse, Error> {
+        self.send(request).await
+    }
+
+    /// Stops a trigger that has fired, or cancels one that has not. The `execution` of the receipt shows whether the
+    /// work may have run. Fails with ALREADY_ENDED if the trigger completed or became a dead letter first.
+    pub async fn abort(&self, request: AbortRequest) -> Result<AbortResponse, Error> {
+        self.send(request).await
+    }
+
+    /// Ends the wait of a trigger for its next attempt. If no attempt has failed yet, the reason of the error is
+    /// [`Other`](crate::Reason::Other) with the text `NOT_RETRYING`.
+    pub async fn retry_now(&self, request: RetryNowRequest) -> Result<RetryNowResponse, Error> {
         self.send(request).await
     }
 

@@ -4,11 +4,14 @@ mod fake;
 
 use std::time::Duration;
 
-use client::Error;
+use client::{Error, Reason};
 use fake::{Fault, Net, refusal};
 use futures::TryStreamExt;
 use proto::admin::v1::AdvanceClockRequest;
-use proto::v1::{CancelRequest, ListRequest, ScheduleRequest, WatchEventKind, WatchRequest, WatchResponse};
+use proto::v1::{
+    AbortRequest, CancelRequest, IfExists, ListRequest, RetryNowRequest, ScheduleRequest, TriggerFilter,
+    WatchEventKind, WatchRequest, WatchResponse,
+};
 use tonic::Code;
 
 fn request(id: &str) -> ScheduleRequest {
@@ -169,4 +172,30 @@ async fn a_request_id_says_the_time_of_the_server() {
     net.fault("a:1", Fault::Refuse(refused));
     let own = CancelRequest { request_id: ids[0].clone(), ..cancel() };
     assert_eq!(client.cancel(own).await.unwrap_err().reason(), Some(&client::Reason::RequestTooOld));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_and_an_abort_are_retried_with_the_request_id_that_the_client_generated() {
+    let net = Net::with(&["a:1"]);
+    let client = net.client(&["a:1"]).connect_lazy().unwrap();
+    net.fault("a:1", Fault::LoseAnswer);
+    client.schedule("t", "x").after(Duration::from_secs(1)).if_exists(IfExists::Restart).send().await.unwrap();
+    net.fault("a:1", Fault::LoseAnswer);
+    client.abort(AbortRequest { id: "x".into(), ..Default::default() }).await.unwrap();
+    let ids = net.truth.lock().unwrap().requests.clone();
+    assert!(ids.len() == 4 && ids.iter().all(|id| !id.is_empty()), "{ids:?}");
+    assert!(ids[0] == ids[1] && ids[1] != ids[2] && ids[2] == ids[3], "{ids:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn not_retrying_is_another_reason() {
+    let client = Net::with(&["a:1"]).client(&["a:1"]).connect_lazy().unwrap();
+    let error = client.retry_now(RetryNowRequest { id: "x".into(), ..Default::default() }).await.unwrap_err();
+    assert_eq!(error.reason(), Some(&Reason::Other("NOT_RETRYING".into())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bulk_change_follows_all_pages_and_returns_the_total() {
+    let client = Net::with(&["a:1"]).client(&["a:1"]).connect_lazy().unwrap();
+    assert_eq!(client.requeue_dead_letters(TriggerFilter::default()).await.unwrap(), 5);
 }

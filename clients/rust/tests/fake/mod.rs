@@ -36,7 +36,7 @@ pub struct Truth {
     pub triggers: BTreeMap<String, ScheduleRequest>,
     /// (node, method) of every call that arrived.
     pub calls: Vec<(String, &'static str)>,
-    /// Request ids of cancellations, in order.
+    /// Request ids of cancellations, aborts and restarts, in order.
     pub requests: Vec<String>,
     pub faults: HashMap<String, VecDeque<Fault>>,
     /// Ids refused once each inside batches and streams.
@@ -77,6 +77,7 @@ impl Net {
         let fake = Fake { name: format!("http://{name}"), truth: self.truth.clone() };
         let server = Server::builder()
             .add_service(SchedulerServiceServer::new(fake.clone()))
+            .add_service(bulk_service_server::BulkServiceServer::new(fake.clone()))
             .add_service(executor_service_server::ExecutorServiceServer::new(fake.clone()))
             .add_service(proto::admin::v1::cluster_service_server::ClusterServiceServer::new(fake))
             .serve_with_incoming(UnboundedReceiverStream::new(incoming));
@@ -189,6 +190,9 @@ type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 impl SchedulerService for Fake {
     async fn schedule(&self, request: Request<ScheduleRequest>) -> Result<Response<ScheduleResponse>, Status> {
         let request = request.into_inner();
+        if request.if_exists() == IfExists::Restart {
+            self.truth.lock().unwrap().requests.push(request.request_id.clone());
+        }
         self.suffer("schedule", || self.schedule_one(request)).await.map(Response::new)
     }
 
@@ -291,6 +295,15 @@ impl SchedulerService for Fake {
         self.suffer("cancel", CancelResponse::default).await.map(Response::new)
     }
 
+    async fn abort(&self, request: Request<AbortRequest>) -> Result<Response<AbortResponse>, Status> {
+        self.truth.lock().unwrap().requests.push(request.into_inner().request_id);
+        self.suffer("abort", AbortResponse::default).await.map(Response::new)
+    }
+
+    async fn retry_now(&self, _: Request<RetryNowRequest>) -> Result<Response<RetryNowResponse>, Status> {
+        Err(refusal(Code::FailedPrecondition, "NOT_RETRYING", &[]))
+    }
+
     async fn batch_cancel(&self, _: Request<BatchCancelRequest>) -> Result<Response<BatchCancelResponse>, Status> {
         Err(Status::unimplemented("not part of these tests"))
     }
@@ -366,4 +379,31 @@ cluster_service! {
     accept_clock AcceptClockRequest AcceptClockResponse
     advance_clock AdvanceClockRequest AdvanceClockResponse
     list_late ListLateRequest ListLateResponse
+}
+
+/// Each call has two pages. The pages of a change add up to less than its total.
+#[tonic::async_trait]
+impl bulk_service_server::BulkService for Fake {
+    async fn preview_bulk(
+        &self,
+        request: Request<PreviewBulkRequest>,
+    ) -> Result<Response<PreviewBulkResponse>, Status> {
+        let (next, token) = if request.get_ref().page_token.is_empty() { ("2", "") } else { ("", "token") };
+        Ok(Response::new(PreviewBulkResponse {
+            next_page_token: next.into(),
+            token: token.into(),
+            ..Default::default()
+        }))
+    }
+
+    async fn apply_bulk(&self, request: Request<ApplyBulkRequest>) -> Result<Response<ApplyBulkResponse>, Status> {
+        assert_eq!(request.get_ref().token, "token");
+        let (next, changed_total) = if request.get_ref().page_token.is_empty() { ("2", None) } else { ("", Some(5)) };
+        Ok(Response::new(ApplyBulkResponse {
+            changed: 1,
+            next_page_token: next.into(),
+            changed_total,
+            ..Default::default()
+        }))
+    }
 }

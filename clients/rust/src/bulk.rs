@@ -1,0 +1,74 @@
+//! Changes of all triggers that match a filter.
+
+use proto::v1::{
+    ApplyBulkRequest, ApplyBulkResponse, BulkAction, BulkChange, PreviewBulkRequest, PreviewBulkResponse, TriggerFilter,
+};
+
+use crate::call::Client;
+use crate::error::Error;
+
+/// Samples that a preview keeps.
+const SAMPLES_MAX: usize = 20;
+
+impl Client {
+    /// Counts what a change would touch, over all pages. The response has the token for [`Client::apply_bulk`].
+    pub async fn preview_bulk(&self, mut request: PreviewBulkRequest) -> Result<PreviewBulkResponse, Error> {
+        let mut sum = PreviewBulkResponse::default();
+        loop {
+            let page = self.send(request.clone()).await?;
+            page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
+            sum.kept += page.kept;
+            sum.first.extend(page.first);
+            sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
+            sum.first.truncate(SAMPLES_MAX);
+            if page.next_page_token.is_empty() {
+                return Ok(PreviewBulkResponse { token: page.token, ..sum });
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+
+    /// Changes what a preview counted, over all pages. After an error, call it again with the same token: nothing is
+    /// changed twice. Prefer `changed_total` to `changed`, which misses the pages whose response was lost.
+    pub async fn apply_bulk(&self, mut request: ApplyBulkRequest) -> Result<ApplyBulkResponse, Error> {
+        let mut sum = ApplyBulkResponse::default();
+        loop {
+            let page = self.send(request.clone()).await?;
+            sum.changed += page.changed;
+            sum.fired += page.fired;
+            sum.outstanding += page.outstanding;
+            if page.next_page_token.is_empty() {
+                return Ok(ApplyBulkResponse { changed_total: page.changed_total, ..sum });
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+
+    /// Requeues the dead letters in the client's namespace that match a filter, and returns their number.
+    ///
+    /// A second call also takes those that have died again. To resume after an error without that, use
+    /// [`Client::preview_bulk`] and [`Client::apply_bulk`].
+    ///
+    /// ```no_run
+    /// # async fn example(client: client::Client) -> Result<(), client::Error> {
+    /// use client::proto::v1::TriggerFilter;
+    /// let count = client.requeue_dead_letters(TriggerFilter { topic: "mail".into(), ..Default::default() }).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn requeue_dead_letters(&self, filter: TriggerFilter) -> Result<u64, Error> {
+        self.preview_and_apply(BulkAction::Requeue, filter).await
+    }
+
+    /// Drops the dead letters in the client's namespace that match a filter, and returns their number.
+    pub async fn drop_dead_letters(&self, filter: TriggerFilter) -> Result<u64, Error> {
+        self.preview_and_apply(BulkAction::Drop, filter).await
+    }
+
+    async fn preview_and_apply(&self, action: BulkAction, filter: TriggerFilter) -> Result<u64, Error> {
+        let change = Some(BulkChange { action: action.into(), filter: Some(filter), ..Default::default() });
+        let token = self.preview_bulk(PreviewBulkRequest { change: change.clone(), ..Default::default() }).await?.token;
+        let sum = self.apply_bulk(ApplyBulkRequest { change, token, ..Default::default() }).await?;
+        Ok(sum.changed_total.unwrap_or(sum.changed))
+    }
+}

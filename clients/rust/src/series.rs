@@ -1,0 +1,19 @@
+//! Control over the work of a series. The other calls about series go through [`Client::send`].
+
+use proto::series::v1::{DeleteSeriesRequest, DeleteSeriesResponse, RunSeriesNowRequest, RunSeriesNowResponse};
+
+use crate::call::Client;
+use crate::error::Error;
+
+impl Client {
+    /// Runs the work of a series once, now. Check the `result`: the overlap policy may have skipped or buffered the run.
+    pub async fn run_series_now(&self, request: RunSeriesNowRequest) -> Result<RunSeriesNowResponse, Error> {
+        self.send(request).await
+    }
+
+    /// Deletes a series. With `abort_pending` it also aborts the work that has not ended; servers before 0.3.0 ignore
+    /// that field.
+    pub async fn delete_series(&self, request: DeleteSeriesRequest) -> Result<DeleteSeriesResponse, Error> {
+        self.send(request).await
+    }
+}
