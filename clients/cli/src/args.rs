@@ -81,7 +81,7 @@ pub enum Command {
     /// Tenants: pauses all their work.
     #[command(subcommand, visible_alias = "namespaces")]
     Namespace(crate::namespace::Verb),
-    /// Cancels, shifts or skips all triggers that match a filter, after a preview.
+    /// Changes all triggers or dead letters that match a filter, after a preview.
     #[command(subcommand)]
     Bulk(crate::bulk::Verb),
     /// Schedules triggers or reserves gifts from a spreadsheet, one for each row.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use proto::v1::{ApplyBulkRequest, ApplyBulkResponse, BulkAction, BulkChange, PreviewBulkRequest, PreviewBulkResponse};
+use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, PreviewBulkRequest, PreviewBulkResponse};
 
 use crate::confirm::Confirm;
 use crate::context::Context;
@@ -12,9 +12,6 @@ use crate::output::remark;
 use crate::table::{Table, clean};
 use crate::trigger::list::{Filter, label};
 use crate::{duration, moment};
-
-/// Triggers that a preview shows.
-const SAMPLES: usize = 20;
 
 /// What can be done with many triggers.
 #[derive(Subcommand)]
@@ -31,6 +28,12 @@ pub enum Verb {
     },
     /// Makes dead letters of what is due in paused topics. Gifts among them fail and are refunded.
     Skip(Options),
+    /// Requeues dead letters. Their attempts are counted from 1 again.
+    #[command(after_help = "Example: bosingak bulk requeue --topic mail --due-from \"2027-02-14 00:00\"")]
+    Requeue(Options),
+    /// Drops dead letters. They cannot be requeued afterwards.
+    #[command(after_help = "Example: bosingak bulk drop --label campaign=spring")]
+    Drop(Options),
 }
 
 #[derive(clap::Args)]
@@ -68,6 +71,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Cancel(options) => (BulkAction::Cancel, "cancelling", "cancelled", None, options),
         Verb::Shift { by, options } => (BulkAction::Shift, "shifting", "shifted", Some(by), options),
         Verb::Skip(options) => (BulkAction::Skip, "skipping", "skipped", None, options),
+        Verb::Requeue(options) => (BulkAction::Requeue, "requeueing", "requeued", None, options),
+        Verb::Drop(options) => (BulkAction::Drop, "dropping", "dropped", None, options),
     };
     let Options { topic, labels, due_from, due_to, dry_run, token, confirm } = options;
     let change = BulkChange {
@@ -79,57 +84,66 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let (token, count) = match token {
         Some(token) => (token, None),
         None => {
-            let preview = preview(context, &change).await?;
+            let preview = context
+                .client
+                .preview_bulk(PreviewBulkRequest { change: Some(change.clone()), ..Default::default() })
+                .await?;
             let count: u64 = preview.topics.values().sum();
-            show(context, &preview, dry_run)?;
+            show(context, action, &preview, dry_run)?;
             if dry_run {
                 return Ok(0);
             }
             if count > 0 {
-                confirm.ask(&format!("{doing} {count} triggers"))?;
+                confirm.ask(&format!("{doing} {}", counted(action, count)))?;
                 remark(context.out.format, &format!("if this breaks off, repeat it with --token {}", preview.token));
             }
             (preview.token, Some(count))
         }
     };
     let again = format!("unfinished, repeat it with --token {token}");
-    let sum = apply(context, change, token)
+    let sum = context
+        .client
+        .apply_bulk(ApplyBulkRequest { change: Some(change), token, ..Default::default() })
         .await
+        .map_err(Failure::from)
         .map_err(|failure| if count.is_some() { failure.about(&again) } else { failure })?;
     if context.out.is_json() {
         context.out.message(&sum)?;
         return Ok(0);
     }
-    let left = if action == BulkAction::Skip {
-        format!("{} are with executors", sum.outstanding)
-    } else {
-        format!("{} had fired", sum.fired)
-    };
-    let others = count.map(|count| {
-        format!(", {} were changed already", count.saturating_sub(sum.changed + sum.fired + sum.outstanding))
-    });
-    context.out.line(&format!("{} {done}, {left}{}", sum.changed, others.unwrap_or_default()))?;
+    // Servers before 0.3.0 report no total.
+    let total = sum.changed_total.unwrap_or(sum.changed);
+    let mut parts = vec![format!("{total} {done}")];
+    match action {
+        BulkAction::Skip => parts.push(format!("{} are with executors", sum.outstanding)),
+        BulkAction::Requeue | BulkAction::Drop => {}
+        _ => parts.push(format!("{} had fired", sum.fired)),
+    }
+    if let Some(count) = count {
+        parts.push(format!("{} were changed already", count.saturating_sub(total + sum.fired + sum.outstanding)));
+    } else if total > sum.changed {
+        parts[0] += &format!(" ({} of them by earlier calls)", total - sum.changed);
+    }
+    context.out.line(&parts.join(", "))?;
     Ok(0)
 }
 
-async fn preview(context: &Context, change: &BulkChange) -> Result<PreviewBulkResponse, Failure> {
-    let mut request = PreviewBulkRequest { change: Some(change.clone()), ..Default::default() };
-    let mut sum = PreviewBulkResponse::default();
-    loop {
-        let page = context.client.send(request.clone()).await?;
-        page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
-        sum.kept += page.kept;
-        sum.first.extend(page.first);
-        request.page_token = page.next_page_token;
-        if request.page_token.is_empty() {
-            sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
-            sum.first.truncate(SAMPLES);
-            return Ok(PreviewBulkResponse { token: page.token, ..sum });
-        }
-    }
+fn takes_dead_letters(action: BulkAction) -> bool {
+    matches!(action, BulkAction::Requeue | BulkAction::Drop)
 }
 
-fn show(context: &mut Context, preview: &PreviewBulkResponse, dry_run: bool) -> Result<(), Failure> {
+/// Returns a count with its noun, as in "2 dead letters".
+fn counted(action: BulkAction, count: u64) -> String {
+    let noun = if takes_dead_letters(action) { "dead letter" } else { "trigger" };
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn show(
+    context: &mut Context,
+    action: BulkAction,
+    preview: &PreviewBulkResponse,
+    dry_run: bool,
+) -> Result<(), Failure> {
     let out = &mut context.out;
     if out.is_json() {
         return if dry_run { out.message(preview) } else { Ok(()) };
@@ -143,9 +157,14 @@ fn show(context: &mut Context, preview: &PreviewBulkResponse, dry_run: bool) -> 
         false => out.table(&table)?,
     }
     for (topic, count) in &preview.topics {
-        out.line(&format!("{count} triggers of {}", clean(topic)))?;
+        out.line(&format!("{} of {}", counted(action, *count), clean(topic)))?;
     }
-    if preview.kept > 0 {
+    if preview.kept > 0 && takes_dead_letters(action) {
+        out.line(&format!(
+            "{} dead letters of gifts, orders, payments or series stay; use the commands of their owners",
+            preview.kept
+        ))?;
+    } else if preview.kept > 0 {
         out.line(&format!(
             "{} triggers of gifts and orders stay; to stop them, pause their topic and skip them when they are due",
             preview.kept
@@ -155,19 +174,4 @@ fn show(context: &mut Context, preview: &PreviewBulkResponse, dry_run: bool) -> 
         out.line(&format!("nothing was changed; to change exactly these, use --token {}", clean(&preview.token)))?;
     }
     out.flush()
-}
-
-async fn apply(context: &Context, change: BulkChange, token: String) -> Result<ApplyBulkResponse, Failure> {
-    let mut request = ApplyBulkRequest { change: Some(change), token, ..Default::default() };
-    let mut sum = ApplyBulkResponse::default();
-    loop {
-        let page = context.client.send(request.clone()).await?;
-        sum.changed += page.changed;
-        sum.fired += page.fired;
-        sum.outstanding += page.outstanding;
-        request.page_token = page.next_page_token;
-        if request.page_token.is_empty() {
-            return Ok(sum);
-        }
-    }
 }

@@ -335,7 +335,8 @@ pub fn executors(status: &StatusResponse) -> Table {
             executor.partition.to_string(),
             executor.topics.join(","),
             executor.in_flight.to_string(),
-            executor.credit.to_string(),
+            // An executor that polls has no credit between its polls.
+            if executor.polls { "polls".to_owned() } else { executor.credit.to_string() },
         ]);
     }
     table

@@ -24,7 +24,7 @@ pub enum Verb {
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
-    /// Sends them back to delivery, attempts counted afresh.
+    /// Requeues dead letters by id. `bosingak bulk requeue` takes a filter.
     Requeue {
         /// Which.
         #[arg(required = true, value_name = "ID")]
@@ -33,7 +33,7 @@ pub enum Verb {
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
     },
-    /// Gives up for good.
+    /// Drops dead letters by id. `bosingak bulk drop` takes a filter.
     Drop {
         /// Which.
         #[arg(required = true, value_name = "ID")]

@@ -25,6 +25,9 @@ pub const UNAVAILABLE: u8 = 6;
 /// Not allowed.
 pub const DENIED: u8 = 7;
 
+/// The hint for a server that lacks a feature.
+pub const UPGRADE: &str = "upgrade the server, which is older than this program";
+
 /// Why a command ends with another code than 0.
 #[derive(Debug)]
 pub struct Failure {
@@ -65,7 +68,9 @@ impl Failure {
         match self.reason {
             Some(Reason::NotFound) => self.hint = Some(format!("{list}, with the right -n NAMESPACE")),
             Some(Reason::AlreadyExists) => self.hint = Some(format!("another id, or {get} to see what has this one")),
-            Some(Reason::NotDeadLettered) => self.hint = Some(format!("{get} to see what became of it")),
+            Some(Reason::NotDeadLettered | Reason::AlreadyFired) => {
+                self.hint = Some(format!("{get} to see what became of it"))
+            }
             _ => {}
         }
         self
@@ -194,12 +199,14 @@ fn hint(error: &Error) -> Option<&'static str> {
         }
         Error::TimedOut { .. } => return Some("a longer --timeout, or `bosingak cluster status`"),
         Error::Invalid { .. } | Error::Closed => return None,
+        Error::Refused(refusal) if refusal.code == Code::Unimplemented => return Some(UPGRADE),
         Error::Refused(refusal) => &refusal.reason,
     };
     match reason {
         Reason::NotFound => Some("`bosingak trigger list` or `bosingak topic list`, with the right -n NAMESPACE"),
         Reason::AlreadyExists => Some("another id, or `bosingak trigger get ID` to see what has this one"),
-        Reason::AlreadyFired | Reason::AlreadyEnded => Some("`bosingak trigger get ID` to see what became of it"),
+        Reason::AlreadyFired => Some("`bosingak trigger abort ID` to stop it, or `bosingak trigger get ID`"),
+        Reason::AlreadyEnded => Some("`bosingak trigger get ID` to see what became of it"),
         Reason::NotDeadLettered => Some("`bosingak dead-letter list`"),
         Reason::VersionMismatch => Some("`get` it again, and repeat with the version found"),
         Reason::NoQuorum | Reason::NotLeader | Reason::OutcomeUnknown => Some("`bosingak cluster status`"),
@@ -219,6 +226,9 @@ fn hint(error: &Error) -> Option<&'static str> {
         Reason::Unauthenticated => Some("--api-key-file FILE, or BOSINGAK_API_KEY_FILE; with TLS --access FILE"),
         Reason::PermissionDenied => Some("a key with another role, or for this namespace and topic"),
         Reason::Other(text) if text == "QUOTA_EXCEEDED" => Some("`bosingak namespace list` shows quotas and their use"),
+        Reason::Other(text) if text == "NOT_RETRYING" => {
+            Some("`bosingak trigger explain ID`; `bosingak trigger run-now ID` fires one that is still scheduled")
+        }
         // The message says what there is to say.
         _ => None,
     }

@@ -9,7 +9,7 @@ use proto::v1::{
 };
 
 use crate::context::Context;
-use crate::failure::Failure;
+use crate::failure::{Failure, UPGRADE};
 use crate::output::{Format, remark};
 use crate::pause::{self, Stopped};
 use crate::table::{Table, clean};
@@ -27,6 +27,7 @@ pub enum Verb {
         name: String,
     },
     /// Creates or changes a topic; what is left out keeps its value.
+    #[command(after_help = "Example: bosingak topic update reports --lease 1m --max-run-time 30m")]
     Update(Box<Update>),
     /// Stops handing out its work, also what has fired. What falls due waits and can still be cancelled.
     Pause {
@@ -50,6 +51,9 @@ pub struct Update {
     /// How long an executor may work on a delivery: 1s to 12h.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     lease: Option<Duration>,
+    /// How long one attempt may take, however often its lease is extended: 1s to 7d; 0s is unlimited.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    max_run_time: Option<Duration>,
     /// Attempts before a trigger is a dead letter; 1 means no retry.
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
@@ -65,7 +69,7 @@ pub struct Update {
     /// How much of the delay is left to chance, in percent.
     #[arg(long, value_name = "PERCENT")]
     jitter: Option<u32>,
-    /// Triggers released per second; 0 is unlimited.
+    /// Triggers fired, and deliveries made, per second; 0 is unlimited.
     #[arg(long, value_name = "N")]
     rate: Option<u32>,
     /// Deliveries in flight; 0 is unlimited.
@@ -89,7 +93,12 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Get { name } => client.get_topic(GetTopicRequest { name, ..Default::default() }).await?,
         Verb::Update(update) => {
             let target = update.target.map(duration::proto);
+            let limits_run_time = update.max_run_time.is_some_and(|limit| !limit.is_zero());
             let topic = client.update_topic(update.request()).await?;
+            // Servers before 0.3.0 ignore the field.
+            if limits_run_time && topic.limits.unwrap_or_default().max_run_time.is_none() {
+                return Err(Failure::error("the server has ignored --max-run-time").or_hint(UPGRADE));
+            }
             let request = SetTopicTargetRequest { name: topic.name.clone(), target, ..Default::default() };
             if target.is_some() { client.send(request).await?.topic.unwrap_or_default() } else { topic }
         }
@@ -154,7 +163,7 @@ impl Update {
         UpdateTopicRequest {
             name: self.name,
             limits: Some(TopicLimits {
-                max_run_time: None,
+                max_run_time: self.max_run_time.map(duration::proto),
                 lease: self.lease.map(duration::proto),
                 retry,
                 rate_per_second: self.rate,
@@ -225,6 +234,7 @@ fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
         ("PAUSE", topic.pause.as_ref().map(pause::describe).unwrap_or_default()),
         ("VERSION", topic.version.to_string()),
         ("LEASE", length(limits.lease)),
+        ("MAX RUN TIME", length(limits.max_run_time)),
         ("TARGET", length(topic.target)),
         ("RETENTION", length(limits.retention)),
         ("RATE", per_second(limits.rate_per_second)),

@@ -95,6 +95,8 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("trigger reschedule", &["x", "--at", "2027-02-14T00:00 Asia/Seoul"], 0, "/generation"),
     ("trigger watch", &["--count", "1"], 0, "/trigger/id"),
     ("trigger run-now", &["x"], 0, "/receipt/firedIndex"),
+    ("trigger abort", &["x", "running"], 0, "/results/1/ok/receipt/execution"),
+    ("trigger retry-now", &["x"], 0, "/receipt/attempt"),
     ("dead-letter list", &["--topic", "gift"], 0, "/triggers/0/lastError"),
     ("dead-letter requeue", &["x"], 0, "/results/0/ok/generation"),
     ("dead-letter drop", &["x", "--yes"], 0, "/results/0/ok/receipt"),
@@ -112,6 +114,8 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("bulk cancel", &["--topic", "gift", "--dry-run"], 0, "/token"),
     ("bulk shift", &["-30m", "--due-to", "2027-02-14", "--yes"], 0, "/changed"),
     ("bulk skip", &["-l", "a=b", "--token", "t"], 0, "/outstanding"),
+    ("bulk requeue", &["--topic", "gift", "--yes"], 0, "/changedTotal"),
+    ("bulk drop", &["-l", "a=b", "--dry-run"], 0, "/token"),
     // Every id is taken there.
     ("import", &["../../docs/samples/campaign.csv", "--topic", "t", "--dry-run"], 2, "/rows/0/detail"),
     ("trigger explain", &["x"], 0, "/findings/1/command"),
@@ -189,6 +193,9 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("series exclude", &["nightly", "2027-02-16T00:00"], 0, "/localTime"),
     ("series backfill", &["nightly", "--name", "a", "--from", "2027-02-01", "--to", "2027-02-04"], 0, "/scheduled"),
     ("series delete", &["nightly"], 0, "/deleted"),
+    ("series delete", &["nightly", "--abort-pending"], 0, "/aborted"),
+    ("series run-now", &["nightly"], 0, "/triggerId"),
+    ("series run-now", &["busy"], 4, "/result"),
     ("wallet charge", &["kim", "--amount", "50,000"], 0, "/balanceWon"),
     ("wallet get", &["kim"], 0, "/movements/0/reference"),
     ("voucher get", &[], 0, "/itemId"),
@@ -244,6 +251,38 @@ fn every_command_speaks_to_people() {
         assert!(!stdout.is_empty() || !stderr.is_empty(), "{words:?}");
         assert!(!stdout.contains('\x1b'), "{words:?}: neither colour on a pipe nor the tricks of a payload");
     }
+}
+
+#[test]
+fn control_over_fired_work_is_reported() {
+    for (command, expected) in [
+        ("trigger abort x", "x is aborted: its work was never delivered"),
+        ("trigger abort running", "running is aborted: its work may have run"),
+        ("trigger abort later", "later is cancelled"),
+        ("trigger list --state aborted -q", "선물-0"),
+        ("trigger debounce x --topic t --quiet 1s", "the previous round has ended: round-1"),
+        ("series get nightly", "3 in a row"),
+        ("series delete nightly --abort-pending", "nightly is deleted, 1 trigger aborted"),
+        ("topic update t --max-run-time 90s", "MAX RUN TIME     1m 30s"),
+        ("executor list", "polls"),
+        // The response of the page with the other trigger was lost.
+        ("bulk cancel --topic gift --yes", "2 cancelled, 0 had fired, 0 were changed already"),
+        ("bulk requeue --topic gift --token t", "2 requeued (1 of them by earlier calls)"),
+    ] {
+        let output = run(&command.split(' ').collect::<Vec<_>>());
+        assert!(text(&output.stdout).contains(expected), "{command}: {output:?}");
+    }
+}
+
+#[test]
+fn scheduling_a_cancelled_id_warns_and_a_restart_does_not() {
+    let schedule = ["trigger", "schedule", "--topic", "t", "--id", "cancelled", "--in", "5m"];
+    let output = run(&schedule);
+    assert!(output.status.success() && text(&output.stdout).starts_with("cancelled is CANCELLED"), "{output:?}");
+    let stderr = text(&output.stderr);
+    assert!(stderr.starts_with("warning: nothing was scheduled") && stderr.contains("--if-exists restart"), "{stderr}");
+    let output = run(&[&schedule[..], &["--if-exists", "restart"]].concat());
+    assert!(text(&output.stdout).ends_with("(restarted)\n") && output.stderr.is_empty(), "{output:?}");
 }
 
 #[test]
@@ -363,6 +402,10 @@ fn exit_codes_tell_what_kind_of_failure_it_was() {
         (&["trigger", "get", "missing"][..], 3, "try: `bosingak trigger list`"),
         (&["trigger", "reschedule", "fired", "--in", "1s"], 4, "FIRED at log index 20 of partition 1"),
         (&["trigger", "run-now", "moved"], 4, "VERSION_MISMATCH"),
+        (&["trigger", "cancel", "fired"], 4, "try: `bosingak trigger abort ID`"),
+        (&["trigger", "abort", "x", "missing"], 5, "missing: refused"),
+        (&["trigger", "retry-now", "fresh"], 4, "`bosingak trigger run-now ID`"),
+        (&["bulk", "drop", "--topic", "gift"], 2, "dropping 2 dead letters"),
         (&["trigger", "get", "denied"], 7, "refused"),
         (&["trigger", "get", "wrong"], 2, "id: has a space in it"),
         (&["trigger", "get", "down", "--timeout", "300ms"], 6, "NO_QUORUM"),

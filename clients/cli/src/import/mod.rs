@@ -66,6 +66,11 @@ trait Kind {
         ahead: SignedDuration,
     ) -> Result<Option<String>, Error>;
 
+    /// Returns a warning about the results, if one is needed.
+    fn warning(_: &[Entry]) -> Option<String> {
+        None
+    }
+
     /// One result for each request, in their order.
     async fn send(client: &Client, requests: Vec<Self::Request>) -> Vec<Result<Verdict, Error>>;
 }
@@ -121,6 +126,9 @@ async fn import<K: Kind>(context: &mut Context, options: &Options, list: &List, 
     let saved = save(&entries);
     report::print(&mut context.out, K::NAME, &entries, result_file.as_deref().filter(|_| saved.is_ok()))?;
     context.out.flush()?;
+    if let Some(warning) = K::warning(&entries) {
+        remark(format, &warning);
+    }
     saved?;
     if let Some(failure) = stopped {
         return Err(failure.about("the import stopped, and can be repeated"));

@@ -11,7 +11,8 @@ use super::Kind;
 use super::cells::Cells;
 use super::columns::{Column, Columns, Field};
 use super::due::Due;
-use super::entry::{Outcome, Verdict, cancelled, taken};
+use super::entry::{Entry, Outcome, Verdict, cancelled, taken};
+use crate::trigger::state_name;
 
 const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
 /// The columns that say which trigger it is and when, and are no part of a payload.
@@ -58,21 +59,20 @@ impl Kind for Triggers {
     async fn existing(client: &Client, request: &ScheduleRequest, due: &Due) -> Result<Verdict, Error> {
         let found = client.get(GetRequest { id: request.id.clone(), ..GetRequest::default() }).await?;
         // A trigger that has ended keeps neither its payload nor the time that was asked for.
-        let has_ended = matches!(found.state(), TriggerState::Completed | TriggerState::Cancelled);
+        let has_ended =
+            matches!(found.state(), TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted);
         let fired_at_once = has_ended
             && found
                 .due
                 .zip(found.created)
                 .is_some_and(|(at, created)| at == created && due.at().seconds <= at.seconds);
+        let may_be_dropped = found.state() == TriggerState::DeadLettered && found.payload.is_empty();
         let same = [
             (found.topic == request.topic, "topic"),
             (fired_at_once || due.is(found.requested_due.or(found.due), found.local_time.as_ref()), "time"),
-            (has_ended || found.payload == request.payload, "payload"),
+            (has_ended || may_be_dropped || found.payload == request.payload, "payload"),
         ];
-        Ok(taken(&same, "trigger").unwrap_or_else(|| match found.state() {
-            TriggerState::Cancelled => cancelled(),
-            _ => (Outcome::Exists, crate::trigger::state(&found)),
-        }))
+        Ok(taken(&same, "trigger").unwrap_or_else(|| imported_before(found.state())))
     }
 
     async fn check_new(
@@ -91,7 +91,39 @@ impl Kind for Triggers {
     async fn send(client: &Client, requests: Vec<ScheduleRequest>) -> Vec<Result<Verdict, Error>> {
         let count = requests.len();
         let answers = client.batch_schedule(requests).await.unwrap_or_else(|error| vec![Err(error); count]);
-        answers.into_iter().map(|answer| answer.map(|_| (Outcome::Scheduled, String::new()))).collect()
+        let verdict = |state| match state {
+            TriggerState::Cancelled | TriggerState::Aborted => imported_before(state),
+            _ => (Outcome::Scheduled, String::new()),
+        };
+        answers.into_iter().map(|answer| answer.map(|answer| verdict(answer.state()))).collect()
+    }
+
+    fn warning(entries: &[Entry]) -> Option<String> {
+        let ended =
+            [TriggerState::Completed, TriggerState::DeadLettered, TriggerState::Cancelled, TriggerState::Aborted];
+        let counts = ended.into_iter().filter_map(|state| {
+            let (outcome, detail) = imported_before(state);
+            let count = entries.iter().filter(|entry| entry.outcome == outcome && entry.detail == detail).count();
+            (count > 0).then(|| format!("{count} {}", state_name(state)))
+        });
+        let counts = counts.collect::<Vec<_>>().join(", ");
+        (!counts.is_empty()).then(|| {
+            format!(
+                "warning: rows whose trigger has ended are not scheduled again: {counts}\n  \
+                 try: new ids, or `bosingak trigger schedule --if-exists restart`"
+            )
+        })
+    }
+}
+
+/// Returns the result of a row whose trigger exists in this state.
+fn imported_before(state: TriggerState) -> Verdict {
+    match state {
+        TriggerState::Cancelled => cancelled(),
+        TriggerState::Aborted => {
+            (Outcome::Aborted, "it was imported before and then aborted; another try needs a new id".to_owned())
+        }
+        state => (Outcome::Exists, state_name(state).to_owned()),
     }
 }
 
@@ -111,4 +143,22 @@ fn other_columns(cells: &mut Cells<'_>) -> String {
         }
     }
     if object.is_empty() { String::new() } else { serde_json::json!(object).to_string() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_whose_trigger_has_ended_cause_a_warning() {
+        let entry = |state| {
+            let (outcome, detail) = imported_before(state);
+            Entry { row: 1, id: "x".into(), due: None, outcome, detail }
+        };
+        assert!(!entry(TriggerState::Aborted).outcome.is_good());
+        assert_eq!(Triggers::warning(&[TriggerState::Scheduled, TriggerState::Fired].map(entry)), None);
+        let entries = [TriggerState::Aborted, TriggerState::Completed, TriggerState::Aborted].map(entry);
+        let warning = Triggers::warning(&entries).expect("a warning");
+        assert!(warning.contains("1 COMPLETED, 2 ABORTED") && warning.contains("restart"), "{warning}");
+    }
 }

@@ -7,11 +7,11 @@ use clap::Subcommand;
 use prost::Name;
 use proto::series::v1::{
     BackfillRequest, DeleteSeriesRequest, ExcludeOccurrenceRequest, GetSeriesRequest, ListSeriesRequest,
-    PauseSeriesRequest, ResumeSeriesRequest, Series,
+    PauseSeriesRequest, ResumeSeriesRequest, RunNowResult, RunSeriesNowRequest, Series,
 };
 
 use crate::context::Context;
-use crate::failure::Failure;
+use crate::failure::{CONFLICT, Failure, UPGRADE};
 use crate::json;
 use crate::output::remark;
 use crate::table::clean;
@@ -71,10 +71,25 @@ pub enum Verb {
         #[arg(long, value_name = "TIME")]
         to: String,
     },
-    /// Removes a series. Work that is scheduled goes on.
+    /// Runs the work of a series once, now, also while it is paused. Its schedule does not change.
+    ///
+    /// The overlap policy applies. If it skips the run, the exit code is 4.
+    #[command(after_help = "Example: bosingak series run-now nightly-settlement")]
+    RunNow {
+        /// The id of the series.
+        id: String,
+        /// The same command with the same text gets the first response, and starts no second run.
+        #[arg(long, value_name = "TEXT")]
+        request_id: Option<String>,
+    },
+    /// Removes a series. Work that is scheduled goes on, unless it is aborted.
+    #[command(after_help = "Example: bosingak series delete nightly-settlement --abort-pending")]
     Delete {
         /// Which.
         id: String,
+        /// Also abort its work that has not ended, such as running jobs and pending retries.
+        #[arg(long)]
+        abort_pending: bool,
     },
 }
 
@@ -110,13 +125,39 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let noun = if answer.scheduled == 1 { "trigger" } else { "triggers" };
             tell(context, &answer, &format!("{} {noun} scheduled, {} existed", answer.scheduled, answer.existed))?;
         }
-        Verb::Delete { id } => {
-            let answer = client.send(DeleteSeriesRequest { id: id.clone(), ..Default::default() }).await?;
-            let text = if answer.deleted { format!("{id} is deleted") } else { format!("there is no series {id}") };
-            tell(context, &answer, &text)?;
-        }
+        Verb::RunNow { id, request_id } => return run_now(context, id, request_id.unwrap_or_default()).await,
+        Verb::Delete { id, abort_pending } => delete(context, id, abort_pending).await?,
     }
     Ok(0)
+}
+
+async fn run_now(context: &mut Context, id: String, request_id: String) -> Result<u8, Failure> {
+    let request = RunSeriesNowRequest { id: id.clone(), request_id, ..Default::default() };
+    let answer = context.client.run_series_now(request).await?;
+    let trigger = &answer.trigger_id;
+    let (text, code) = match answer.result() {
+        RunNowResult::Skipped => (format!("{id} does not run: its trigger {trigger} has not ended"), CONFLICT),
+        RunNowResult::Buffered => (format!("{id} runs when its trigger {trigger} has ended"), 0),
+        RunNowResult::Started | RunNowResult::Unspecified => (format!("{id} runs now as trigger {trigger}"), 0),
+    };
+    let again = if answer.replayed { " (requested before)" } else { "" };
+    tell(context, &answer, &format!("{text}{again}"))?;
+    Ok(code)
+}
+
+async fn delete(context: &mut Context, id: String, abort_pending: bool) -> Result<(), Failure> {
+    // Servers before 0.3.0 would ignore the field and report success. They also report no epoch.
+    if abort_pending && context.client.leaders().await?.epoch.is_none() {
+        return Err(Failure::error("the server does not support --abort-pending; nothing was deleted").or_hint(UPGRADE));
+    }
+    let request = DeleteSeriesRequest { id: id.clone(), abort_pending, ..Default::default() };
+    let answer = context.client.delete_series(request).await?;
+    let mut text = if answer.deleted { format!("{id} is deleted") } else { format!("there is no series {id}") };
+    if abort_pending {
+        let noun = if answer.aborted == 1 { "trigger" } else { "triggers" };
+        text += &format!(", {} {noun} aborted", answer.aborted);
+    }
+    tell(context, &answer, &text)
 }
 
 fn tell(context: &mut Context, message: &impl Name, text: &str) -> Result<(), Failure> {

@@ -38,6 +38,10 @@ pub fn detail(out: &mut Output, series: &Series) -> Result<(), Failure> {
     let (status, trigger) = (series.status.clone().unwrap_or_default(), series.trigger.clone().unwrap_or_default());
     let date = |date: &Occurrence| format!("{}, due {}", date.local_time, moment::both(date.due));
     let labels: Vec<String> = trigger.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let skipped = match status.skipped_in_a_row {
+        0 => String::new(),
+        count => format!("{count} in a row, because earlier work had not ended"),
+    };
     let rows = [
         ("ID", series.id.clone()),
         ("STATE", word(status.state().as_str_name(), "SERIES_STATE_")),
@@ -64,6 +68,7 @@ pub fn detail(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("LAST TRIGGER", status.last_trigger_id),
         ("RAN", status.counts.unwrap_or_default().ran.to_string()),
         ("DID NOT RUN", not_run(status.counts.unwrap_or_default())),
+        ("SKIPPED", skipped),
     ];
     for (name, text) in rows.iter().filter(|(_, text)| !text.is_empty()) {
         out.line(&format!("{name:<13} {}", clean(text)))?;

@@ -412,7 +412,7 @@ impl Picture {
 }
 
 impl Partition {
-    /// Triggers that ever fired, but for dead letters that were dropped.
+    /// Triggers that ever fired, except those that were aborted and dead letters that were dropped.
     fn ever_fired(&self) -> u64 {
         self.completed_total + self.overdue + self.dead
     }

@@ -15,29 +15,37 @@ use crate::table::clean;
 /// Items of one call.
 const BATCH: usize = 1_000;
 
-/// Which triggers to cancel.
+/// The triggers that a command is about.
 #[derive(clap::Args)]
-pub struct CancelOptions {
+pub struct Ids {
     /// Ids; a single - reads them from standard input, one on each line.
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
     /// Only if this is still the generation; for a single id.
     #[arg(long, default_value_t = 0, value_name = "GENERATION")]
-    expected: u64,
+    pub expected: u64,
+}
+
+impl Ids {
+    /// Returns the ids, from the arguments or from standard input.
+    pub fn read(&self) -> Result<Vec<String>, Failure> {
+        let ids = match self.ids.as_slice() {
+            [dash] if dash == "-" => lines()?,
+            ids => ids.to_vec(),
+        };
+        if self.expected != 0 && ids.len() != 1 {
+            return Err(Failure::usage("--expected", "is about a single trigger", "one id"));
+        }
+        Ok(ids)
+    }
 }
 
 fn is_too_old<T>(answer: &Result<T, Error>) -> bool {
     matches!(answer, Err(error) if error.reason() == Some(&Reason::RequestTooOld))
 }
 
-pub async fn cancel(context: &mut Context, options: CancelOptions) -> Result<u8, Failure> {
-    let ids = match options.ids.as_slice() {
-        [dash] if dash == "-" => lines()?,
-        ids => ids.to_vec(),
-    };
-    if options.expected != 0 && ids.len() != 1 {
-        return Err(Failure::usage("--expected", "is about a single trigger", "one id"));
-    }
+pub async fn cancel(context: &mut Context, options: Ids) -> Result<u8, Failure> {
+    let ids = options.read()?;
     let mut results = Results::new();
     for chunk in ids.chunks(BATCH) {
         let item = |id: &String| CancelRequest {

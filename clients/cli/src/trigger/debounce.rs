@@ -55,6 +55,9 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         let (id, due) = (clean(&answer.trigger_id), moment::both(answer.due));
         let again = if answer.replayed { " (called before)" } else { "" };
         context.out.line(&format!("{id} is due {due}, call {}{again}", answer.calls))?;
+        if !answer.waits_for.is_empty() {
+            context.out.line(&format!("it waits until the previous round has ended: {}", clean(&answer.waits_for)))?;
+        }
     }
     Ok(0)
 }

@@ -33,19 +33,22 @@ fn state(trigger: &Trigger, is_due: bool) -> Finding {
     let Trigger { namespace, id, attempt, last_error, .. } = trigger;
     let receipt = trigger.receipt.clone().unwrap_or_default();
     let (due, decided) = (moment::show(trigger.due), moment::show(receipt.decided));
+    let command = |verb: &str| format!("bosingak -n {namespace} {verb} '{}'", id.replace('\'', r"'\''"));
     let text = match trigger.state() {
         TriggerState::Completed => format!("{id} was completed at {decided} by {}", receipt.executor),
         TriggerState::Cancelled => format!("{id} was cancelled at {decided}"),
-        TriggerState::Aborted => format!("{id} was aborted at {decided}"),
+        TriggerState::Aborted => format!("{id} was aborted at {decided}: {}", super::abort::execution(&receipt)),
         TriggerState::DeadLettered => {
-            let command = format!("bosingak -n {namespace} dead-letter requeue '{}'", id.replace('\'', r"'\''"));
+            let command = command("dead-letter requeue");
             return Finding { text: format!("{id} was given up at {decided}: {last_error}"), command };
         }
         _ if trigger.delivered => format!("{id} is with an executor, in attempt {}", attempt + 1),
-        _ if *attempt > 0 => format!(
-            "{id} is tried again from {}; attempt {attempt} failed: {last_error}",
-            moment::show(trigger.retry_at)
-        ),
+        _ if *attempt > 0 || trigger.retry_at.is_some() => {
+            // A snooze uses no attempt.
+            let cause = if *attempt > 0 { format!("attempt {attempt} failed") } else { "it was snoozed".to_owned() };
+            let text = format!("{id} is tried again from {}; {cause}: {last_error}", moment::show(trigger.retry_at));
+            return Finding { text, command: if is_due { String::new() } else { command("trigger retry-now") } };
+        }
         _ if is_due => format!("{id} has been due since {due}"),
         _ => format!("{id} is not due until {due}"),
     };

@@ -62,6 +62,8 @@ pub enum State {
     DeadLettered,
     /// Never to be done.
     Cancelled,
+    /// Stopped after it fired.
+    Aborted,
 }
 
 impl From<State> for TriggerState {
@@ -72,6 +74,7 @@ impl From<State> for TriggerState {
             State::Completed => TriggerState::Completed,
             State::DeadLettered => TriggerState::DeadLettered,
             State::Cancelled => TriggerState::Cancelled,
+            State::Aborted => TriggerState::Aborted,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `bosingak trigger`: the pieces of work themselves.
 
+mod abort;
 mod batch;
 mod debounce;
 mod explain;
@@ -9,7 +10,7 @@ mod transact;
 mod watch;
 
 use clap::Subcommand;
-use proto::v1::{GetRequest, Priority, RescheduleRequest, RunNowRequest, Trigger};
+use proto::v1::{GetRequest, Priority, RescheduleRequest, RetryNowRequest, RunNowRequest, Trigger, TriggerState};
 
 use crate::context::Context;
 use crate::duration;
@@ -43,7 +44,23 @@ pub enum Verb {
         id: String,
     },
     /// Cancels triggers that have not fired.
-    Cancel(batch::CancelOptions),
+    Cancel(batch::Ids),
+    /// Stops triggers that have fired: waiting, retrying or running. Cancels those that have not fired.
+    ///
+    /// The output shows for each trigger whether its work was never delivered or may have run. A running handler is
+    /// signalled. Triggers of gifts, orders and payments cannot be aborted.
+    #[command(after_help = "Examples:\n  bosingak trigger abort order-42\n  \
+        bosingak trigger list --topic mial --state fired --limit 0 -q | bosingak trigger abort -")]
+    Abort(batch::Ids),
+    /// Starts the next attempt of a trigger that waits for a retry or is snoozed.
+    #[command(after_help = "Example: bosingak trigger retry-now order-42")]
+    RetryNow {
+        /// The id of the trigger.
+        id: String,
+        /// Only if this is still its generation.
+        #[arg(long, default_value_t = 0, value_name = "GENERATION")]
+        expected: u64,
+    },
     /// Moves a trigger that has not fired.
     Reschedule {
         /// Which.
@@ -75,6 +92,17 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Explain { id } => explain::run(context, id).await,
         Verb::List(options) => list::run(context, options).await,
         Verb::Cancel(options) => batch::cancel(context, options).await,
+        Verb::Abort(ids) => abort::run(context, ids).await,
+        Verb::RetryNow { id, expected } => {
+            let request = RetryNowRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
+            let answer = context.client.retry_now(request).await?;
+            if context.out.is_json() {
+                context.out.message(&answer)?;
+            } else {
+                context.out.line(&format!("the next attempt of {} is due now", clean(&id)))?;
+            }
+            Ok(0)
+        }
         Verb::Reschedule { id, when, expected } => {
             let request = RescheduleRequest {
                 id: id.clone(),
@@ -121,7 +149,12 @@ async fn get(context: &mut Context, id: String) -> Result<u8, Failure> {
 
 /// Name of a state as people say it.
 pub fn state(trigger: &Trigger) -> String {
-    trigger.state().as_str_name().trim_start_matches("TRIGGER_STATE_").to_owned()
+    state_name(trigger.state()).to_owned()
+}
+
+/// Returns the name of a state without its prefix.
+pub fn state_name(state: TriggerState) -> &'static str {
+    state.as_str_name().trim_start_matches("TRIGGER_STATE_")
 }
 
 /// A payload on one line: its text when it is text, else how long it is.
@@ -177,6 +210,7 @@ fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
         let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_").to_owned();
         rows.push(("FIRED", moment::both(receipt.fired)));
         rows.push(("OUTCOME", outcome));
+        rows.push(("EXECUTION", abort::execution(receipt).to_owned()));
         rows.push(("DECIDED", moment::show(receipt.decided)));
         rows.push(("EXECUTOR", clean(&receipt.executor)));
         rows.push(("RECEIPT", format!("partition {}, log index {}", receipt.partition, receipt.log_index)));

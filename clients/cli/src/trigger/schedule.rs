@@ -7,16 +7,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use client::new_id;
 use proto::v1::{
-    IfExists, LatePolicy, Outcome, Priority, Receipt, RetryPolicy, ScheduleRequest, ScheduleResponse, When, when,
+    IfExists, LatePolicy, Outcome, Priority, Receipt, RetryPolicy, ScheduleRequest, ScheduleResponse, TriggerState,
+    When, when,
 };
 use serde_json::{Map, Value};
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::remark;
+use crate::output::{Format, remark};
 use crate::table::clean;
 use crate::trigger::batch::Results;
 use crate::trigger::list::label;
+use crate::trigger::state_name;
 use crate::when::WhenOptions;
 use crate::{duration, json, moment, when as words};
 
@@ -39,7 +41,7 @@ pub struct Options {
     /// What happens when a trigger has the id already. With --batch: for lines that do not say it.
     #[arg(long, value_enum, value_name = "RULE")]
     if_exists: Option<Rule>,
-    /// With --if-exists replace: the same command again gets the first answer, and undoes no later replacement.
+    /// With --if-exists replace or restart: the same command again gets the first answer, and undoes no later replacement.
     #[arg(long, value_name = "TEXT", requires = "if_exists")]
     request_id: Option<String>,
     /// Many at once: a file with a request in JSON on each line; - is standard input. Beside the fields of the
@@ -94,6 +96,8 @@ enum Rule {
     Keep,
     /// Replace it, unless it has fired or ended.
     Replace,
+    /// Like replace, and start a new trigger if the old one has ended or is a dead letter.
+    Restart,
 }
 
 /// Class within a topic.
@@ -123,6 +127,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         Some(Rule::Same) => IfExists::Same,
         Some(Rule::Keep) => IfExists::Keep,
         Some(Rule::Replace) => IfExists::Replace,
+        Some(Rule::Restart) => IfExists::Restart,
     };
     if let Some(file) = &options.batch {
         return batch(context, file, if_exists).await;
@@ -141,6 +146,8 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     } else {
         context.out.line(&sentence(&answer, if_exists))?;
     }
+    context.out.flush()?;
+    warn_if_ended(context.out.format, &answer, if_exists);
     Ok(0)
 }
 
@@ -178,17 +185,39 @@ impl Content {
 /// The answer for people.
 pub(super) fn sentence(answer: &ScheduleResponse, if_exists: IfExists) -> String {
     let outcome = answer.receipt.as_ref().map_or(Outcome::Scheduled, Receipt::outcome);
+    let (id, generation) = (clean(&answer.id), answer.generation);
     let again = match (answer.existed, if_exists) {
         (true, IfExists::Keep) if outcome != Outcome::Scheduled => {
             let state = outcome.as_str_name().trim_start_matches("OUTCOME_");
-            return format!("{} is {state}, generation {} (kept)", clean(&answer.id), answer.generation);
+            return format!("{id} is {state}, generation {generation} (kept)");
         }
         (true, IfExists::Keep) => " (kept)",
         _ if answer.replayed => " (scheduled before)",
+        (true, IfExists::Restart) => " (restarted)",
         (true, _) => " (replaced)",
         (false, _) => "",
     };
-    format!("{} is due {}, generation {}{again}", clean(&answer.id), moment::both(answer.due), answer.generation)
+    match answer.state() {
+        // Servers before 0.3.0 leave the state unset.
+        TriggerState::Unspecified | TriggerState::Scheduled => {}
+        TriggerState::Fired if !answer.replayed => {}
+        state => return format!("{id} is {}, generation {generation}{again}", state_name(state)),
+    }
+    format!("{id} is due {}, generation {generation}{again}", moment::both(answer.due))
+}
+
+fn has_ended(answer: &ScheduleResponse) -> bool {
+    !matches!(answer.state(), TriggerState::Unspecified | TriggerState::Scheduled | TriggerState::Fired)
+}
+
+/// Warns if a request has succeeded without scheduling anything, because its id names a trigger that has ended.
+pub(super) fn warn_if_ended(format: Format, answer: &ScheduleResponse, if_exists: IfExists) {
+    if !has_ended(answer) {
+        return;
+    }
+    let (id, state) = (clean(&answer.id), state_name(answer.state()));
+    let hint = if if_exists == IfExists::Restart { "another --request-id" } else { "--if-exists restart" };
+    remark(format, &format!("warning: nothing was scheduled: {id} is {state}\n  try: {hint} to start a new trigger"));
 }
 
 async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Result<u8, Failure> {
@@ -206,7 +235,7 @@ async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Resul
     for item in items.iter_mut().filter(|item| item.if_exists() == IfExists::Unspecified) {
         item.set_if_exists(if_exists);
     }
-    let mut results = Results::new();
+    let (mut results, mut ended) = (Results::new(), 0);
     for chunk in items.chunks(BATCH) {
         let answers = match context.client.batch_schedule(chunk.to_vec()).await {
             Ok(answers) => answers,
@@ -218,12 +247,17 @@ async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Resul
         };
         for (item, answer) in chunk.iter().zip(answers) {
             match answer {
-                Ok(answer) => results.done(&answer.id, json::value(&answer)?, sentence(&answer, item.if_exists())),
+                Ok(answer) => {
+                    ended += usize::from(has_ended(&answer));
+                    warn_if_ended(context.out.format, &answer, item.if_exists());
+                    results.done(&answer.id, json::value(&answer)?, sentence(&answer, item.if_exists()));
+                }
                 Err(error) => results.failed(&item.id, error),
             }
         }
     }
-    remark(context.out.format, &format!("{} scheduled, {} refused", results.done, results.refused()));
+    let note = if ended > 0 { format!(", {ended} had ended before") } else { String::new() };
+    remark(context.out.format, &format!("{} scheduled, {} refused{note}", results.done - ended, results.refused()));
     results.print(&mut context.out)
 }
 

@@ -7,7 +7,7 @@ use proto::v1::operation_result::Result as Answer;
 use proto::v1::{IfExists, Operation, TransactRequest};
 use serde_json::{Map, Value};
 
-use super::schedule::{sentence, take_when};
+use super::schedule::{sentence, take_when, warn_if_ended};
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::output::remark;
@@ -45,6 +45,10 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     for (operation, result) in operations.iter().zip(answer.results) {
         if let Some(result) = result.result {
             context.out.line(&told(operation, &result))?;
+            if let (Some(Kind::Schedule(request)), Answer::Schedule(answer)) = (&operation.operation, &result) {
+                context.out.flush()?;
+                warn_if_ended(context.out.format, answer, request.if_exists());
+            }
         }
     }
     if answer.replayed {

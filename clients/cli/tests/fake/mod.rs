@@ -137,6 +137,7 @@ fn refused(id: &str) -> Result<(), Status> {
         "taken" => (Code::AlreadyExists, "ALREADY_EXISTS"),
         "fired" => (Code::FailedPrecondition, "ALREADY_FIRED"),
         "told" => (Code::FailedPrecondition, "NOT_DEAD_LETTERED"),
+        "fresh" => (Code::FailedPrecondition, "NOT_RETRYING"),
         "moved" => (Code::Aborted, "VERSION_MISMATCH"),
         "denied" => (Code::PermissionDenied, ""),
         "digits" => (Code::Unauthenticated, "TERMINAL_NOT_AUTHENTICATED"),
@@ -172,6 +173,9 @@ impl SchedulerService for Fake {
         let request = request.into_inner();
         refused(&request.id)?;
         let existed = request.replaces();
+        assert!(request.if_exists() != IfExists::Restart || !request.request_id.is_empty());
+        let replayed = request.id == "cancelled" && !existed;
+        let state = if replayed { TriggerState::Cancelled } else { TriggerState::Scheduled };
         let local_time = match request.when.and_then(|when| when.when) {
             Some(when::When::Local(local)) => Some(local),
             _ => None,
@@ -184,13 +188,21 @@ impl SchedulerService for Fake {
             receipt: receipt(Outcome::Scheduled),
             local_time,
             existed,
-            ..ScheduleResponse::default()
+            replayed,
+            state: state.into(),
         })
     }
 
     async fn debounce(&self, request: Request<DebounceRequest>) -> Answer<DebounceResponse> {
         let trigger_id = format!("bosingak.debounce.{{{}}}.81920", request.into_inner().id);
-        ok(DebounceResponse { trigger_id, due: moment(1_802_530_800), calls: 1, ..DebounceResponse::default() })
+        let waits_for = "round-1".into();
+        ok(DebounceResponse {
+            trigger_id,
+            waits_for,
+            due: moment(1_802_530_800),
+            calls: 1,
+            ..DebounceResponse::default()
+        })
     }
 
     async fn transact(&self, request: Request<TransactRequest>) -> Answer<TransactResponse> {
@@ -250,6 +262,22 @@ impl SchedulerService for Fake {
     async fn run_now(&self, request: Request<RunNowRequest>) -> Answer<RunNowResponse> {
         refused(&request.into_inner().id)?;
         ok(RunNowResponse { generation: 81_921, receipt: receipt(Outcome::Fired) })
+    }
+
+    async fn abort(&self, request: Request<AbortRequest>) -> Answer<AbortResponse> {
+        let id = request.into_inner().id;
+        refused(&id)?;
+        let (outcome, execution) = match id.as_str() {
+            "running" => (Outcome::Aborted, Execution::MayHaveRun),
+            "later" => (Outcome::Cancelled, Execution::Unspecified),
+            _ => (Outcome::Aborted, Execution::NeverDelivered),
+        };
+        ok(AbortResponse { receipt: receipt(outcome).map(|it| Receipt { execution: execution.into(), ..it }) })
+    }
+
+    async fn retry_now(&self, request: Request<RetryNowRequest>) -> Answer<RetryNowResponse> {
+        refused(&request.into_inner().id)?;
+        ok(RetryNowResponse { receipt: receipt(Outcome::Retrying) })
     }
 
     async fn get(&self, request: Request<GetRequest>) -> Answer<GetResponse> {
@@ -414,7 +442,7 @@ impl ExecutorService for Fake {
     async fn leaders(&self, _: Request<LeadersRequest>) -> Answer<LeadersResponse> {
         let endpoint = format!("http://{}", self.address);
         let leader = PartitionLeader { partition: 0, endpoint, node: 1, term: 1 };
-        ok(LeadersResponse { leaders: vec![leader], ..Default::default() })
+        ok(LeadersResponse { leaders: vec![leader], epoch: Some(1), ..Default::default() })
     }
 }
 
@@ -452,6 +480,7 @@ impl ClusterService for Fake {
             executors: vec![ExecutorStatus {
                 executor: "e-1".into(),
                 topics: vec!["gift".into()],
+                polls: true,
                 ..ExecutorStatus::default()
             }],
         })

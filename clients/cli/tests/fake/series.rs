@@ -13,7 +13,7 @@ fn dates() -> Vec<Occurrence> {
 
 fn nightly() -> Option<Series> {
     let trigger = Some(Template { payload: "close\u{1b}[31m".into(), ..Template::default() });
-    let status = Some(SeriesStatus { version: 1, not_run: dates(), ..SeriesStatus::default() });
+    let status = Some(SeriesStatus { version: 1, not_run: dates(), skipped_in_a_row: 3, ..SeriesStatus::default() });
     Some(Series { id: "nightly".into(), trigger, status, ..Series::default() })
 }
 
@@ -31,8 +31,13 @@ impl SeriesService for Fake {
         ok(ListSeriesResponse { series: nightly().into_iter().collect(), next_page_token: String::new() })
     }
 
-    async fn delete_series(&self, _: Request<DeleteSeriesRequest>) -> Answer<DeleteSeriesResponse> {
-        ok(DeleteSeriesResponse { deleted: true, aborted: 0 })
+    async fn delete_series(&self, request: Request<DeleteSeriesRequest>) -> Answer<DeleteSeriesResponse> {
+        ok(DeleteSeriesResponse { deleted: true, aborted: request.get_ref().abort_pending.into() })
+    }
+
+    async fn run_series_now(&self, request: Request<RunSeriesNowRequest>) -> Answer<RunSeriesNowResponse> {
+        let result = if request.get_ref().id == "busy" { RunNowResult::Skipped } else { RunNowResult::Started };
+        ok(RunSeriesNowResponse { result: result.into(), trigger_id: "work".into(), replayed: false })
     }
 
     async fn pause_series(&self, _: Request<PauseSeriesRequest>) -> Answer<PauseSeriesResponse> {

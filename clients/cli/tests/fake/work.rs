@@ -46,7 +46,7 @@ impl bulk_service_server::BulkService for Fake {
     }
 
     async fn apply_bulk(&self, _: Request<ApplyBulkRequest>) -> Answer<ApplyBulkResponse> {
-        ok(ApplyBulkResponse { changed: 2, ..Default::default() })
+        ok(ApplyBulkResponse { changed: 1, changed_total: Some(2), ..Default::default() })
     }
 }
 
