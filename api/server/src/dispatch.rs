@@ -5,6 +5,8 @@
 
 mod inputs;
 mod outbox;
+mod pollers;
+mod standing;
 mod unseal;
 
 use std::collections::HashMap;
@@ -17,7 +19,7 @@ use leader::dues::Fed;
 use leader::rows::Source;
 use scheduler::command::{Abort, Kind};
 use scheduler::dispatcher::{
-    Action, Config, Decision, Delivery, Extended, HeldLease, Hello, Origin, Outcome, OutcomeResult, SessionId, Status,
+    Action, Cause, Config, Decision, Delivery, Extended, HeldLease, Hello, Origin, Outcome, OutcomeResult, SessionId,
     Term, Welcome,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position};
@@ -40,6 +42,9 @@ use crate::sealing::Keyring;
 use crate::work::target::Targets;
 use inputs::{Decided, Deciding, Inputs};
 pub use outbox::{Outbox, Unread, outbox};
+use pollers::Pollers;
+pub use pollers::{Activity, PollerName, is_poller};
+pub use standing::Standing;
 
 /// Events of executors that may wait; more make their streams wait.
 const EVENTS_MAX: usize = 1_024;
@@ -72,16 +77,6 @@ pub enum Outbound {
         /// Where the leader is, when known.
         leader: Option<String>,
     },
-}
-
-/// How a dispatcher is.
-pub struct Standing {
-    /// Its sessions and lanes.
-    pub status: Status,
-    /// Of what it has handed out.
-    pub lateness: Lateness,
-    /// How late the work of each topic may be.
-    pub targets: Targets,
 }
 
 /// What sessions and calls tell the dispatcher.
@@ -125,6 +120,8 @@ pub enum Event {
         /// The answer.
         reply: oneshot::Sender<Extended>,
     },
+    /// A polling worker has made a call, which may not reach this partition.
+    Seen(PollerName, Activity),
     /// It reports outcomes on its stream.
     Report(SessionId, Arc<str>, Vec<Outcome>),
     /// Somebody reports outcomes without a stream.
@@ -174,6 +171,11 @@ impl Handle {
     /// The term is over: [`Error::NotLeader`] with `partition`.
     pub async fn tell(&self, partition: u32, event: Event) -> Result<(), Error> {
         self.0.send(event).await.map_err(|_| Error::NotLeader { partition, leader: None })
+    }
+
+    /// Sends an event that may be lost, without waiting for room.
+    pub(crate) fn offer(&self, event: Event) {
+        let _ = self.0.try_send(event);
     }
 }
 
@@ -256,6 +258,14 @@ struct Runner {
     lateness: Lateness,
     targets: Targets,
     actions: Vec<Action>,
+    /// The last log index that the driver has seen.
+    index: u64,
+    pollers: Pollers,
+    renewals: u64,
+    /// On a virtual clock: lanes that a limit held back at their last poll, and the time until which that is certain.
+    held_back: HashMap<LaneId, (Cause, Uptime)>,
+    /// Status requests. They are answered after dispatching, so that causes and timers are current.
+    status_requests: Vec<oneshot::Sender<Standing>>,
 }
 
 struct Call {
@@ -285,6 +295,11 @@ impl Runner {
             lateness: Lateness::default(),
             targets: Targets::default(),
             actions: Vec::new(),
+            index: 0,
+            pollers: Pollers::default(),
+            renewals: 0,
+            held_back: HashMap::new(),
+            status_requests: Vec::new(),
         }
     }
 
@@ -312,6 +327,7 @@ impl Runner {
     /// Works until something breaks; says what.
     async fn work(&mut self, events: mpsc::Receiver<Event>) -> String {
         let (progress, entries) = self.context.feed.follow();
+        self.index = progress.index;
         if let Err(error) = self.begin(progress.watermark.max(self.context.term.watermark)) {
             return self.unreadable(error).await;
         }
@@ -332,6 +348,9 @@ impl Runner {
                     crate::metrics::noted(&noted);
                     self.context.late.remember(self.context.partition, noted.late);
                 }
+            }
+            for reply in std::mem::take(&mut self.status_requests) {
+                let _ = reply.send(self.standing(!inputs.decisions.is_empty()));
             }
             let wake = self.driver.dispatcher.next_wake();
             let floors = self.driver.floors_at().map(|at| self.began + at);
@@ -420,6 +439,8 @@ impl Runner {
                     self.lateness.add(now, &deliveries);
                     crate::metrics::targets(self.context.partition, self.targets.count(&deliveries, now));
                 }
+                let dispatcher = &self.driver.dispatcher;
+                self.pollers.deliver(session, &deliveries, |lane, position| dispatcher.holds(lane, position));
                 self.send(session, Outbound::Deliveries(deliveries));
             }
             // In a later term of this node, another dispatcher may have delivered what this one withheld.
@@ -467,8 +488,16 @@ impl Runner {
     }
 
     fn close(&mut self, session: SessionId) {
-        self.sessions.remove(&session);
+        self.forget(session);
         self.driver.dispatcher.close(session);
+    }
+
+    /// Drops the runner's own records of a session. Call it before the dispatcher closes the session.
+    fn forget(&mut self, session: SessionId) {
+        self.sessions.remove(&session);
+        if self.pollers.close(Instant::now().into_std(), session) {
+            self.remember_held_back();
+        }
     }
 
     fn hear(&mut self, event: Event) -> Result<(), StoreError> {
@@ -478,6 +507,10 @@ impl Runner {
             Event::Open { reply, .. } if reply.is_closed() => {}
             Event::Open { hello, outbound, reply } => {
                 let is_canary = *hello.executor == *canary::EXECUTOR;
+                let poll = hello.poll.then(|| {
+                    let name = PollerName { namespace: hello.namespace.clone(), executor: hello.executor.clone() };
+                    (name, hello.topics.clone())
+                });
                 let rows = self.store()?.snapshot();
                 let welcome = self.driver.dispatcher.open(now, hello, &Source(&Rows(&rows)))?;
                 if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
@@ -486,6 +519,9 @@ impl Runner {
                 }
                 let session = welcome.session;
                 self.sessions.insert(session, outbound);
+                if let Some((name, topics)) = poll {
+                    self.pollers.open(Instant::now().into_std(), session, name, topics);
+                }
                 if is_canary {
                     self.canary = Some(session);
                 }
@@ -497,7 +533,7 @@ impl Runner {
             Event::Drain(session) => self.driver.dispatcher.drain(session),
             Event::Close(session) => self.close(session),
             Event::Abandon(session) => {
-                self.sessions.remove(&session);
+                self.forget(session);
                 self.driver.dispatcher.abandon(now, session);
             }
             Event::Extend { session, leases, not_started } => {
@@ -512,8 +548,11 @@ impl Runner {
                     self.driver.dispatcher.not_started(now, &leases);
                 }
                 let rows = self.store()?.snapshot();
-                let _ = reply.send(self.driver.extend_by_call(now, executor, namespace, leases, &Rows(&rows))?);
+                let answer = self.driver.extend_by_call(now, executor, namespace, leases, &Rows(&rows))?;
+                self.renewals += u64::from(!answer.extended.is_empty());
+                let _ = reply.send(answer);
             }
+            Event::Seen(name, activity) => self.pollers.see(Instant::now().into_std(), name, activity),
             Event::Report(session, executor, outcomes) => {
                 self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
             }
@@ -527,13 +566,7 @@ impl Runner {
                 let rows = self.store()?.snapshot();
                 self.driver.dispatcher.abort(origin, command, generation, &Source(&Rows(&rows)))?;
             }
-            Event::Status(reply) => {
-                let _ = reply.send(Standing {
-                    status: self.driver.dispatcher.status(now),
-                    lateness: self.lateness.clone(),
-                    targets: self.targets.clone(),
-                });
-            }
+            Event::Status(reply) => self.status_requests.push(reply),
             Event::Holds { rows, reply } => {
                 let held = rows.into_iter().map(|(lane, position)| self.driver.dispatcher.holds(lane, position));
                 let _ = reply.send(held.collect());
@@ -559,6 +592,7 @@ impl Runner {
     fn take_in(&mut self, entries: Vec<Fed>) -> Result<(), StoreError> {
         let now = self.now();
         for fed in entries {
+            self.index = fed.index;
             for effect in &fed.effects {
                 if let Effect::Inserted { lane, .. } = effect
                     && lane.class() == Class::Dead

@@ -1,8 +1,13 @@
-//! Moving a virtual clock: from one due time to the next, and no further while somebody is at work.
+//! Moves a virtual clock from one due time to the next, and never while work is in progress.
 //!
-//! Who is gone is not at work, and leases end with time alone. So work of an executor whose stream is gone holds time up for as long as
-//! executors take to come back; and what a poll handed out, where nobody sees whether somebody is at it, for as long as its lease is
-//! by the machine's own clock. Then time goes on, to the end of the lease at the latest, and that counts as a failed attempt as ever.
+//! A lease ends only with time, so the clock cannot wait forever for a worker that has disappeared. It waits, by the
+//! machine's own clock:
+//!
+//! - for work whose stream is gone: as long as an executor takes to reconnect;
+//! - for polled work: one lease, counted from the last delivery or renewal;
+//! - for the next poll, if work is ready: as long as a polling worker of its topic counts as connected.
+//!
+//! Then time goes on, at most to the end of a lease, which counts as a failed attempt as usual.
 
 use std::time::{Duration, Instant};
 
@@ -13,6 +18,7 @@ use scheduler::time::{Delay, Timestamp};
 use super::Services;
 use crate::backlog;
 use crate::convert::{self, Range};
+use crate::dispatch::Standing;
 use crate::error::Error;
 use crate::partition::Partition;
 use crate::validate::Violations;
@@ -66,23 +72,12 @@ impl Services {
         let before = self.pending();
         let (begun, mut absent) = (Instant::now(), Absent::default());
         loop {
-            let lease = self.settle(begun, &mut absent).await;
-            // Leaders know first; a partition without one is as far as its furthest replica.
-            let next = self.leading().into_iter().filter_map(|partition| match partition.feed().next_entry() {
-                NextEntry::At(at) => Some(at),
-                NextEntry::Owed | NextEntry::Never => None,
-            });
-            match next.chain(lease).min().filter(|next| *next <= target) {
-                Some(next) if next > clock.wall() => {
-                    clock.advance_to(next);
-                }
-                // Time has come and the entry is on its way.
-                Some(_) => tokio::time::sleep(Duration::from_millis(1)).await,
-                None => break,
+            let (now, next) = self.settle(begun, &mut absent).await;
+            if now >= target {
+                break;
             }
+            clock.advance_to(next.map_or(target, |next| next.min(target)));
         }
-        clock.advance_to(target);
-        self.settle(begun, &mut absent).await;
         let fired = before.saturating_sub(self.pending());
         Ok(v1::AdvanceClockResponse { now: Some(convert::moment(clock.wall())), fired })
     }
@@ -98,39 +93,74 @@ impl Services {
         all.filter(|partition| partition.proposer().is_leading()).cloned().collect()
     }
 
-    /// Waits until everything due has fired and nobody is at work, or could be at once. Answers when the first lease runs out that
-    /// nothing but time will end.
-    async fn settle(&self, begun: Instant, absent: &mut Absent) -> Option<Timestamp> {
+    /// Waits until everything due has fired and no work is in progress. Returns the present time and the next stop.
+    async fn settle(&self, begun: Instant, absent: &mut Absent) -> (Timestamp, Option<Timestamp>) {
         loop {
-            let leading = self.leading();
             let now = self.node.clock().wall();
-            // While a partition has no leader, nobody knows.
-            let mut settled = leading.len() == self.node.partitions().len();
-            let mut standing = Vec::new();
-            for partition in &leading {
-                let next = partition.feed().next_entry();
-                settled &= !matches!(next, NextEntry::At(at) if at <= now) && next != NextEntry::Owed;
-                match backlog::standing(partition).await {
-                    Some(found) => standing.push(found.status),
-                    None => settled = false,
-                }
-            }
-            let given_up = absent.given_up(&standing, now, begun.elapsed());
-            let held: usize = standing.iter().map(|status| status.held).sum();
-            settled &= held == given_up.count && standing.iter().all(|status| status.undecided == 0);
-            // What only time or an operator can set going again does not keep time from moving.
-            settled &= standing.iter().flat_map(|status| &status.lanes).all(|lane| match lane.cause {
-                Some(Cause::NoExecutor | Cause::Paused | Cause::RateLimit | Cause::Grace) => true,
-                // All there is room for is with those who are gone.
-                Some(Cause::Concurrency) if given_up.count > 0 => true,
-                _ => lane.ready == 0 && !lane.unread,
-            });
-            if settled {
-                return given_up.until;
+            if let Some(states) = self.states().await
+                && let Stop::At(next) = next_stop(states, now, begun.elapsed(), absent)
+            {
+                return (now, next);
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
+
+    /// Returns the state of every partition, or `None` if one has no leader, does not answer, or has changed meanwhile.
+    async fn states(&self) -> Option<Vec<(Standing, NextEntry)>> {
+        let leading = self.leading();
+        if leading.len() != self.node.partitions().len() {
+            return None;
+        }
+        let standings = futures::future::join_all(leading.iter().map(backlog::standing)).await;
+        // Work in one partition can schedule work in another, so no entry may have been applied since any report.
+        let states = leading.iter().zip(standings).map(|(partition, standing)| {
+            let next = partition.feed().next_entry();
+            let index = partition.feed().progress().borrow().index;
+            standing.filter(|standing| standing.index == index).map(|standing| (standing, next))
+        });
+        states.collect()
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Stop {
+    /// The clock must not move yet.
+    Here,
+    /// The clock may move up to this time, or without a limit.
+    At(Option<Timestamp>),
+}
+
+/// Decides from one view of all partitions whether the clock may move, and how far.
+fn next_stop(states: Vec<(Standing, NextEntry)>, now: Timestamp, real: Duration, absent: &mut Absent) -> Stop {
+    let (mut stops, mut statuses) = (Vec::new(), Vec::new());
+    let (mut settled, mut renewals) = (true, 0);
+    for (standing, next) in states {
+        match next {
+            NextEntry::At(at) => stops.push(at),
+            // It hides the partition's next due time.
+            NextEntry::Owed => settled = false,
+            NextEntry::Never => {}
+        }
+        // A bucket holds only 100 ms of its rate, so a longer step would lose deliveries.
+        if standing.status.lanes.iter().any(|lane| lane.cause == Some(Cause::RateLimit)) {
+            stops.extend(standing.wake);
+        }
+        settled &= !standing.is_proposing && standing.status.undecided == 0;
+        renewals += standing.renewals;
+        statuses.push(standing.status);
+    }
+    let given_up = absent.given_up(&statuses, renewals, now, real);
+    settled &= statuses.iter().map(|status| status.held).sum::<usize>() == given_up.count;
+    // Work that waits for time or for an operator does not stop the clock.
+    settled &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.cause {
+        Some(Cause::NoExecutor | Cause::Paused | Cause::RateLimit | Cause::Grace) => true,
+        // Workers that have disappeared hold all of the topic's slots.
+        Some(Cause::Concurrency) if given_up.count > 0 => true,
+        _ => lane.ready == 0 && !lane.unread,
+    });
+    let next = stops.into_iter().chain(given_up.until).min();
+    if settled && next.is_none_or(|next| next > now) { Stop::At(next) } else { Stop::Here }
 }
 
 /// How long those who have work and no session are waited for.
@@ -138,17 +168,17 @@ impl Services {
 struct Absent {
     /// How much was left by streams that are gone.
     left: Unchanged,
-    /// How much was handed out by polls.
+    /// The number of polled deliveries and renewals.
     polls: Unchanged,
 }
 
 impl Absent {
     /// The work that is waited for no longer, at this moment of the clock that is moved and this one of the machine's own.
-    fn given_up(&mut self, standing: &[Status], now: Timestamp, real: Duration) -> Unattended {
+    fn given_up(&mut self, standing: &[Status], renewals: u64, now: Timestamp, real: Duration) -> Unattended {
         let left = sum(standing.iter().map(|status| status.left));
         let polled = sum(standing.iter().map(|status| status.polled));
         self.left.see(left.count as u64, now, real);
-        self.polls.see(standing.iter().map(|status| status.polls).sum(), now, real);
+        self.polls.see(standing.iter().map(|status| status.polls).sum::<u64>() + renewals, now, real);
         let waited = real.saturating_sub(self.left.real) >= RETURNS_WITHIN && self.left.looks >= LOOKS_MIN;
         let gone = left.until.filter(|_| waited);
         // It would be the end of the lease, had the clock not been standing.
@@ -214,7 +244,7 @@ mod tests {
     fn who_lost_a_stream_has_two_seconds_to_come_back() {
         let mut absent = Absent::default();
         let mut given_up = |left, ms, looks| {
-            let mut look = || absent.given_up(&standing(left, 0, 0), NOW, Duration::from_millis(ms)).count;
+            let mut look = || absent.given_up(&standing(left, 0, 0), 0, NOW, Duration::from_millis(ms)).count;
             (0..looks).map(|_| look()).last()
         };
         assert_eq!(given_up(3, 100, 1), Some(0));
@@ -229,12 +259,35 @@ mod tests {
     #[test]
     fn what_was_polled_for_has_the_time_of_its_lease() {
         let mut absent = Absent::default();
-        let mut given_up = |polls, now, s| absent.given_up(&standing(0, 2, polls), now, Duration::from_secs(s));
+        let mut given_up = |polls, now, s| absent.given_up(&standing(0, 2, polls), 0, now, Duration::from_secs(s));
         assert_eq!(given_up(5, NOW, 1).count, 0);
         assert_eq!(given_up(6, NOW, 21).count, 0);
         assert_eq!(given_up(6, NOW, 50).count, 0, "the last of it was handed out 29 seconds ago");
         let until = Timestamp::from_millis(1_030_000);
         assert_eq!(given_up(6, NOW, 51), Unattended { count: 2, until: Some(until) });
         assert_eq!(given_up(6, until, 52).count, 0, "the dispatcher ends it now");
+    }
+
+    #[test]
+    fn a_renewal_gives_polled_work_another_lease() {
+        let mut absent = Absent::default();
+        let mut given_up = |renewals, s| absent.given_up(&standing(0, 1, 1), renewals, NOW, Duration::from_secs(s));
+        assert_eq!([(0, 0), (1, 20), (1, 49), (1, 50)].map(|(renewals, s)| given_up(renewals, s).count), [0, 0, 0, 1]);
+    }
+
+    #[test]
+    fn the_clock_moves_only_when_every_partition_knows_its_next_due_time() {
+        let stop = |entries: [NextEntry; 2]| {
+            let states = entries.map(|next| {
+                let [status] = standing(0, 0, 0);
+                let (lateness, targets) = Default::default();
+                (Standing { status, lateness, targets, index: 1, is_proposing: false, renewals: 0, wake: None }, next)
+            });
+            next_stop(states.into(), NOW, Duration::ZERO, &mut Absent::default())
+        };
+        let later = NOW.after(Delay::from_secs(2));
+        assert_eq!(stop([NextEntry::Never, NextEntry::At(later)]), Stop::At(Some(later)));
+        assert_eq!(stop([NextEntry::Owed, NextEntry::At(later)]), Stop::Here);
+        assert_eq!(stop([NextEntry::At(NOW), NextEntry::At(later)]), Stop::Here);
     }
 }

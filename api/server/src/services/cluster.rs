@@ -17,7 +17,7 @@ use crate::backlog::{self, Backlog};
 use crate::calls::Anywhere;
 use crate::canary;
 use crate::convert;
-use crate::dispatch::Standing;
+use crate::dispatch::{self, Standing};
 use crate::error::Error;
 use crate::lateness;
 use crate::node::Node;
@@ -209,7 +209,7 @@ impl Services {
                     subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
                     in_flight: session.in_flight,
                     credit: session.credit,
-                    polls: false,
+                    polls: dispatch::is_poller(&session),
                 }
             }));
         }

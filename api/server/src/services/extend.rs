@@ -1,6 +1,8 @@
-//! Leases renewed by unary calls.
+//! Leases renewed by unary calls, and the presence of the workers that make such calls.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
@@ -9,10 +11,13 @@ use tokio::sync::oneshot;
 
 use super::{Call, Services};
 use crate::convert;
-use crate::dispatch::Event;
+use crate::dispatch::{Activity, Event, PollerName};
 use crate::error::Error;
 use crate::keys::Caller;
 use crate::validate::Violations;
+
+/// The timeout of a call that only reports a worker's presence to another node.
+const PRESENCE_WITHIN: Duration = Duration::from_secs(1);
 
 impl Services {
     pub(crate) async fn extend_all(
@@ -46,6 +51,13 @@ impl Services {
                 Err(_) => {}
             }
         }
+        if let Some(lease) = of_partition.values().flatten().next() {
+            let name = PollerName { namespace: lease.namespace.clone(), executor: message.executor.as_str().into() };
+            self.report_presence_here(&name, &Activity::Renewal(self.topic_of(lease)));
+            if !call.is_forwarded() {
+                self.report_presence_elsewhere(&name, &convert::lease(lease.clone()), of_partition.keys().copied());
+            }
+        }
         // A partition that does not answer must not take the answers of the others with it.
         let parts = of_partition.into_iter().map(|(partition, leases)| {
             tokio::time::timeout(
@@ -60,6 +72,49 @@ impl Services {
             }
         }
         Ok(answer)
+    }
+
+    /// Reports a worker to all partitions that this node leads. A worker serves every partition, but a call of it may
+    /// reach only one.
+    pub(super) fn report_presence_here(&self, name: &PollerName, activity: &Activity) {
+        for dispatcher in self.node.partitions().iter().filter_map(|partition| partition.dispatcher()) {
+            dispatcher.offer(Event::Seen(name.clone(), activity.clone()));
+        }
+    }
+
+    /// Reports a worker to the other nodes that lead a partition outside `reached`, in the background.
+    ///
+    /// The report is a forwarded renewal of a lease that the worker holds. Every release accepts that call, and a node
+    /// that does not lead the lease's partition changes nothing.
+    pub(super) fn report_presence_elsewhere(
+        &self,
+        name: &PollerName,
+        lease: &v1::HeldLease,
+        reached: impl IntoIterator<Item = u32>,
+    ) {
+        let (call, reached) = (Call::within(PRESENCE_WITHIN), BTreeSet::from_iter(reached));
+        let missed = self.node.partitions().iter().filter(|partition| !reached.contains(&partition.number()));
+        let leaders = missed.filter_map(|partition| partition.group().leadership().borrow().leader.clone());
+        let others = leaders.filter(|leader| leader.node != self.node.raft().id());
+        for endpoint in others.map(|leader| leader.endpoint).collect::<BTreeSet<_>>() {
+            let Ok(channel) = self.node.forwarder().channel(&endpoint) else { continue };
+            let request = call.passed_on(v1::ExtendLeasesRequest {
+                executor: name.executor.to_string(),
+                namespace: name.namespace.to_string(),
+                leases: vec![lease.clone()],
+                not_started: false,
+            });
+            tokio::spawn(tokio::time::timeout(PRESENCE_WITHIN, async move {
+                drop(ExecutorServiceClient::new(channel).extend_leases(request).await);
+            }));
+        }
+    }
+
+    /// Returns the topic of a lease from this node's replica. The node may never have seen a poll of its worker.
+    fn topic_of(&self, lease: &HeldLease) -> Option<Arc<str>> {
+        let partition = self.node.partition_of(&lease.namespace, &lease.id);
+        let trigger = partition.find_local(|rows| scheduler::read::get(rows, &lease.namespace, &lease.id)).ok()??;
+        (trigger.generation == lease.generation).then(|| trigger.topic.into())
     }
 
     /// `None`: the partition has no leader that answers.

@@ -15,7 +15,7 @@ use tonic::{Request, Streaming};
 use super::Services;
 use crate::answers::LISTED_BYTES_MAX;
 use crate::convert::{self, Range};
-use crate::dispatch::{self, Event, Handle, Outbound, Unread};
+use crate::dispatch::{self, Activity, Event, Handle, Outbound, PollerName, Unread};
 use crate::error::Error;
 use crate::forward;
 use crate::partition::Partition;
@@ -89,7 +89,12 @@ impl Services {
                 () => TURN,
             };
             let until = deadline.min(tokio::time::Instant::now() + turn);
+            let reached: Vec<u32> = led.iter().map(|(partition, _)| *partition).collect();
             let deliveries = asked.ask(led, until, self.node.stopping()).await;
+            // An empty poll goes on until it has reached every partition.
+            if let Some(delivery) = deliveries.first().filter(|_| looked_at < count) {
+                asked.report_presence(delivery, reached, passed_on);
+            }
             let over = looked_at >= count && tokio::time::Instant::now() >= deadline;
             if !deliveries.is_empty() || over || self.node.stopping().now_or_never().is_some() {
                 return Ok(v1::PollResponse { deliveries });
@@ -135,6 +140,22 @@ struct Asked {
 }
 
 impl Asked {
+    /// Reports the worker to the partitions that its poll has not reached.
+    fn report_presence(&self, delivery: &v1::Delivery, reached: Vec<u32>, passed_on: bool) {
+        let name = PollerName { namespace: self.namespace.clone(), executor: self.executor.clone() };
+        self.services.report_presence_here(&name, &Activity::Poll(self.topics.clone()));
+        if !passed_on {
+            let lease = v1::HeldLease {
+                namespace: delivery.namespace.clone(),
+                id: delivery.id.clone(),
+                generation: delivery.generation,
+                token: delivery.token,
+                attempt: delivery.attempt,
+            };
+            self.services.report_presence_elsewhere(&name, &lease, reached);
+        }
+    }
+
     /// Waits until one of the partitions has something, then takes what the others have.
     async fn ask(
         &self,

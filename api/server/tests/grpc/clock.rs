@@ -107,6 +107,97 @@ async fn time_waits_for_a_poll_as_long_as_its_lease() {
     assert_eq!(get(&one, "x").await.attempt, 1, "and that counts");
 }
 
+/// Polls one trigger at a time and completes it, until the task is dropped.
+fn poll_forever(one: &One) -> tokio::task::JoinSet<()> {
+    let mut client = one.executor();
+    let wait = Some(prost_types::Duration { seconds: 1, nanos: 0 });
+    let poll = v1::PollRequest { executor: "p".into(), topics: vec!["t".into()], max: 1, wait, ..Default::default() };
+    tokio::task::JoinSet::from_iter([async move {
+        while let Ok(answer) = client.poll(poll.clone()).await {
+            for delivery in answer.into_inner().deliveries {
+                let outcomes = vec![success(&delivery)];
+                client.complete(v1::CompleteRequest { executor: "p".into(), outcomes }).await.expect("reported");
+            }
+        }
+    }])
+}
+
+/// Returns the time of each trigger's completion, in milliseconds after the start.
+async fn completion_times(one: &One, count: u64) -> Vec<u64> {
+    let mut times = Vec::new();
+    for number in 0..count {
+        let trigger = get(one, &format!("x-{number}")).await;
+        assert_eq!(trigger.state(), v1::TriggerState::Completed, "x-{number}");
+        let at = trigger.receipt.and_then(|receipt| receipt.decided).expect("a time");
+        times.push(at.seconds as u64 * 1_000 + at.nanos as u64 / 1_000_000 - START_MS);
+    }
+    times
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn time_waits_for_the_next_poll_of_a_worker() {
+    let one = start().await;
+    for number in 0..10 {
+        let request = after(&format!("x-{number}"), "t", Duration::from_secs(60 * (number / 2 + 1)));
+        within(one.scheduler().schedule(request)).await.expect("scheduled");
+    }
+    let _worker = poll_forever(&one);
+    until(async || one.admin().status(admin::StatusRequest::default()).await.ok()?.into_inner().executors.pop()).await;
+    within(advance(&one, HOUR)).await.expect("no panic");
+    assert_eq!(completion_times(&one, 10).await, [1, 1, 2, 2, 3, 3, 4, 4, 5, 5].map(|minutes| minutes * 60_000));
+}
+
+/// Fires 12 triggers in two partitions, and then limits their topic to one delivery per second in each.
+async fn backlog_with_a_rate() -> One {
+    let clock = Clock::standing_at(Timestamp::from_millis(START_MS));
+    let one = One::open(tempfile::tempdir().expect("a directory"), clock, |_| {}).await;
+    for number in 0..12 {
+        within(one.scheduler().schedule(after(&format!("x-{number}"), "t", Duration::ZERO))).await.expect("scheduled");
+    }
+    let limits = Some(v1::TopicLimits { rate_per_second: Some(2), ..Default::default() });
+    let update = v1::UpdateTopicRequest { name: "t".into(), limits, ..Default::default() };
+    within(TopicServiceClient::new(one.channel.clone()).update_topic(update)).await.expect("updated");
+    until(async || {
+        let mut topics = one.server.node().partitions().iter().map(|partition| partition.feed().topics());
+        topics.all(|all| all.iter().any(|it| it.name == "t" && it.settings.rate_milli_per_second > 0)).then_some(())
+    })
+    .await;
+    one
+}
+
+async fn assert_backlog_is_paced(one: &One) {
+    within(advance(one, HOUR)).await.expect("no panic");
+    let mut times = completion_times(one, 12).await;
+    times.sort_unstable();
+    assert!(times.windows(3).all(|three| three[2] - three[0] >= 1_000), "faster than the rate: {times:?}");
+    assert!(times[11] <= 11_000, "slower than the rate: {times:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fired_backlog_goes_to_a_stream_at_the_rate_of_its_topic() {
+    let one = backlog_with_a_rate().await;
+    let mut workers = tokio::task::JoinSet::new();
+    for mut work in one.work("worker", "t").await {
+        workers.spawn(async move {
+            loop {
+                if let v1::work_response::Message::Deliveries(found) = work.next().await {
+                    work.report(found.deliveries.iter().map(success).collect()).await;
+                }
+            }
+        });
+    }
+    assert_backlog_is_paced(&one).await;
+}
+
+/// The worker asks one partition at a time, so it never has a poll open in both.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fired_backlog_goes_to_a_polling_worker_at_the_rate_of_its_topic() {
+    let one = backlog_with_a_rate().await;
+    let _worker = poll_forever(&one);
+    until(async || one.admin().status(admin::StatusRequest::default()).await.ok()?.into_inner().executors.pop()).await;
+    assert_backlog_is_paced(&one).await;
+}
+
 /// Red when a client's request ids say the time of its own machine, or an answer does not say the server's.
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_comes_after_time_was_moved_is_not_too_old() {

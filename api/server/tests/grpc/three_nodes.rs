@@ -406,3 +406,45 @@ async fn every_node_says_who_is_gone_and_who_is_drained() {
     assert!(!three.cluster.servers()[2].node().is_ready());
     three.cluster.shutdown().await;
 }
+
+/// Each call of this worker concerns a single partition, but it serves all of them.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_busy_polling_worker_counts_as_connected_in_every_partition() {
+    let three = Three::start(false).await;
+    for number in 0..12 {
+        let request = after(&format!("mail-{number}"), "mail", Duration::ZERO);
+        retried(async || three.scheduler(0).schedule(request.clone()).await).await;
+    }
+    let mut client = ExecutorServiceClient::new(three.channels[0].clone());
+    let poll = v1::PollRequest { executor: "w".into(), topics: vec!["mail".into()], max: 1, ..Default::default() };
+    let held = until(async || client.poll(poll.clone()).await.ok()?.into_inner().deliveries.pop()).await;
+    let (id, generation, token, attempt) = (held.id, held.generation, held.token, held.attempt);
+    let leases = vec![v1::HeldLease { id, generation, token, attempt, ..Default::default() }];
+    let renewal = v1::ExtendLeasesRequest { executor: "w".into(), leases, ..Default::default() };
+    let workers = async || {
+        let mut found = Vec::new();
+        for node in 0..3 {
+            found.extend(three.admin(node).status(admin::StatusRequest::default()).await.ok()?.into_inner().executors);
+        }
+        Some(found)
+    };
+    until(async || workers().await?.is_empty().then_some(())).await;
+
+    let found = until(async || {
+        client.extend_leases(renewal.clone()).await.ok()?;
+        workers().await.filter(|found| found.len() == 3)
+    })
+    .await;
+    for worker in found {
+        assert!(worker.polls && worker.executor == "w" && worker.topics == ["mail"], "{worker:?}");
+        assert_eq!(worker.in_flight, u32::from(worker.partition == held.partition), "{worker:?}");
+    }
+    let mut namespaces = v1::namespace_service_client::NamespaceServiceClient::new(three.channels[1].clone());
+    until(async || {
+        client.extend_leases(renewal.clone()).await.ok()?;
+        let request = v1::ListBacklogRequest { topic: "mail".into(), ..Default::default() };
+        let backlog = namespaces.list_backlog(request).await.ok()?.into_inner().topics.pop()?;
+        (backlog.executors == 1).then_some(())
+    })
+    .await;
+}

@@ -1,0 +1,253 @@
+//! Remembers workers that poll. The dispatcher knows them only while a poll is open, and a busy worker has none.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use scheduler::dispatcher::{Cause, Delivery, SessionId, SessionStatus, Status};
+use scheduler::lane::{LaneId, Position};
+
+/// A worker counts as connected for this long after its last poll or renewal, also while a virtual clock stands still.
+const CONNECTED_FOR: Duration = Duration::from_secs(5);
+/// The number of workers that are remembered. A new one replaces the one that has been silent for the longest time.
+const POLLERS_MAX: usize = 1_024;
+/// The number of topics that are remembered for each worker. One poll may name as many.
+const TOPICS_MAX: usize = 64;
+/// Deliveries that have ended are dropped when the table has doubled, and has at least this many entries.
+const PRUNE_FROM: usize = 1_024;
+/// The session of every polling worker in a status. The dispatcher numbers its own from 1.
+const POLLER_SESSION: SessionId = SessionId(0);
+
+/// Returns whether this entry of a status is a polling worker.
+pub fn is_poller(session: &SessionStatus) -> bool {
+    session.session == POLLER_SESSION
+}
+
+/// The identity of a polling worker.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PollerName {
+    /// The namespace that it polls.
+    pub namespace: Arc<str>,
+    /// The name that it gives in its calls.
+    pub executor: Arc<str>,
+}
+
+/// A call that shows that a worker is alive.
+#[derive(Clone, Debug)]
+pub enum Activity {
+    /// It has polled for these topics.
+    Poll(Vec<Arc<str>>),
+    /// It has renewed a lease, of this topic if that is known. The topics of its last polls stay valid.
+    Renewal(Option<Arc<str>>),
+}
+
+/// The polling workers of one partition and term.
+#[derive(Debug, Default)]
+pub(super) struct Pollers {
+    known: BTreeMap<PollerName, Poller>,
+    open: HashMap<SessionId, PollerName>,
+    /// The worker that received each row. The row may have ended since.
+    delivered: HashMap<(LaneId, Position), PollerName>,
+    prune_at: usize,
+}
+
+#[derive(Debug)]
+struct Poller {
+    seen: Instant,
+    /// Each topic with the time of its last poll. Threads that share a name may poll different topics.
+    topics: BTreeMap<Arc<str>, Instant>,
+}
+
+impl Pollers {
+    /// Records a poll or a renewal, in this partition or another one.
+    pub fn see(&mut self, now: Instant, name: PollerName, activity: Activity) {
+        if self.known.len() >= POLLERS_MAX
+            && !self.known.contains_key(&name)
+            && let Some(oldest) = self.known.iter().min_by_key(|(_, poller)| poller.seen).map(|(name, _)| name.clone())
+        {
+            self.known.remove(&oldest);
+        }
+        let poller = self.known.entry(name).or_insert_with(|| Poller { seen: now, topics: BTreeMap::new() });
+        poller.seen = now;
+        let topics = match activity {
+            Activity::Poll(topics) => {
+                poller.topics.retain(|_, polled| is_recent(*polled, now));
+                topics
+            }
+            Activity::Renewal(topic) => Vec::from_iter(topic),
+        };
+        for topic in topics {
+            if poller.topics.len() < TOPICS_MAX || poller.topics.contains_key(&topic) {
+                poller.topics.insert(topic, now);
+            }
+        }
+    }
+
+    /// Records the session of a poll.
+    pub fn open(&mut self, now: Instant, session: SessionId, name: PollerName, topics: Vec<Arc<str>>) {
+        self.see(now, name.clone(), Activity::Poll(topics));
+        self.open.insert(session, name);
+    }
+
+    /// Records the end of a session, and returns whether it was a poll.
+    pub fn close(&mut self, now: Instant, session: SessionId) -> bool {
+        let Some(name) = self.open.remove(&session) else { return false };
+        if let Some(poller) = self.known.get_mut(&name) {
+            poller.seen = now;
+        }
+        true
+    }
+
+    /// Records deliveries to any session. `is_held` returns whether a row is still in flight.
+    pub fn deliver(&mut self, session: SessionId, deliveries: &[Delivery], is_held: impl Fn(LaneId, Position) -> bool) {
+        let rows = deliveries.iter().map(|delivery| (delivery.lane, delivery.row.position));
+        match self.open.get(&session) {
+            Some(name) => self.delivered.extend(rows.map(|row| (row, name.clone()))),
+            None if self.delivered.is_empty() => {}
+            // A poller may have released these rows.
+            None => rows.for_each(|row| _ = self.delivered.remove(&row)),
+        }
+        if self.delivered.len() >= self.prune_at.max(PRUNE_FROM) {
+            self.prune(is_held);
+        }
+    }
+
+    /// Forgets the deliveries that are no longer in flight.
+    pub fn prune(&mut self, is_held: impl Fn(LaneId, Position) -> bool) {
+        self.delivered.retain(|(lane, position), _| is_held(*lane, *position));
+        self.prune_at = 2 * self.delivered.len();
+    }
+
+    /// Replaces the sessions of open polls with one entry for each connected worker, and marks lanes that wait for
+    /// such a worker as waiting for credit. `exists` returns whether a namespace has a topic in this partition.
+    pub fn add_to(&self, status: &mut Status, now: Instant, exists: impl Fn(&str, &str) -> bool) {
+        let mut credits: HashMap<&PollerName, u32> = HashMap::new();
+        status.sessions.retain(|session| {
+            let name = self.open.get(&session.session).filter(|name| self.known.contains_key(name));
+            name.map(|name| *credits.entry(name).or_default() += session.credit).is_none()
+        });
+        let mut in_flight: HashMap<&PollerName, u32> = HashMap::new();
+        self.delivered.values().for_each(|name| *in_flight.entry(name).or_default() += 1);
+        let mut served: HashSet<(&str, &str)> = HashSet::new();
+        for (name, poller) in &self.known {
+            if !is_recent(poller.seen, now) && !credits.contains_key(name) {
+                continue;
+            }
+            served.extend(poller.topics.keys().map(|topic| (&*name.namespace, &**topic)));
+            let [credit, in_flight] = [&credits, &in_flight].map(|counts| counts.get(name).copied().unwrap_or(0));
+            status.sessions.push(SessionStatus {
+                session: POLLER_SESSION,
+                executor: name.executor.clone(),
+                namespace: name.namespace.clone(),
+                topics: poller.topics.keys().filter(|topic| exists(&name.namespace, topic)).cloned().collect(),
+                subscribed: poller.topics.keys().cloned().collect(),
+                in_flight,
+                in_flight_max: in_flight + credit,
+                credit,
+                draining: false,
+                stalled: false,
+                delivered: 0,
+                expired: 0,
+            });
+        }
+        for lane in &mut status.lanes {
+            if lane.cause == Some(Cause::NoExecutor) && served.contains(&(&*lane.namespace, &*lane.topic)) {
+                lane.cause = Some(Cause::NoCredit);
+            }
+        }
+    }
+}
+
+fn is_recent(at: Instant, now: Instant) -> bool {
+    now.saturating_duration_since(at) < CONNECTED_FOR
+}
+
+#[cfg(test)]
+mod tests {
+    use scheduler::dispatcher::LaneStatus;
+
+    use super::*;
+
+    fn name(executor: &str) -> PollerName {
+        PollerName { namespace: "shop".into(), executor: executor.into() }
+    }
+
+    fn poll(topics: &[&str]) -> Activity {
+        Activity::Poll(topics.iter().map(|&topic| topic.into()).collect())
+    }
+
+    fn idle() -> Status {
+        Status {
+            in_grace: false,
+            sessions: Vec::new(),
+            lanes: Vec::new(),
+            undecided: 0,
+            held: 0,
+            left: Default::default(),
+            polled: Default::default(),
+            ready_bytes: 0,
+            delivered: 0,
+            polls: 0,
+            expired: 0,
+        }
+    }
+
+    /// Returns each connected worker as its name and its topics.
+    fn connected(pollers: &Pollers, now: Instant) -> Vec<String> {
+        let mut status = idle();
+        pollers.add_to(&mut status, now, |_, _| true);
+        status.sessions.iter().map(|one| format!("{} {}", one.executor, one.subscribed.join(","))).collect()
+    }
+
+    #[test]
+    fn a_worker_is_connected_for_five_seconds_after_a_poll_or_a_renewal() {
+        let (start, mut pollers) = (Instant::now(), Pollers::default());
+        let at = |ms| start + Duration::from_millis(ms);
+        pollers.see(at(0), name("w"), poll(&["a"]));
+        pollers.see(at(0), name("w"), poll(&["b"]));
+        assert_eq!(connected(&pollers, at(4_999)), ["w a,b"]);
+        assert_eq!(connected(&pollers, at(5_000)), [""; 0]);
+        pollers.see(at(60_000), name("w"), Activity::Renewal(None));
+        assert_eq!(connected(&pollers, at(64_999)), ["w a,b"]);
+        pollers.open(at(70_000), SessionId(1), name("w"), vec!["c".into()]);
+        assert!(pollers.close(at(90_000), SessionId(1)));
+        assert_eq!(connected(&pollers, at(94_999)), ["w c"]);
+    }
+
+    /// The alert for work without an executor counts lanes by this cause.
+    #[test]
+    fn work_of_a_connected_worker_waits_for_credit() {
+        let (now, mut pollers) = (Instant::now(), Pollers::default());
+        pollers.see(now, name("w"), poll(&["mail"]));
+        let lane = |(namespace, topic): (&str, &str)| LaneStatus {
+            lane: LaneId::default(),
+            namespace: namespace.into(),
+            topic: topic.into(),
+            ready: 1,
+            unread: false,
+            held: 0,
+            oldest: None,
+            waiting: None,
+            cause: Some(Cause::NoExecutor),
+            floor: Position::MIN,
+        };
+        let lanes = [("shop", "mail"), ("shop", "sms"), ("other", "mail")].map(lane).into();
+        let mut status = Status { lanes, ..idle() };
+        pollers.add_to(&mut status, now, |_, _| true);
+        let causes: Vec<Cause> = status.lanes.iter().filter_map(|lane| lane.cause).collect();
+        assert_eq!(causes, [Cause::NoCredit, Cause::NoExecutor, Cause::NoExecutor]);
+    }
+
+    #[test]
+    fn workers_and_their_topics_are_bounded() {
+        let (start, mut pollers) = (Instant::now(), Pollers::default());
+        for number in 0..2 * POLLERS_MAX {
+            let now = start + Duration::from_micros(number as u64);
+            pollers.see(now, name(&format!("once-{number}")), poll(&["a"]));
+            pollers.see(now, name("steady"), poll(&[&format!("topic-{number}")]));
+        }
+        assert_eq!(pollers.known.len(), POLLERS_MAX);
+        assert_eq!(pollers.known[&name("steady")].topics.len(), TOPICS_MAX);
+        assert!(!pollers.known.contains_key(&name("once-0")));
+    }
+}
