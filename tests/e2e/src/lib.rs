@@ -3,6 +3,8 @@
 //! The tests are in `tests/cluster`. They wait for conditions with deadlines; the few that show that nothing happens
 //! wait for something else that would have happened after it.
 
+pub mod journal;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
