@@ -86,11 +86,23 @@ pub enum Bug {
     ForgetsTimeOut,
     /// A slot that was counted for the wheel before a snapshot counts for the wheel after it.
     CountsForNextWheel,
+    /// The server counts a release as a failed attempt.
+    ReleaseUsesAttempt,
+    /// A snooze counts as a failed attempt.
+    SnoozeUsesAttempt,
+    /// Work that was taken back is dispatched again as a first delivery.
+    ForgetsTakeBack,
+    /// An abort claims "never delivered" whenever no attempt has failed.
+    ClaimsNeverDelivered,
+    /// The dispatcher keeps a row that it has read ahead, although the row was aborted.
+    DispatchesAborted,
+    /// A rate limits firing, but not deliveries.
+    IgnoresDeliveryRate,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Bug; 38] = [
+    pub const ALL: [Bug; 44] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
         Bug::SnapshotForgetsIds,
@@ -129,6 +141,12 @@ impl Bug {
         Bug::SendsAgainUnseen,
         Bug::ForgetsTimeOut,
         Bug::CountsForNextWheel,
+        Bug::ReleaseUsesAttempt,
+        Bug::SnoozeUsesAttempt,
+        Bug::ForgetsTakeBack,
+        Bug::ClaimsNeverDelivered,
+        Bug::DispatchesAborted,
+        Bug::IgnoresDeliveryRate,
     ];
 }
 

@@ -15,6 +15,7 @@ use super::types::{Action, Cause, Delivery, Row, RowSource, SessionId};
 use super::{Dispatcher, TopicState};
 use crate::command::{Kind, SkipLate, Token};
 use crate::lane::{Class, Generation, Position, TopicId};
+use crate::planted::{self, Bug};
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Uptime};
 
@@ -150,7 +151,7 @@ impl Dispatcher {
             0 => usize::MAX,
             bound => bound.saturating_sub(topic.working) as usize,
         };
-        let rate = limits::rate(&topic.info.settings);
+        let rate = limits::rate(&topic.info.settings).filter(|_| !planted::is(Bug::IgnoresDeliveryRate));
         let paced = rate.map_or(usize::MAX, |rate| topic.delivery_bucket.fill(visit.now.up, rate) as usize);
         let max = visit.max.min(concurrency).min(paced);
         let members = topic.shards.members();

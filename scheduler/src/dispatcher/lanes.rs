@@ -131,7 +131,7 @@ impl Lane {
 
     /// Returns true only if this term has never dispatched the row at this position, provided that it is not held.
     pub fn is_first_delivery(&self, position: Position) -> bool {
-        self.id.class() != Class::Retry && self.taken_back_until < Some(position)
+        self.id.class() != Class::Retry && (self.taken_back_until < Some(position) || planted::is(Bug::ForgetsTakeBack))
     }
 
     /// A row was handed out, maybe by an earlier leader and ahead of the cursor.

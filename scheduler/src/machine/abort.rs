@@ -1,6 +1,7 @@
 //! Abort: stops a trigger in any state before its end.
 
 use crate::command::Abort;
+use crate::planted::{self, Bug};
 use crate::reply::{Effect, Outcome, Receipt, Refusal, Reply};
 use crate::standing::Standing;
 
@@ -23,7 +24,10 @@ impl Step<'_, '_> {
         let (outcome, attempt, first_lane) = match found.standing {
             Standing::Scheduled => (Outcome::Cancelled, 0, lane),
             Standing::Fired(_) => {
-                let is_undelivered = command.undelivered_generation == position.generation.number();
+                let is_withheld = command.undelivered_generation == position.generation.number()
+                    || planted::is(Bug::ClaimsNeverDelivered);
+                // A requeue gives the same work a new generation, and an earlier one may have been delivered.
+                let is_undelivered = is_withheld && self.row(&found.record)?.1.key_generation == 0;
                 (Outcome::Aborted, u32::from(!is_undelivered), lane)
             }
             // A snoozed trigger has been delivered, although no attempt has failed.

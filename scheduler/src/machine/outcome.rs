@@ -110,7 +110,7 @@ impl Step<'_, '_> {
             (true, true) => "lease expired".to_owned(),
             _ => check::kept_error(command.error),
         };
-        let attempt = if snoozes { attempted.failed } else { report.attempt };
+        let attempt = if snoozes && !planted::is(Bug::SnoozeUsesAttempt) { attempted.failed } else { report.attempt };
         let failure = Failure { error, executor: report.executor, token: report.token, attempt };
         if !snoozes && report.attempt >= policy.max_attempts {
             return self.give_up(&report.namespace, found, attempted, failure).map(Reply::Decided);

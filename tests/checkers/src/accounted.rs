@@ -1,4 +1,5 @@
-//! Every trigger due in the past is completed, in a lease, in the retry lane, dead-lettered, cancelled or held.
+//! Every trigger due in the past is completed, in a lease, in the retry lane, dead-lettered, cancelled, aborted
+//! or held.
 
 use crate::history::{FinalRead, History, State};
 use crate::verdict::{Options, Violation};
@@ -22,7 +23,7 @@ fn nowhere(read: &FinalRead, options: &Options) -> Option<String> {
     let read_ms = read.read_us / 1_000;
     let overdue_ms = read_ms - read.due_ms;
     match read.state {
-        State::Completed | State::DeadLettered | State::Cancelled | State::Absent => None,
+        State::Completed | State::DeadLettered | State::Cancelled | State::Aborted | State::Absent => None,
         State::Scheduled => (overdue_ms > options.grace_ms && !options.held_topics.contains(&read.topic))
             .then(|| format!("still scheduled {overdue_ms} ms after it was due")),
         State::Fired if read.leased => None,

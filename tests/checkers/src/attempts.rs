@@ -1,13 +1,14 @@
-//! A failed attempt is counted once: a report that comes after its attempt was given up changes nothing.
+//! A failed attempt is counted once: a report that comes after its attempt was given up changes nothing. A snooze
+//! is not counted.
 
 use std::collections::BTreeMap;
 
-use crate::history::Key;
+use crate::history::{Key, Token};
 use crate::verdict::Violation;
 
 const PROMISE: &str = "attempts are counted once";
 
-/// An entry of the log counted a failed attempt.
+/// An entry of the log counted a failed attempt, or decided a snooze.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Counted {
     /// Index of the entry,
@@ -16,8 +17,12 @@ pub struct Counted {
     pub place: usize,
     /// Of which version.
     pub generation: u64,
-    /// Its number, from 1.
+    /// The number of failed attempts after it.
     pub attempt: u32,
+    /// The token of the delivery.
+    pub token: Token,
+    /// The command was a snooze, at a feature level that has snoozes.
+    pub is_snooze: bool,
 }
 
 /// Compares the attempts of each version, in the order of the log.
@@ -30,13 +35,12 @@ pub fn check(counted: &[Counted]) -> Vec<Violation> {
     let mut newest: BTreeMap<u64, Counted> = BTreeMap::new();
     let mut violations = Vec::new();
     for one in in_order {
-        if let Some(before) = newest.insert(one.generation, one)
-            && before.attempt >= one.attempt
-        {
-            let detail = format!(
-                "generation {}: entry {} counted attempt {} after entry {} had counted attempt {}",
-                one.generation, one.index, one.attempt, before.index, before.attempt
-            );
+        let before = newest.insert(one.generation, one);
+        let expected = before.map_or(0, |before| before.attempt) + u32::from(!one.is_snooze);
+        // A snooze leaves the number as it is, so only the token shows that one was decided twice.
+        let is_repeat = before.is_some_and(|before| before.is_snooze && before.token >= one.token);
+        if one.attempt != expected || is_repeat {
+            let detail = format!("{one:?} follows {before:?}");
             violations.push(Violation { promise: PROMISE, trigger: Key::new("", ""), detail });
         }
     }
@@ -48,7 +52,17 @@ mod tests {
     use super::*;
 
     fn counted(index: u64, place: usize, generation: u64, attempt: u32) -> Counted {
-        Counted { index, place, generation, attempt }
+        let token = Token { epoch: 1, term: 1, counter: index };
+        Counted { index, place, generation, attempt, token, is_snooze: false }
+    }
+
+    #[test]
+    fn a_snooze_keeps_the_number_and_is_decided_once() {
+        let snooze = |index, attempt| Counted { is_snooze: true, ..counted(index, 0, 1, attempt) };
+        assert!(check(&[snooze(3, 0), snooze(4, 0), counted(5, 0, 1, 1), snooze(6, 1)]).is_empty());
+        assert_eq!(check(&[snooze(3, 1)]).len(), 1);
+        assert_eq!(check(&[snooze(3, 0), counted(5, 0, 1, 2)]).len(), 1);
+        assert_eq!(check(&[snooze(3, 0), Counted { index: 4, ..snooze(3, 0) }]).len(), 1);
     }
 
     /// Red when what several replicas tell counts several times.
@@ -62,7 +76,7 @@ mod tests {
     #[test]
     fn rejects_an_attempt_that_is_counted_again() {
         assert_eq!(check(&[counted(9, 0, 1, 1), counted(5, 0, 1, 1)]).len(), 1);
-        assert_eq!(check(&[counted(9, 0, 1, 1), counted(5, 0, 1, 2)]).len(), 1);
+        assert_eq!(check(&[counted(9, 0, 1, 1), counted(5, 0, 1, 2), counted(3, 0, 1, 1)]).len(), 1);
         assert_eq!(check(&[counted(5, 1, 1, 1), counted(5, 0, 1, 1)]).len(), 1);
     }
 }

@@ -27,10 +27,12 @@ pub fn facts(receipt: &v1::Receipt) -> Facts {
             v1::Outcome::Fired | v1::Outcome::Retrying => State::Fired,
             v1::Outcome::Completed => State::Completed,
             v1::Outcome::Cancelled => State::Cancelled,
-            v1::Outcome::DeadLettered | v1::Outcome::Aborted => State::DeadLettered,
+            v1::Outcome::DeadLettered => State::DeadLettered,
+            v1::Outcome::Aborted => State::Aborted,
         },
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
+        never_delivered: receipt.execution() == v1::Execution::NeverDelivered,
     }
 }
 
@@ -57,7 +59,7 @@ fn kept(trigger: &v1::Trigger) -> Option<u32> {
     let is_kept = match state(trigger.state()) {
         State::Scheduled | State::Fired => true,
         State::DeadLettered => !(trigger.payload.is_empty() && trigger.labels.is_empty()),
-        State::Absent | State::Completed | State::Cancelled => false,
+        State::Absent | State::Completed | State::Cancelled | State::Aborted => false,
     };
     is_kept.then(|| content(&trigger.payload, &trigger.labels))
 }
@@ -70,6 +72,7 @@ pub fn delivery(executor: &str, delivery: &v1::Delivery, received_us: i64) -> De
         trigger: Key::new(&delivery.namespace, &delivery.id),
         generation: delivery.generation,
         attempt: delivery.attempt,
+        first: delivery.first,
         token: token(delivery.token.as_ref()),
         partition: delivery.partition,
         due_ms: millis(delivery.due.as_ref()),
@@ -99,8 +102,8 @@ pub fn state(state: v1::TriggerState) -> State {
         v1::TriggerState::Scheduled => State::Scheduled,
         v1::TriggerState::Fired => State::Fired,
         v1::TriggerState::Completed => State::Completed,
-        // Both have fired and ended without a completion.
-        v1::TriggerState::DeadLettered | v1::TriggerState::Aborted => State::DeadLettered,
+        v1::TriggerState::DeadLettered => State::DeadLettered,
+        v1::TriggerState::Aborted => State::Aborted,
         v1::TriggerState::Cancelled => State::Cancelled,
     }
 }

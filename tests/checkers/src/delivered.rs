@@ -10,10 +10,6 @@ use crate::verdict::{Options, Violation};
 
 pub(crate) const PROMISE: &str = "completed after a delivery, not delivered after that";
 
-/// How long a delivery may be on its way when nothing was disturbed, in microseconds. Generous, for executors and nodes share a machine that may
-/// stand still.
-const ON_ITS_WAY_US: i64 = 5_000_000;
-
 /// Compares completions, accepted or read at the end, with the deliveries of the same version.
 #[must_use]
 pub fn check(history: &History, options: &Options) -> Vec<Violation> {
@@ -32,7 +28,7 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
             report(&read.trigger, format!("generation {} is completed, and nobody was handed it", read.generation));
         }
     }
-    let bound_us = ON_ITS_WAY_US + options.held_back_us;
+    let bound_us = options.in_transit_us + options.held_back_us;
     for completion in &history.completions {
         if completion.verdict != ReportVerdict::Accepted || completion.report != Report::Success {
             continue;

@@ -1,9 +1,10 @@
 //! Deliveries of one (id, generation) carry growing tokens: whoever led before has nothing to say any more. And what was
-//! counted as an attempt is not counted again: one leader hands out one attempt once.
+//! counted as an attempt is not counted again: one leader hands out one attempt once, unless the delivery was
+//! [`Returned`].
 
 use std::collections::BTreeMap;
 
-use crate::history::{Delivery, History, Key, ReportVerdict, Token};
+use crate::history::{Delivery, History, Key, ReportVerdict, ReturnReason, Returned, State, Token};
 use crate::verdict::{Options, Violation};
 
 pub(crate) const PROMISE: &str = "fencing";
@@ -21,6 +22,10 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     let mut newest: BTreeMap<(&Key, u64), &Delivery> = BTreeMap::new();
     let mut used: BTreeMap<(u32, Token), &Delivery> = BTreeMap::new();
     let mut made: BTreeMap<(&Key, u64, u32, u64, u64), Token> = BTreeMap::new();
+    let mut returns: BTreeMap<(&Key, u64), Vec<&Returned>> = BTreeMap::new();
+    for returned in &history.returns {
+        returns.entry((&returned.trigger, returned.generation)).or_default().push(returned);
+    }
     for delivery in in_order {
         let trigger = &delivery.trigger;
         let newest = newest.entry((trigger, delivery.generation)).or_insert(delivery);
@@ -41,6 +46,7 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
         let attempt = (trigger, delivery.generation, delivery.attempt, epoch, term);
         if let Some(before) = made.insert(attempt, delivery.token)
             && before != delivery.token
+            && !returns.get_mut(&(trigger, delivery.generation)).is_some_and(|returns| take_return(returns, before))
         {
             let (generation, attempt) = (delivery.generation, delivery.attempt);
             report(
@@ -70,15 +76,27 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
             delivery.trigger == completion.trigger
                 && (delivery.generation, delivery.token) > (completion.generation, completion.token)
         });
-        let moved = history
-            .final_reads
-            .get(&completion.trigger)
-            .is_none_or(|read| read.generation > completion.generation || read.attempt >= completion.attempt);
+        let moved = history.final_reads.get(&completion.trigger).is_none_or(|read| {
+            read.generation > completion.generation
+                || read.attempt >= completion.attempt
+                || read.state == State::Aborted
+        });
         if !overtaken && !moved {
             report(&completion.trigger, format!("report with {:?} was superseded by nothing", completion.token));
         }
     }
     violations
+}
+
+/// Uses up the return that allows the attempt of the delivery with this token to be made again, if there is one.
+///
+/// The snooze of an older delivery counts too: the log may decide it after the work was dispatched again.
+fn take_return(returns: &mut Vec<&Returned>, token: Token) -> bool {
+    let own = returns.iter().find(|returned| returned.token == token);
+    let older = || returns.iter().find(|returned| returned.token < token && returned.reason == ReturnReason::Snoozed);
+    let Some(used) = own.or_else(older).map(|returned| returned.token) else { return false };
+    returns.retain(|returned| returned.token != used);
+    true
 }
 
 /// Whether a delivery is of an older leader than one before it, and not later than what stood between its sending and its
@@ -115,6 +133,22 @@ mod tests {
         let mut history = fixture::life();
         history.push(Event::Delivery(redelivered(1, 2, 10)));
         assert_eq!(check(&history, &Options::default()).len(), 1);
+    }
+
+    #[test]
+    fn each_return_allows_one_repeat_of_the_attempt() {
+        use ReturnReason::{Released, Snoozed, Unlisted};
+        let violations = |returns: &[(u64, ReturnReason)]| {
+            let mut history = fixture::life();
+            history.push(Event::Delivery(redelivered(1, 2, 10)));
+            history.push(Event::Delivery(redelivered(1, 3, 20)));
+            returns.iter().for_each(|&(counter, reason)| history.push(fixture::returned(counter, reason)));
+            check(&history, &Options::default()).len()
+        };
+        assert_eq!(violations(&[(1, Released), (2, Snoozed)]), 0);
+        assert_eq!(violations(&[(0, Snoozed), (2, Unlisted)]), 0);
+        assert_eq!(violations(&[(1, Snoozed), (1, Snoozed)]), 1);
+        assert_eq!(violations(&[(0, Released), (3, Snoozed)]), 2);
     }
 
     /// Red when what is granted to a stopped process is granted to the leader itself, or for ever.

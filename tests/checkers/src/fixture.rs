@@ -2,7 +2,7 @@
 
 use crate::history::{
     Answer, Completion, Decided, Delivery, Event, Facts, FinalRead, History, Key, Operation, Outcome, Report,
-    ReportVerdict, Request, State, Token,
+    ReportVerdict, Request, ReturnReason, Returned, State, Token,
 };
 
 /// The trigger of [`life`].
@@ -77,6 +77,7 @@ pub fn facts(generation: u64, due_ms: i64) -> Facts {
         outcome: State::Completed,
         executor: "e1".into(),
         attempt: 1,
+        never_delivered: false,
     }
 }
 
@@ -86,6 +87,7 @@ pub fn delivery(id: &str, generation: u64, due_ms: i64) -> Delivery {
         trigger: key(id),
         generation,
         attempt: 1,
+        first: false,
         token: Token { epoch: 1, term: 1, counter: 1 },
         partition: 0,
         due_ms,
@@ -93,6 +95,18 @@ pub fn delivery(id: &str, generation: u64, due_ms: i64) -> Delivery {
         content: Some(CONTENT),
         received_us: due_ms * 1_000 + 700,
     }
+}
+
+/// The return of the delivery of [`ID`] that has this counter in the first term.
+pub fn returned(counter: u64, reason: ReturnReason) -> Event {
+    let token = Token { epoch: 1, term: 1, counter };
+    Event::Returned(Returned { trigger: key(ID), generation: GENERATION, token, reason })
+}
+
+/// An abort of [`ID`] that is called `after_ms` after its due time, and takes 5 ms.
+pub fn abort(after_ms: i64, never_delivered: bool) -> Operation {
+    let answer = Answer::Aborted { generation: GENERATION, decided: decided(25), never_delivered };
+    operation(ID, DUE_MS + after_ms, DUE_MS + after_ms + 5, Request::Abort { expected_generation: 0 }, answer)
 }
 
 pub fn completion(id: &str, generation: u64, due_ms: i64) -> Completion {
@@ -132,6 +146,16 @@ pub fn life() -> History {
     history.push(Event::Delivery(delivery(ID, GENERATION, DUE_MS)));
     history.push(Event::Completion(completion(ID, GENERATION, DUE_MS)));
     history.push(Event::FinalRead(final_read(ID, State::Completed, GENERATION, DUE_MS)));
+    history
+}
+
+/// One trigger that is scheduled, delivered, aborted and read.
+pub fn aborted() -> History {
+    let mut history = History::default();
+    history.push(Event::Operation(schedule(ID, 100, 105, DUE_MS, 10)));
+    history.push(Event::Delivery(delivery(ID, GENERATION, DUE_MS)));
+    history.push(Event::Operation(abort(10, false)));
+    history.push(Event::FinalRead(final_read(ID, State::Aborted, GENERATION, DUE_MS)));
     history
 }
 

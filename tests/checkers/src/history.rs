@@ -69,6 +69,8 @@ pub enum Event {
     Operation(Operation),
     /// An executor was handed a trigger.
     Delivery(Delivery),
+    /// A delivery went back to the server without using an attempt.
+    Returned(Returned),
     /// An executor's report was answered.
     Completion(Completion),
     /// What a linearizable read said after everything had come to rest.
@@ -121,6 +123,16 @@ pub enum Request {
         /// 0: whatever the generation.
         expected_generation: u64,
     },
+    /// Abort.
+    Abort {
+        /// 0: any generation.
+        expected_generation: u64,
+    },
+    /// Retry now.
+    RetryNow {
+        /// 0: any generation.
+        expected_generation: u64,
+    },
     /// Linearizable read.
     Get,
 }
@@ -167,7 +179,7 @@ pub enum Answer {
         /// It answers a repeated request.
         replayed: bool,
     },
-    /// To cancel.
+    /// To cancel, and to an abort of a trigger that has not fired.
     Cancelled {
         /// Version that was cancelled.
         generation: u64,
@@ -190,6 +202,20 @@ pub enum Answer {
         /// The deciding entry.
         decided: Decided,
     },
+    /// To an abort of a trigger that has fired.
+    Aborted {
+        /// The generation that was aborted.
+        generation: u64,
+        /// The deciding entry.
+        decided: Decided,
+        /// The receipt states that no executor has received the work.
+        never_delivered: bool,
+    },
+    /// To retry-now.
+    Retrying {
+        /// The generation, which stays the same.
+        generation: u64,
+    },
     /// To get.
     Read {
         /// State seen.
@@ -211,8 +237,9 @@ impl Answer {
             Self::Scheduled { decided, .. }
             | Self::Cancelled { decided, .. }
             | Self::Rescheduled { decided, .. }
-            | Self::Started { decided, .. } => Some(*decided),
-            Self::Read { .. } | Self::Refused(_) => None,
+            | Self::Started { decided, .. }
+            | Self::Aborted { decided, .. } => Some(*decided),
+            Self::Retrying { .. } | Self::Read { .. } | Self::Refused(_) => None,
         }
     }
 }
@@ -227,8 +254,10 @@ pub enum Refusal {
     AlreadyExists,
     /// Too late.
     AlreadyFired,
-    /// Cancelled, completed or dead before.
+    /// Cancelled, aborted, completed or dead before.
     AlreadyEnded,
+    /// The trigger does not wait for a retry.
+    NotRetrying,
     /// Another generation than expected.
     VersionMismatch,
 }
@@ -242,6 +271,7 @@ impl Refusal {
             "ALREADY_EXISTS" => Self::AlreadyExists,
             "ALREADY_FIRED" => Self::AlreadyFired,
             "ALREADY_ENDED" => Self::AlreadyEnded,
+            "NOT_RETRYING" => Self::NotRetrying,
             "VERSION_MISMATCH" => Self::VersionMismatch,
             _ => return None,
         })
@@ -264,6 +294,8 @@ pub enum State {
     DeadLettered,
     /// Cancelled.
     Cancelled,
+    /// Stopped after it fired.
+    Aborted,
 }
 
 /// A fencing token: compare epoch, then term, then counter.
@@ -288,6 +320,9 @@ pub struct Delivery {
     pub generation: u64,
     /// Counted from 1.
     pub attempt: u32,
+    /// The server states that no executor has received this generation before.
+    #[serde(default)]
+    pub first: bool,
     /// Of this delivery.
     pub token: Token,
     /// Whose leader sent it.
@@ -303,6 +338,33 @@ pub struct Delivery {
     pub received_us: i64,
 }
 
+/// A delivery after which the server may repeat the attempt number.
+///
+/// It is recorded when the executor sends its report, because the response may be lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Returned {
+    /// The trigger.
+    pub trigger: Key,
+    /// Its generation.
+    pub generation: u64,
+    /// The token of the delivery.
+    pub token: Token,
+    /// Why the delivery uses no attempt.
+    pub reason: ReturnReason,
+}
+
+/// The reason why a delivery uses no attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReturnReason {
+    /// The executor released it before a handler started.
+    Released,
+    /// The handler postponed it.
+    Snoozed,
+    /// It had not arrived when the executor sent a hello. Only a recorder on the server's side sees such a delivery.
+    Unlisted,
+}
+
 /// What an executor reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -313,6 +375,8 @@ pub enum Report {
     Retry,
     /// Give up.
     Fail,
+    /// Postpone without using an attempt.
+    Snooze,
 }
 
 /// What the server said about a report.
@@ -348,6 +412,9 @@ pub struct Facts {
     pub executor: String,
     /// Attempt that ended it, counted from 1.
     pub attempt: u32,
+    /// The trigger was aborted, and the receipt states that no executor has received it.
+    #[serde(default)]
+    pub never_delivered: bool,
 }
 
 /// A report and its answer.
@@ -408,6 +475,8 @@ pub struct History {
     pub operations: Vec<Operation>,
     /// Deliveries.
     pub deliveries: Vec<Delivery>,
+    /// Deliveries that used no attempt.
+    pub returns: Vec<Returned>,
     /// Reports.
     pub completions: Vec<Completion>,
     /// Final reads, at most one per trigger: the newest.
@@ -436,6 +505,7 @@ impl History {
         match event {
             Event::Operation(operation) => self.operations.push(operation),
             Event::Delivery(delivery) => self.deliveries.push(delivery),
+            Event::Returned(returned) => self.returns.push(returned),
             Event::Completion(completion) => self.completions.push(completion),
             Event::FinalRead(read) => {
                 self.final_reads.insert(read.trigger.clone(), read);
@@ -468,9 +538,10 @@ impl History {
     pub fn write(&self, mut target: impl Write) -> std::io::Result<()> {
         let operations = self.operations.iter().cloned().map(Event::Operation);
         let deliveries = self.deliveries.iter().cloned().map(Event::Delivery);
+        let returns = self.returns.iter().cloned().map(Event::Returned);
         let completions = self.completions.iter().cloned().map(Event::Completion);
         let reads = self.final_reads.values().cloned().map(Event::FinalRead);
-        for event in operations.chain(deliveries).chain(completions).chain(reads) {
+        for event in operations.chain(deliveries).chain(returns).chain(completions).chain(reads) {
             serde_json::to_writer(&mut target, &event)?;
             target.write_all(b"\n")?;
         }
@@ -519,12 +590,14 @@ mod tests {
     /// Red when an event loses a field on the way through JSON.
     #[test]
     fn a_history_survives_its_file() {
-        let history = fixture::life();
+        let mut history = fixture::life();
+        history.push(fixture::returned(1, ReturnReason::Released));
         let mut file = Vec::new();
         history.write(&mut file).unwrap();
         let back = History::read(file.as_slice()).unwrap();
         assert_eq!(back.operations, history.operations);
         assert_eq!(back.deliveries, history.deliveries);
+        assert_eq!(back.returns, history.returns);
         assert_eq!(back.completions, history.completions);
         assert_eq!(back.final_reads, history.final_reads);
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Answer, Decided, History, Key, Operation, Outcome};
+use crate::history::{Answer, Decided, History, Key, Operation, Outcome, Request};
 use crate::model::{self, State};
 use crate::verdict::Violation;
 
@@ -22,13 +22,15 @@ pub fn check(history: &History) -> Vec<Violation> {
     violations
 }
 
-/// A write, its deciding entry, and whether the answer is that of an earlier request.
+/// A write, its deciding entry, and whether the answer may be that of an earlier request.
 fn writes<'a>(operations: impl Iterator<Item = &'a Operation>) -> impl Iterator<Item = (&'a Operation, Decided, bool)> {
     operations.filter_map(|operation| {
         let Outcome::Ok(answer) = &operation.outcome else {
             return None;
         };
-        let replayed = matches!(answer, Answer::Scheduled { replayed: true, .. });
+        // An abort of a trigger that was stopped before returns the earlier receipt, and does not mark it.
+        let replayed = matches!(answer, Answer::Scheduled { replayed: true, .. })
+            || matches!(operation.request, Request::Abort { .. });
         Some((operation, answer.decided()?, replayed))
     })
 }

@@ -20,7 +20,10 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
             Answer::Scheduled { generation, due_ms, .. } | Answer::Rescheduled { generation, due_ms, .. } => {
                 (*generation, Some(*due_ms))
             }
-            Answer::Cancelled { generation, .. } | Answer::Started { generation, .. } => (*generation, None),
+            Answer::Cancelled { generation, .. }
+            | Answer::Started { generation, .. }
+            | Answer::Aborted { generation, .. }
+            | Answer::Retrying { generation } => (*generation, None),
             Answer::Read { .. } | Answer::Refused(_) => continue,
         };
         let trigger = &operation.trigger;

@@ -34,6 +34,16 @@ pub enum State {
         /// Version.
         generation: Option<u64>,
     },
+    /// Aborted.
+    Aborted {
+        /// Version.
+        generation: Option<u64>,
+    },
+    /// Cancelled or aborted, by an abort that got no response.
+    Stopped {
+        /// Version.
+        generation: Option<u64>,
+    },
 }
 
 impl State {
@@ -43,7 +53,9 @@ impl State {
             Self::Waiting { generation, .. }
             | Self::Fired { generation }
             | Self::Ended { generation }
-            | Self::Cancelled { generation } => generation,
+            | Self::Cancelled { generation }
+            | Self::Aborted { generation }
+            | Self::Stopped { generation } => generation,
         }
     }
 }
@@ -71,13 +83,27 @@ fn answered(state: State, operation: &Operation, answer: &Answer, is_due: bool) 
             _ => None,
         },
         Answer::Cancelled { generation, .. } => match state {
-            State::Waiting { generation: now, .. } | State::Cancelled { generation: now }
+            State::Waiting { generation: now, .. }
+            | State::Cancelled { generation: now }
+            | State::Stopped { generation: now }
                 if same(now, *generation) && expected(request, *generation) =>
             {
                 Some(State::Cancelled { generation: Some(*generation) })
             }
             _ => None,
         },
+        Answer::Aborted { generation, .. } => {
+            let can_abort = match state {
+                State::Waiting { .. } => is_due,
+                State::Fired { .. } | State::Aborted { .. } | State::Stopped { .. } => true,
+                State::Absent | State::Ended { .. } | State::Cancelled { .. } => false,
+            };
+            let is_same = same(state.generation(), *generation) && expected(request, *generation);
+            (can_abort && is_same).then_some(State::Aborted { generation: Some(*generation) })
+        }
+        Answer::Retrying { generation } => {
+            read(state, is_due, Seen::Fired, *generation, 0).filter(|_| expected(request, *generation))
+        }
         Answer::Rescheduled { generation, due_ms, .. } => {
             let due_ms = Some(*due_ms);
             moved(state, request, *generation, due_ms)
@@ -126,8 +152,14 @@ fn read(state: State, is_due: bool, seen: Seen, generation: u64, due_ms: i64) ->
             _ => None,
         },
         Seen::Cancelled => match state {
-            State::Cancelled { generation: now } if same(now, generation) => {
+            State::Cancelled { generation: now } | State::Stopped { generation: now } if same(now, generation) => {
                 Some(State::Cancelled { generation: version })
+            }
+            _ => None,
+        },
+        Seen::Aborted => match state {
+            State::Aborted { generation: now } | State::Stopped { generation: now } if same(now, generation) => {
+                Some(State::Aborted { generation: version })
             }
             _ => None,
         },
@@ -147,9 +179,14 @@ fn refused(state: State, operation: &Operation, refusal: Refusal, is_due: bool) 
         Refusal::AlreadyEnded => match state {
             State::Waiting { .. } if is_due => Some(State::Ended { generation }),
             State::Fired { .. } => Some(State::Ended { generation }),
-            State::Ended { .. } | State::Cancelled { .. } => Some(state),
+            State::Ended { .. } => Some(state),
+            // An abort of such a trigger succeeds.
+            State::Cancelled { .. } | State::Aborted { .. } | State::Stopped { .. } => {
+                (!matches!(operation.request, Request::Abort { .. })).then_some(state)
+            }
             _ => None,
         },
+        Refusal::NotRetrying => matches!(state, State::Waiting { .. } | State::Fired { .. }).then_some(state),
         Refusal::VersionMismatch => {
             let differs = generation.is_none_or(|now| !expected(&operation.request, now));
             (state != State::Absent && differs).then_some(state)
@@ -164,6 +201,8 @@ fn unanswered(state: State, request: &Request) -> Option<State> {
         (Request::Reschedule { due_ms, .. }, State::Waiting { .. }) => {
             Some(State::Waiting { generation: None, due_ms: *due_ms })
         }
+        (Request::Abort { .. }, State::Waiting { generation, .. }) => Some(State::Stopped { generation }),
+        (Request::Abort { .. }, State::Fired { generation }) => Some(State::Aborted { generation }),
         (Request::RunNow { .. }, State::Waiting { .. }) => Some(State::Waiting { generation: None, due_ms: None }),
         _ => None,
     }
@@ -179,6 +218,8 @@ fn expected(request: &Request, generation: u64) -> bool {
     match request {
         Request::Cancel { expected_generation }
         | Request::Reschedule { expected_generation, .. }
+        | Request::Abort { expected_generation }
+        | Request::RetryNow { expected_generation }
         | Request::RunNow { expected_generation } => *expected_generation == 0 || *expected_generation == generation,
         Request::Schedule { .. } | Request::Get => true,
     }

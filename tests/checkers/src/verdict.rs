@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::history::{History, Key};
-use crate::{accounted, content, delivered, early, fencing, fired_or_cancelled, linearizable, lost, once, search};
+use crate::{
+    aborted, accounted, content, delivered, early, fencing, fired_or_cancelled, first, linearizable, lost, once, search,
+};
 
 /// Every promise a checker decides, in their order.
-pub const PROMISES: [&str; 10] = [
+pub const PROMISES: [&str; 12] = [
     lost::PROMISE,
     early::PROMISE,
     fired_or_cancelled::PROMISE,
+    aborted::PROMISE,
     once::PROMISE,
     fencing::PROMISE,
+    first::PROMISE,
     delivered::PROMISE,
     content::PROMISE,
     accounted::PROMISE,
@@ -29,6 +33,9 @@ pub struct Options {
     /// How long after a delivery of a newer leader one of an older leader may arrive, in microseconds: what a network or a process
     /// that stands still can hold back. 0 unless they were disturbed.
     pub held_back_us: i64,
+    /// The longest time from the dispatch of a delivery to its record when nothing was disturbed, in microseconds. The
+    /// default is generous, because executors and nodes share a machine that may stall.
+    pub in_transit_us: i64,
     /// How long after its due time a trigger may still be on its way, in milliseconds.
     pub grace_ms: i64,
     /// Topics that were paused at the end: what is due there is held.
@@ -44,6 +51,7 @@ impl Default for Options {
         Self {
             clock_error_us: 0,
             held_back_us: 0,
+            in_transit_us: 5_000_000,
             grace_ms: 0,
             held_topics: BTreeSet::new(),
             all_read: true,
@@ -126,8 +134,10 @@ pub fn check(history: &History, options: &Options) -> Verdict {
     let mut violations = lost::check(history, options);
     violations.extend(early::check(history, options));
     violations.extend(fired_or_cancelled::check(history));
+    violations.extend(aborted::check(history, options));
     violations.extend(once::check(history));
     violations.extend(fencing::check(history, options));
+    violations.extend(first::check(history));
     violations.extend(delivered::check(history, options));
     violations.extend(content::check(history));
     violations.extend(accounted::check(history, options));

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use checkers::history::{Event as Recorded, FinalRead, Key, State};
-use checkers::{Options, attempts, convert, effects, replicas};
+use checkers::{Options, attempts, convert, effects, graceful, replicas};
 use scheduler::read;
 use scheduler::reply::Outcome as Standing;
 
 use crate::caller;
+use crate::delivery_rate;
 use crate::gifts;
 use crate::swarm::NODES;
 use crate::topics;
@@ -67,17 +68,22 @@ pub fn judge(world: &mut World) -> Vec<(String, String)> {
         one.digest.iter().for_each(|byte| world.trace.add(u64::from(*byte)));
     }
     let error_ms = (world.swarm.clock_error / 1_000) as i64;
-    let options = Options { grace_ms: GRACE_MS + error_ms, search_steps: SEARCH_STEPS, ..Options::default() };
+    let unstarted = world.close_handovers();
+    // Deliveries are recorded when they are sent.
+    let options =
+        Options { in_transit_us: 0, grace_ms: GRACE_MS + error_ms, search_steps: SEARCH_STEPS, ..Options::default() };
     let verdict = checkers::check(&world.history, &options);
     let mut all = verdict.violations;
     all.extend(replicas::check(&world.applied, &seen));
     all.extend(attempts::check(&world.counted));
+    all.extend(graceful::check(&unstarted, &world.counted));
     all.extend(effects::check(&world.history, &world.ledger));
     found.extend(all.into_iter().map(|one| (one.promise.to_owned(), format!("{}: {}", one.trigger, one.detail))));
     found.extend(if world.sales.is_some() { world.judge_sale(leader) } else { gifts::judge::judge(world, leader) });
     found.extend(world.held_back(leader).map(|why| (topics::STANDING.to_owned(), why)));
     let too_fast = world.topics.iter().flat_map(|topics| &topics.broken);
     found.extend(too_fast.map(|what| (topics::PACE.to_owned(), what.clone())));
+    found.extend(world.rate_exceeded.take().map(|what| (delivery_rate::PROMISE.to_owned(), what)));
     world.coverage.undecided += verdict.checked.undecided as u64;
     world.coverage.searched += verdict.checked.searched as u64;
     found

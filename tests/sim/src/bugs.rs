@@ -1,9 +1,10 @@
 //! Planted mistakes, and how many seeds it takes to find each.
 
-use checkers::sales;
+use checkers::{graceful, sales};
 use scheduler::planted::Bug;
 
 use crate::coverage::Agreement;
+use crate::delivery_rate;
 use crate::topics::{PACE, STANDING};
 
 /// A mistake, its name on the command line, and the promise whose checker is to find it.
@@ -25,6 +26,8 @@ const LOST: &str = "no acknowledged write lost";
 const EARLY: &str = "never fired early";
 const EITHER: &str = "exactly one of fired and cancelled";
 const FENCING: &str = "fencing";
+const FIRST: &str = "a first delivery is the first";
+const ABORTED: &str = "an abort is final and its receipt is true";
 const ATTEMPTS: &str = "attempts are counted once";
 const ACCOUNTED: &str = "everything due is accounted for";
 const REPLICAS: &str = "replicas are identical";
@@ -36,10 +39,10 @@ const MONEY: &str = checkers::gifts::PROMISES[4];
 const CORE: &str = "core";
 
 /// Every mistake there is, and where it is looked for; some in both simulations.
-pub const PLANTED: [Planted; 41] = [
-    ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 171),
+pub const PLANTED: [Planted; 47] = [
+    ideal(Bug::AcknowledgesBeforeSync, "acknowledges-before-sync", &[LOST, REPLICAS], 82),
     ideal(Bug::CommitsAlone, "commits-alone", &[LOST, REPLICAS], 2),
-    ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 9),
+    ideal(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 10),
     ideal(Bug::RoundsToSeconds, "rounds-to-seconds", &[EARLY], 1),
     ideal(Bug::FiresAfterDue, "fires-after-due", &[ACCOUNTED], 3),
     ideal(Bug::WheelDropsSplits, "wheel-drops-splits", &[ACCOUNTED], 7),
@@ -47,11 +50,11 @@ pub const PLANTED: [Planted; 41] = [
     ideal(Bug::CancelsFired, "cancels-fired", &[EITHER], 1),
     ideal(Bug::AcceptsOldAttempts, "accepts-old-attempts", &[ATTEMPTS], 52),
     ideal(Bug::ReportsBeforeEffect, "reports-before-effect", &[DONE], 1),
-    ideal(Bug::RetriesWithNewRequest, "retries-with-new-request", &[SEARCH], 5),
+    ideal(Bug::RetriesWithNewRequest, "retries-with-new-request", &[SEARCH], 14),
     ideal(Bug::AppliesLocalTime, "applies-local-time", &[REPLICAS], 1),
     ideal(Bug::UnstableOrder, "unstable-order", &[REPLICAS], 1),
-    ideal(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 171),
-    ideal(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 30),
+    ideal(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 3),
+    ideal(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 39),
     ideal(Bug::RaisesFloorTooFar, "raises-floor-too-far", &[LOST, ACCOUNTED], 1),
     ideal(Bug::ForgetsRetryLane, "forgets-retry-lane", &[ACCOUNTED], 1),
     ideal(Bug::ForgetsRelease, "forgets-release", &[STANDING], 6),
@@ -61,23 +64,29 @@ pub const PLANTED: [Planted; 41] = [
     ideal(Bug::DrawsEveryTurn, "draws-every-turn", &[ISSUED], 8),
     ideal(Bug::KeepsOldCode, "keeps-old-code", &[ISSUED], 8),
     ideal(Bug::TakesSilenceForAbsence, "takes-silence-for-absence", &[MONEY], 8),
-    ideal(Bug::SendsAgainUnseen, "sends-again-unseen", &[SENT], 8),
-    ideal(Bug::ForgetsTimeOut, "forgets-time-out", &[SEARCH], 3_035),
-    ideal(Bug::CountsForNextWheel, "counts-for-next-wheel", &[CORE], 310),
+    ideal(Bug::SendsAgainUnseen, "sends-again-unseen", &[SENT], 72),
+    ideal(Bug::ForgetsTimeOut, "forgets-time-out", &[SEARCH], 26),
+    ideal(Bug::CountsForNextWheel, "counts-for-next-wheel", &[CORE], 137),
     ideal(Bug::SellsHeldUnits, "sells-held-units", &[sales::STOCK], 15),
     ideal(Bug::FreesSeatBeingPaid, "frees-seat-being-paid", &[sales::SEAT], 95),
     ideal(Bug::ForgetsOffers, "forgets-offers", &[sales::ADMITTED], 15),
     ideal(Bug::PriorityPushesBack, "priority-pushes-back", &[sales::POSITION], 31),
     ideal(Bug::MovesMoneyEveryTime, "moves-money-every-time", &[sales::MONEY], 31),
     ideal(Bug::OffersNeverEnd, "offers-never-end", &[sales::SETTLED], 15),
+    ideal(Bug::ReleaseUsesAttempt, "release-uses-attempt", &[graceful::PROMISE], 11),
+    ideal(Bug::SnoozeUsesAttempt, "snooze-uses-attempt", &[ATTEMPTS], 1),
+    ideal(Bug::ForgetsTakeBack, "forgets-take-back", &[FIRST], 1),
+    ideal(Bug::ClaimsNeverDelivered, "claims-never-delivered", &[ABORTED], 2),
+    ideal(Bug::DispatchesAborted, "dispatches-aborted", &[ABORTED], 129),
+    ideal(Bug::IgnoresDeliveryRate, "ignores-delivery-rate", &[delivery_rate::PROMISE], 1),
     openraft(Bug::LeaderRestore, "leader-restore", &[CORE, LOST, REPLICAS], 1),
-    openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 1),
-    openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 9),
+    openraft(Bug::FlushReportedEarly, "flush-reported-early", &[CORE], 2),
+    openraft(Bug::VoteNotSynced, "vote-not-synced", &[CORE], 13),
     openraft(Bug::TrustsAfterHandOver, "trusts-after-hand-over", &[CORE, FENCING], 7),
-    openraft(Bug::LeaseByOpenraft, "lease-by-openraft", &[CORE, FENCING], 3_110),
-    openraft(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 338),
-    openraft(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 26),
-    openraft(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 108),
+    openraft(Bug::LeaseByOpenraft, "lease-by-openraft", &[CORE, FENCING], 427),
+    openraft(Bug::ReadsWithoutBarrier, "reads-without-barrier", &[SEARCH], 41),
+    openraft(Bug::SnapshotForgetsIds, "snapshot-forgets-ids", &[REPLICAS], 67),
+    openraft(Bug::DeliversWithoutLease, "delivers-without-lease", &[FENCING], 33),
 ];
 
 const fn ideal(bug: Bug, name: &'static str, killers: &'static [&'static str], near: u64) -> Planted {

@@ -1,5 +1,6 @@
 //! A caller: sequential calls, tried again by the client's own rules, and recorded with what came of them.
 
+mod control;
 mod outcome;
 mod wishes;
 
@@ -8,7 +9,7 @@ use checkers::gifts::history as gifts;
 use checkers::history::{Answer, Event as Recorded, Key, Operation, Outcome};
 use client::leaders::Leaders;
 use client::retry::{Attempts, Next, Policy, Target};
-use client::{Error, route};
+use client::{Error, Repeat, route};
 use scheduler::command::{Kind, Schedule, When};
 use scheduler::planted::{self, Bug};
 
@@ -22,6 +23,8 @@ use crate::world::{About, Ask, Call, CallerEvent, Event, Said, World, duration, 
 
 /// Tenant of everything.
 pub const NAMESPACE: &str = "default";
+/// The caller that gives up a call about a trigger when the try after an unknown outcome fails too.
+const IMPATIENT: usize = 3;
 
 /// A call under way.
 #[derive(Debug)]
@@ -237,7 +240,10 @@ impl World {
         let caller = &mut self.callers[number];
         let random = (caller.rng.draw() >> 32) as u32;
         let Some(current) = &mut caller.current else { return };
-        match current.attempts.failed(duration(now), &error, random) {
+        let was_unknown = current.last.as_ref().is_some_and(|last| last.repeat() == Repeat::MaybeExecuted);
+        let gives_up = number == IMPATIENT && was_unknown && matches!(current.about, About::Trigger(..));
+        let next = current.attempts.failed(duration(now), &error, random);
+        match if gives_up { Next::GiveUp } else { next } {
             Next::GiveUp => {
                 let error = verdict(&current.attempts, error);
                 self.end_call(number, Err(error));
@@ -299,6 +305,12 @@ impl World {
             self.gift_answered(call, shown);
         } else if let About::Trigger(trigger, request) = current.about {
             self.remember(number, &trigger, &outcome);
+            match outcome {
+                Outcome::Ok(Answer::Aborted { never_delivered: true, .. }) => self.coverage.aborts_undelivered += 1,
+                Outcome::Ok(Answer::Aborted { .. }) => self.coverage.aborts_may_have_run += 1,
+                Outcome::Ok(Answer::Retrying { .. }) => self.coverage.retried_now += 1,
+                _ => {}
+            }
             self.record(Recorded::Operation(Operation {
                 client: number as u64,
                 trigger,
@@ -363,6 +375,8 @@ fn id_of(kind: &Kind) -> Option<&str> {
         Kind::Cancel(command) => Some(&command.id),
         Kind::Reschedule(command) => Some(&command.id),
         Kind::RunNow(command) => Some(&command.id),
+        Kind::Abort(command) => Some(&command.id),
+        Kind::RetryNow(command) => Some(&command.id),
         _ => None,
     }
 }

@@ -137,6 +137,36 @@ counters! {
     streams_broken: "required",
     /// Executors that died.
     workers_killed: "required",
+    /// Executors that drained after a request to stop.
+    graceful_stops: "required",
+    /// Deliveries that such an executor never started, on a stream that was undisturbed.
+    unstarted_at_stop: "required",
+    /// Handlers that took about two thirds of their lease.
+    slow_handlers: "required",
+    /// Releases of work that the server accepted.
+    work_released: "required",
+    /// Hellos after which work that had not arrived was taken back.
+    taken_back_at_hello: "required",
+    /// Snoozes applied, on all replicas.
+    snoozes: "required",
+    /// Snoozes applied as retries, because the upgrade was unfinished.
+    snoozes_as_retries: "required",
+    /// Extensions with `not_started`.
+    extended_before_start: "required",
+    /// Attempts that the server ended at their maximum run time.
+    overran: "required",
+    /// Deliveries that had to run alone.
+    runs_alone: "required",
+    /// Deliveries of topics with a rate.
+    limited_deliveries: "required",
+    /// Aborts with the receipt "never delivered".
+    aborts_undelivered: "required",
+    /// Aborts with the receipt "may have run".
+    aborts_may_have_run: "required",
+    /// Notices to an executor that its work was aborted.
+    revoked: "required",
+    /// Successful calls of retry-now.
+    retried_now: "required",
     /// Ids whose answers were put into an order.
     searched: "required",
     /// Ids for which that was given up.
@@ -147,6 +177,8 @@ counters! {
     levels_held_back: "required",
     /// Replicas that went over to a higher level.
     levels_raised: "required",
+    /// Of these, the replicas that had been at level 2.
+    levels_raised_from_second: "required",
     /// Times all machines slept until a gift was due.
     midnights: "required",
     /// Gifts that were asked for.

@@ -11,17 +11,19 @@ use leader::dues::Fed;
 use leader::rows::Source;
 use proto::v1;
 use proto::v1::work_response::Message;
-use scheduler::command::Kind;
+use scheduler::command::{Abort, Kind};
 use scheduler::dispatcher::{Action, Config, Decision, HeldLease, Origin, Outcome, SessionId, Term};
-use scheduler::lane::{LaneId, Position};
+use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::planted::{self, Bug};
 use scheduler::read;
-use scheduler::reply::Reply;
+use scheduler::reply::{Effect, Reply};
 use scheduler::time::{Now, Timestamp, Uptime};
+use scheduler::upgrade::LEVEL_CONTROL;
 
+use crate::delivery_rate::DeliveryRates;
 use crate::events::{MS, Micros};
 use crate::wire;
-use crate::world::{NodeEvent, World, endpoint};
+use crate::world::{Call, NodeEvent, World, endpoint};
 
 /// Triggers the node's own session may have in hand.
 const INTERNAL_MAX: u32 = 64;
@@ -43,6 +45,10 @@ pub struct Desk {
     /// The only alarm that counts, and when it rings.
     alarm: (u64, Micros),
     withheld: bool,
+    /// Aborts that wait for their result, by the number of their origin.
+    aborts: BTreeMap<u64, Call>,
+    aborts_made: u64,
+    rates: DeliveryRates,
 }
 
 /// A hello that waits for somebody to lead.
@@ -56,7 +62,9 @@ enum Heard {
     Credit(u64, u32),
     Drain(u64),
     Close(u64),
-    Extend(u64, Vec<HeldLease>),
+    /// The flag is `not_started`.
+    Extend(u64, Vec<HeldLease>, bool),
+    Abort(Origin, Abort, Generation),
     Report(u64, Vec<Outcome>),
     /// The node's own session has run these.
     Internal(Vec<Outcome>),
@@ -85,6 +93,9 @@ impl World {
             internal: None,
             alarm: (0, Micros::MAX),
             withheld: false,
+            aborts: BTreeMap::new(),
+            aborts_made: 0,
+            rates: DeliveryRates::default(),
         };
         if self.gifts.is_some() {
             self.open_internal(number, &mut desk, now);
@@ -131,13 +142,29 @@ impl World {
     }
 
     /// An entry was applied here: the dispatcher of the term is told, sooner or later.
-    pub fn feed_dispatcher(&mut self, number: usize, fed: Fed) {
+    pub fn feed_dispatcher(&mut self, number: usize, mut fed: Fed) {
+        if planted::is(Bug::DispatchesAborted) && fed.effects.iter().any(|one| matches!(one, Effect::Aborted { .. })) {
+            fed.effects.retain(|effect| !matches!(effect, Effect::Ended { .. }));
+        }
         let lag = self.swarm.feed_lag;
         let wait = if lag == 0 { 0 } else { self.rng.below(lag) };
         if let Some(desk) = self.desk(number) {
             desk.fed.push_back(fed);
             self.turn_in(number, wait);
         }
+    }
+
+    /// Passes an abort to the dispatcher, as the server's `services/fired.rs` does.
+    pub fn abort(&mut self, number: usize, call: Call, command: Abort) {
+        let found = read::get(&self.nodes[number].store, &command.namespace, &command.id).ok().flatten();
+        let generation = found.map_or(Generation::from_number(0), |view| view.generation);
+        let Some(desk) = self.desk(number) else {
+            return self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
+        };
+        desk.aborts_made += 1;
+        desk.aborts.insert(desk.aborts_made, call);
+        desk.inbox.push_back(Heard::Abort(Origin::Call(desk.aborts_made), command, generation));
+        self.turn_in(number, 0);
     }
 
     /// What became of a command of the dispatcher.
@@ -206,7 +233,7 @@ impl World {
             }
         };
         for action in actions {
-            self.perform(number, desk, action);
+            self.perform(number, desk, action, now);
         }
         desk.driver.dispatcher.take_noted();
         let more = more || !desk.inbox.is_empty();
@@ -234,7 +261,17 @@ impl World {
                     desk.driver.dispatcher.close(session);
                 }
             }
-            Heard::Extend(stream, leases) => {
+            Heard::Abort(from, command, generation) => {
+                let rows = Source(&self.nodes[number].store);
+                if let Err(error) = desk.driver.dispatcher.abort(from, command, generation, &rows) {
+                    self.broke(format!("the dispatcher of node {number} cannot abort: {error}"));
+                }
+            }
+            Heard::Extend(stream, leases, not_started) => {
+                if not_started {
+                    desk.driver.dispatcher.not_started(now, &leases);
+                    self.coverage.extended_before_start += leases.len() as u64;
+                }
                 let extended = desk.driver.dispatcher.extend(now, leases);
                 self.coverage.extended += extended.extended.len() as u64;
                 self.send_down(stream, Message::Extended(wire::extended(extended)));
@@ -254,7 +291,17 @@ impl World {
         }
     }
 
-    fn open_session(&mut self, number: usize, desk: &mut Desk, stream: u64, hello: v1::Hello, now: Now) {
+    fn open_session(&mut self, number: usize, desk: &mut Desk, stream: u64, mut hello: v1::Hello, now: Now) {
+        // An older build runs today's dispatcher here, and differs in the parts of the protocol that it knows.
+        let accepts_release = self.nodes[number].build >= LEVEL_CONTROL;
+        if !accepts_release {
+            hello.instance = 0;
+        }
+        if let Some(open) = self.streams.get(&stream) {
+            self.handovers.greeted(open.worker, stream);
+        }
+        let held = |desk: &Desk| desk.driver.dispatcher.status(now).held;
+        let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
         let opened = desk.driver.dispatcher.open(now, wire::hello(hello), &Source(&self.nodes[number].store));
         let welcome = match opened {
@@ -265,14 +312,15 @@ impl World {
             desk.streams.remove(&old);
             self.go_away(old, None);
         }
+        self.coverage.taken_back_at_hello += u64::from(held(desk) < held_before);
         self.coverage.adopted += welcome.adopted.len() as u64;
         desk.sessions.insert(welcome.session, stream);
         desk.streams.insert(stream, (welcome.session, executor));
         let adopted = welcome.adopted.into_iter().map(wire::lease).collect();
-        self.send_down(stream, Message::Welcome(v1::Welcome { adopted, ..Default::default() }));
+        self.send_down(stream, Message::Welcome(v1::Welcome { adopted, accepts_release, ..Default::default() }));
     }
 
-    fn perform(&mut self, number: usize, desk: &mut Desk, action: Action) {
+    fn perform(&mut self, number: usize, desk: &mut Desk, action: Action, now: Now) {
         match action {
             Action::Deliver { session, deliveries } if desk.internal == Some(session) => {
                 self.coverage.internal_runs += deliveries.len() as u64;
@@ -281,13 +329,18 @@ impl World {
             Action::Deliver { session, deliveries } => {
                 let Some(&stream) = desk.sessions.get(&session) else { return desk.driver.dispatcher.drain(session) };
                 let executor = desk.streams.get(&stream).map(|(_, executor)| executor.to_string()).unwrap_or_default();
+                for delivery in &deliveries {
+                    self.check_rate(number, desk, delivery.topic.id, now);
+                }
                 let deliveries: Vec<v1::Delivery> = deliveries.into_iter().map(wire::delivery).collect();
                 for delivery in &deliveries {
                     // What a leader may not do is to send: when it arrives is the network's business.
                     let sent = convert::delivery(&executor, delivery, self.recorded_us());
                     self.coverage.deliveries += 1;
                     self.coverage.second_attempts += u64::from(sent.attempt > 1);
+                    self.coverage.runs_alone += u64::from(delivery.run_alone);
                     self.record(Recorded::Delivery(sent));
+                    self.dispatched(stream, delivery);
                 }
                 self.send_down(stream, Message::Deliveries(v1::Deliveries { deliveries }));
             }
@@ -295,6 +348,7 @@ impl World {
                 let proposal = Proposal::of(ticket, &command);
                 match &command {
                     Kind::Retry(retry) if retry.lease_expired => self.coverage.leases_expired += 1,
+                    Kind::Retry(retry) if retry.error.starts_with("exceeded") => self.coverage.overran += 1,
                     Kind::CompleteRun(_) => self.coverage.runs += 1,
                     Kind::Release(_) => self.coverage.releases += 1,
                     _ => {}
@@ -309,12 +363,27 @@ impl World {
             }
             Action::Revoke { session, lease } => {
                 if let Some(&stream) = desk.sessions.get(&session) {
+                    self.coverage.revoked += 1;
                     let lost = vec![wire::lease(lease)];
                     self.send_down(stream, Message::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
                 }
             }
-            // Nobody calls without a stream here, and shares are for people to look at.
-            Action::Results { to: Origin::Call(_), .. } | Action::Assigned { .. } => {}
+            Action::Results { to: Origin::Call(origin), mut results } => {
+                if let Some((call, result)) = desk.aborts.remove(&origin).zip(results.pop()) {
+                    self.answer_caller(number, call.caller, call.number, call.attempt, wire::aborted(result));
+                }
+            }
+            // Shares are only informative.
+            Action::Assigned { .. } => {}
+        }
+    }
+
+    fn check_rate(&mut self, number: usize, desk: &mut Desk, id: TopicId, now: Now) {
+        let Some(topic) = self.nodes[number].machine.topics().iter().find(|topic| topic.id == id) else { return };
+        let rate = topic.settings.rate_milli_per_second;
+        self.coverage.limited_deliveries += u64::from(rate > 0);
+        if !desk.rates.allows(now.up, topic) {
+            self.rate_exceeded.get_or_insert_with(|| format!("{} exceeded {rate}/1000 a second", topic.name));
         }
     }
 
@@ -339,6 +408,9 @@ impl World {
     pub fn close_desk(&mut self, number: usize, desk: Desk, leader: Option<usize>) {
         let holds = desk.driver.dispatcher.status(Now::default()).held > 0;
         self.coverage.leader_lost_with_leases += u64::from(holds);
+        for call in desk.aborts.into_values() {
+            self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::outcome_unknown()));
+        }
         for stream in desk.streams.into_keys() {
             if self.nodes[number].up {
                 self.go_away(stream, leader);
@@ -365,7 +437,9 @@ impl World {
                 });
                 Heard::Report(stream, outcomes.collect())
             }
-            Some(Message::Extend(extend)) => Heard::Extend(stream, extend.leases.into_iter().map(wire::held).collect()),
+            Some(Message::Extend(extend)) => {
+                Heard::Extend(stream, extend.leases.into_iter().map(wire::held).collect(), extend.not_started)
+            }
             None => return,
         };
         if let Some(desk) = self.desk(number) {
@@ -386,6 +460,9 @@ impl World {
         // While nobody leads there is nobody to send the executor to.
         self.nodes[number].hellos.insert(stream, Hello(hello));
         let at = self.now() + 5_000 * MS;
+        if let Some(waiting) = self.streams.get_mut(&stream) {
+            waiting.slow_until = at;
+        }
         self.at_node(at, number, NodeEvent::HelloExpires(stream));
     }
 

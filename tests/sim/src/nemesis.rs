@@ -121,6 +121,10 @@ impl World {
                     self.queue.at(now + length, Event::Worker(worker, boot, WorkerEvent::Start));
                 }
             }
+            FaultKind::WorkerStop => {
+                let worker = self.fate.below(self.workers.len() as u64) as usize;
+                self.stop_worker(worker, length);
+            }
             FaultKind::Reset => {
                 let open: Vec<u64> =
                     self.streams.iter().filter(|(_, stream)| !stream.broken).map(|(number, _)| *number).collect();

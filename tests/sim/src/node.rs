@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use checkers::{attempts, replicas};
+use checkers::{attempts, convert, replicas};
 use leader::dues::{Counting, Counts, Dues};
 use leader::queue::Queue;
 use leader::time_rules::Sample;
+use prost::Message as _;
+use scheduler::command::{Entry, Kind};
 use scheduler::keys;
 use scheduler::machine::{Applied, Machine};
 use scheduler::memory::MemoryStore;
@@ -15,6 +17,7 @@ use scheduler::overlay::Overlay;
 use scheduler::planted::{self, Bug};
 use scheduler::reply::{Effect, Outcome as State, Receipt, Refusal, Reply};
 use scheduler::retention;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use crate::clock::Clock;
 use crate::digest;
@@ -26,6 +29,7 @@ use crate::proposer::{LIMITS, Office, PendingRead, ReplyTo, Submitted};
 use crate::rng::Rng;
 use crate::swarm::Swarm;
 use crate::upgrade::Changed;
+use crate::wire;
 use crate::world::{NodeEvent, Rows, World};
 
 /// Entries applied together at most.
@@ -134,6 +138,13 @@ impl Node {
     pub fn under_way(&self) -> usize {
         self.submitted.values().filter(|submitted| submitted.term == self.member.term).count()
     }
+}
+
+/// Returns whether a command of an entry is a snooze.
+fn is_snooze(payload: &Bytes, place: usize) -> bool {
+    let entry = Entry::decode(payload.clone()).unwrap_or_default();
+    let kind = entry.commands.get(place).and_then(|command| command.kind.as_ref());
+    matches!(kind, Some(Kind::Retry(retry)) if retry.snooze)
 }
 
 /// The state machine of a build.
@@ -265,7 +276,7 @@ impl World {
         let node = &mut self.nodes[number];
         planted::at_node(node.clock.wall(self.epoch, now), number as u64);
         let mut overlay = Overlay::new(&node.store);
-        let mut all: Vec<(u64, Applied)> = Vec::new();
+        let mut all: Vec<(u64, &Bytes, Applied)> = Vec::new();
         let mut raised = 0;
         for (index, term, payload) in part {
             self.committed.insert(*index, *term);
@@ -273,18 +284,19 @@ impl World {
             let level = node.machine.level();
             let applied = node.machine.apply(*index, payload.clone(), &mut overlay).map_err(|halt| halt.to_string())?;
             raised += u64::from(applied.level > level);
-            all.push((*index, applied));
+            self.coverage.levels_raised_from_second += u64::from(level == LEVEL_CORRECTED && applied.level > level);
+            all.push((*index, payload, applied));
         }
         let writes = overlay.into_writes();
         self.coverage.levels_raised += raised;
-        if let [(index, _)] = all.as_slice() {
+        if let [(index, ..)] = all.as_slice() {
             let digest = digest::of_writes(&writes);
             self.trace.add(digest);
             self.applied.push(replicas::Applied { replica: number as u64, index: *index, digest });
         }
         node.store.write(writes);
-        for (index, applied) in all {
-            self.met(number, index, &applied);
+        for (index, payload, applied) in all {
+            self.met(number, index, payload, &applied);
             self.publish(number, index, applied);
         }
         if let Some((last, ..)) = part.last() {
@@ -330,7 +342,9 @@ impl World {
         for counting in self.nodes[number].dues.begin_splits() {
             match counting.count(&self.nodes[number].store) {
                 Ok(counts) => {
-                    let at = self.now() + self.rng.below(10 * MS);
+                    // A slow count on a follower may be overtaken by a snapshot.
+                    let is_slow = self.nodes[number].office.is_none() && self.rng.chance(250_000);
+                    let at = self.now() + self.rng.below(if is_slow { 400 * MS } else { 10 * MS });
                     self.at_node(at, number, NodeEvent::Counted(counting, counts));
                 }
                 Err(error) => self.broke(format!("node {number} cannot count: {error}")),
@@ -374,19 +388,30 @@ impl World {
     }
 
     /// Counts what an entry shows to have been met.
-    fn met(&mut self, number: usize, index: u64, applied: &Applied) {
+    fn met(&mut self, number: usize, index: u64, payload: &Bytes, applied: &Applied) {
         let coverage = &mut self.coverage;
         for (place, reply) in applied.replies.iter().enumerate() {
             if let Reply::Decided(Receipt {
-                outcome: State::Retrying | State::DeadLettered, generation, attempt, ..
+                outcome: State::Retrying | State::DeadLettered,
+                generation,
+                attempt,
+                token,
+                ..
             }) = reply
             {
                 let (generation, attempt) = (generation.number(), *attempt);
-                self.counted.push(attempts::Counted { index, place, generation, attempt });
+                let token = convert::token(token.map(wire::token).as_ref());
+                let asks_snooze = is_snooze(payload, place);
+                let is_snooze = asks_snooze && applied.level >= LEVEL_CONTROL;
+                coverage.snoozes += u64::from(is_snooze);
+                coverage.snoozes_as_retries += u64::from(asks_snooze && !is_snooze);
+                self.counted.push(attempts::Counted { index, place, generation, attempt, token, is_snooze });
             }
             match reply {
                 Reply::Scheduled { replayed: true, .. } => coverage.repeated_schedules += 1,
-                Reply::Ended(receipt) | Reply::Moved(receipt) if receipt.log_index < index => {
+                Reply::Ended(receipt) | Reply::Moved(receipt)
+                    if receipt.log_index < index && receipt.outcome != State::Retrying =>
+                {
                     coverage.repeated_requests += 1;
                 }
                 Reply::Refused(Refusal::AlreadyFired(receipt))

@@ -12,6 +12,7 @@ use scheduler::command::Kind;
 use scheduler::planted::{self, Bug};
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_CONTROL;
 
 use crate::dispatch::Desk;
 use crate::events::{MS, Micros};
@@ -363,6 +364,11 @@ impl World {
             return self.pass_on(number, call);
         }
         match call.ask.clone() {
+            // Callers wait for the level, so only a new leader that has not applied it yet gets here.
+            Ask::Decide(Kind::Abort(_) | Kind::RetryNow(_)) if self.nodes[number].machine.level() < LEVEL_CONTROL => {
+                self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
+            }
+            Ask::Decide(Kind::Abort(command)) => self.abort(number, call, command),
             Ask::Decide(kind) => {
                 let held = self.nodes[number].office.as_ref().is_some_and(|office| office.hold);
                 let commands = Commands::of(kind);

@@ -7,6 +7,16 @@ use crate::world::{Event, Stream, World};
 
 /// Who sent into a link that is cut finds out within this.
 const NOTICED_WITHIN: Micros = 4_000 * MS;
+/// A segment that takes longer than this may let a lease expire although the executor acts in time.
+const PROMPT: Micros = 50 * MS;
+
+impl Stream {
+    fn note_transit(&mut self, sent: Micros, arrives: Micros) {
+        if arrives - sent > PROMPT {
+            self.slow_until = self.slow_until.max(arrives);
+        }
+    }
+}
 
 impl World {
     /// An executor opens a stream; returns its number.
@@ -20,6 +30,7 @@ impl World {
             node_boot: self.nodes[node].boot,
             up_at: 0,
             down_at: 0,
+            slow_until: 0,
             broken: false,
         };
         self.streams.insert(self.streams_made, stream);
@@ -36,6 +47,7 @@ impl World {
             Some(at) => {
                 if let Some(stream) = self.streams.get_mut(&number) {
                     stream.up_at = at;
+                    stream.note_transit(now, at);
                 }
                 self.queue.at(at, Event::Up(number, request));
             }
@@ -56,6 +68,7 @@ impl World {
             Some(at) => {
                 if let Some(stream) = self.streams.get_mut(&number) {
                     stream.down_at = at;
+                    stream.note_transit(now, at);
                 }
                 self.queue.at(at, Event::Down(number, v1::WorkResponse { message: Some(message) }));
             }

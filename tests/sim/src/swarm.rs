@@ -46,6 +46,12 @@ pub struct Swarm {
     pub fail_ppm: u32,
     /// or nothing at all.
     pub hang_ppm: u32,
+    /// Handlers per million that snooze.
+    pub snooze_ppm: u32,
+    /// Handlers per million that take about two thirds of their lease.
+    pub slow_ppm: u32,
+    /// Calls per million that abort a trigger or retry it now.
+    pub control_ppm: u32,
     /// Handlers an executor runs at once, and deliveries it holds for each.
     pub concurrency: usize,
     /// A handler takes up to this long.
@@ -89,10 +95,12 @@ pub enum FaultKind {
     Reset,
     /// A disk gets slow for a while.
     SlowDisk,
+    /// An executor is asked to stop, finishes its running work, exits and comes back.
+    WorkerStop,
 }
 
 /// Every fault there is.
-pub const FAULTS: [FaultKind; 13] = [
+pub const FAULTS: [FaultKind; 14] = [
     FaultKind::Kill,
     FaultKind::PowerCut,
     FaultKind::Blackout,
@@ -106,6 +114,7 @@ pub const FAULTS: [FaultKind; 13] = [
     FaultKind::WorkerKill,
     FaultKind::Reset,
     FaultKind::SlowDisk,
+    FaultKind::WorkerStop,
 ];
 
 impl Swarm {
@@ -148,6 +157,9 @@ impl Swarm {
             retry_ppm: rng.below(250_000) as u32,
             fail_ppm: rng.below(40_000) as u32,
             hang_ppm: if rng.coin() { rng.below(80_000) as u32 } else { 0 },
+            snooze_ppm: if rng.coin() { rng.below(200_000) as u32 } else { 0 },
+            slow_ppm: if rng.chance(400_000) { rng.between(100_000, 600_000) as u32 } else { 0 },
+            control_ppm: if rng.coin() { rng.between(40_000, 160_000) as u32 } else { 0 },
             concurrency: rng.between(1, 4) as usize,
             work: rng.between(40, 400) * MS,
             herd_ppm: if rng.coin() { 500_000 } else { 0 },

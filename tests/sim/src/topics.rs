@@ -132,7 +132,7 @@ impl Topics {
             concurrency_max: dice.below(5) as u32,
             retention_ms: dice.between(1, 400) * DAY_MS,
             rate_per_second_total: 0,
-            max_run_ms: 0,
+            max_run_ms: if dice.chance(400_000) { dice.between(1_000, 4_000) } else { 0 },
             concurrency_total: 0,
             pause: None,
             target_ms: 0,

@@ -8,7 +8,7 @@ use scheduler::domain::{Domain, DomainContext, DomainError};
 use scheduler::keys;
 use scheduler::machine::FEATURE_LEVEL;
 use scheduler::planted::{self, Bug};
-use scheduler::upgrade::{LEVEL_FIRST, level_to_write};
+use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST, level_to_write};
 
 use crate::events::{MS, Micros, SECOND};
 use crate::nemesis::Relief;
@@ -16,9 +16,7 @@ use crate::rng::Rng;
 use crate::swarm::NODES;
 use crate::world::{Event, NodeEvent, World};
 
-/// The feature level of the builds that nodes of such a seed begin with.
-pub const OLD: u32 = LEVEL_FIRST;
-/// That of the builds they are exchanged for, and of all nodes of the other seeds.
+/// The feature level of the builds that nodes are upgraded to, and of all nodes of the other seeds.
 pub const NEW: u32 = FEATURE_LEVEL;
 /// Namespace of the commands that show which level is in force.
 pub const NAMESPACE: &str = "upgrade";
@@ -39,6 +37,12 @@ impl Domain for Changed {
         cx.put(&[keys::DOMAIN_FIRST, row], cx.index().to_be_bytes().to_vec())?;
         Ok(body.clone())
     }
+}
+
+/// Returns the feature level at which the nodes of such a seed begin: that of each release in turn.
+#[must_use]
+pub fn old(seed: u64) -> u32 {
+    if seed % 16 == 1 { LEVEL_CORRECTED } else { LEVEL_FIRST }
 }
 
 /// When each node is exchanged; `None`: never.

@@ -11,6 +11,7 @@ use proto::v1;
 use scheduler::command::{Label, Token};
 use scheduler::dispatcher::{Delivery, Done, Extended, HeldLease, Hello, Outcome, OutcomeResult, Verdict};
 use scheduler::lane::Generation;
+use scheduler::planted::{self, Bug};
 use scheduler::record::Trigger;
 use scheduler::reply::{Outcome as State, Receipt, Refusal, Reply};
 use scheduler::time::{Delay, Timestamp};
@@ -31,8 +32,15 @@ pub fn content(payload: &[u8], labels: &[Label]) -> u32 {
     checksum(payload, labels.iter().map(|label| (label.key.as_str(), label.value.as_str())))
 }
 
-fn token(token: Token) -> v1::FencingToken {
+/// Converts a token to its message.
+#[must_use]
+pub fn token(token: Token) -> v1::FencingToken {
     v1::FencingToken { epoch: token.epoch, term: token.term, counter: token.counter }
+}
+
+fn length(delay: Delay) -> prost_types::Duration {
+    let ms = delay.as_millis();
+    prost_types::Duration { seconds: (ms / 1_000) as i64, nanos: (ms % 1_000) as i32 * 1_000_000 }
 }
 
 fn token_of(token: Option<v1::FencingToken>) -> Token {
@@ -48,7 +56,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let run_alone = record.runs_alone();
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
-    let ms = lease.as_millis();
+    let max_run_ms = topic.settings.max_run_ms;
     v1::Delivery {
         namespace: topic.namespace.to_string(),
         id: row.id.to_string(),
@@ -62,13 +70,13 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         generation: row.position.generation.number(),
         attempt: row.attempt,
         token: Some(token(fencing)),
-        lease: Some(prost_types::Duration { seconds: (ms / 1_000) as i64, nanos: (ms % 1_000) as i32 * 1_000_000 }),
+        lease: Some(length(lease)),
         partition: 0,
         first,
         traceparent: record.traceparent,
         idempotency_key,
         run_alone,
-        max_run_time: None,
+        max_run_time: (max_run_ms > 0).then(|| length(Delay::from_millis(max_run_ms))),
     }
 }
 
@@ -152,6 +160,9 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
             Done::Retry { error: failure.error, after: Delay::from_millis(after.as_millis() as u64) }
         }
         Some(Given::Fail(failure)) => Done::Fail { error: failure.error },
+        Some(Given::Release(_)) if planted::is(Bug::ReleaseUsesAttempt) => {
+            Done::Retry { error: "released".into(), after: Delay::ZERO }
+        }
         Some(Given::Release(_)) => Done::Release,
         Some(Given::Snooze(snooze)) => {
             let after = snooze.after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
@@ -248,6 +259,20 @@ pub fn said(reply: Reply) -> Result<Said, Error> {
         Reply::Refused(Refusal::Business(_)) => Ok(Said::Decided(reply)),
         Reply::Refused(refusal) => Err(refused(&refusal)),
         reply => Ok(Said::Decided(reply)),
+    }
+}
+
+/// The result of an abort, as its caller sees it.
+///
+/// # Errors
+///
+/// The refusal.
+pub fn aborted(result: OutcomeResult) -> Result<Said, Error> {
+    match (result.verdict, result.receipt) {
+        (Verdict::NotFound, _) => Err(refused(&Refusal::NotFound)),
+        (Verdict::Refused(refusal), _) => Err(refused(&refusal)),
+        (_, Some(receipt)) => Ok(Said::Decided(Reply::Decided(receipt))),
+        (verdict, None) => panic!("an abort has the verdict {verdict:?} and no receipt"),
     }
 }
 

@@ -10,7 +10,7 @@ use checkers::history::{Completion, Event as Recorded, Key, Report};
 use executor::Outcome;
 use executor::engine::{Action, Engine, Event, Settings, Settled};
 use proto::v1;
-use proto::v1::delivery_outcome;
+use proto::v1::{delivery_outcome, work_request, work_response};
 use scheduler::planted::{self, Bug};
 
 use crate::events::{MS, Micros};
@@ -24,6 +24,8 @@ use crate::world::{Event as Happens, NodeEvent, WorkerEvent, World, duration, en
 pub const TOPICS: [&str; 5] = ["mail", "push", "bulk", "limited", "brief"];
 /// An executor that asks who leads waits so long for one node.
 const ASK: Micros = 700 * MS;
+/// An executor that was asked to stop is killed after this time.
+const STOP_MAX: Micros = 5_000 * MS;
 
 /// A handler at work.
 #[derive(Debug)]
@@ -31,6 +33,8 @@ struct Working {
     key: Key,
     generation: u64,
     outcome: Outcome,
+    /// It snoozes for this time instead of reporting `outcome`.
+    snooze: Option<Duration>,
     /// It reported before it did anything.
     reported: bool,
 }
@@ -46,6 +50,8 @@ pub struct Worker {
     seed: u64,
     gifts: bool,
     began: Micros,
+    /// Set while it stops gracefully: the time for which it stays away.
+    stopping: Option<Micros>,
     engine: Engine,
     /// Streams by the engine's names.
     streams: BTreeMap<u64, u64>,
@@ -66,6 +72,7 @@ impl Worker {
             number,
             seed,
             began: 0,
+            stopping: None,
             gifts,
             engine: engine(number, concurrency, gifts, seed),
             streams: BTreeMap::new(),
@@ -146,6 +153,11 @@ impl World {
                 self.tell_worker(number, Some(Event::Leaders(vec![(0, leader, term)])));
             }
             WorkerEvent::Leaders(None) => self.tell_worker(number, Some(Event::LeadersFailed)),
+            WorkerEvent::Exit(away) => {
+                self.end_worker(number);
+                let (at, boot) = (self.now() + away, self.workers[number].boot);
+                self.queue.at(at, Happens::Worker(number, boot, WorkerEvent::Start));
+            }
             WorkerEvent::Start => {
                 let now = self.now();
                 let worker = &mut self.workers[number];
@@ -164,17 +176,42 @@ impl World {
 
     /// Its process dies. What it did is done; what it knew of that is gone.
     pub fn crash_worker(&mut self, number: usize) {
-        let worker = &mut self.workers[number];
-        if !worker.up {
-            return;
+        if self.workers[number].up {
+            self.coverage.workers_killed += 1;
+            self.end_worker(number);
         }
+    }
+
+    /// Asks an executor to stop, as SIGTERM does. It comes back `away` after its exit.
+    pub fn stop_worker(&mut self, number: usize, away: Micros) {
+        let deadline = self.now() + STOP_MAX;
+        let worker = &mut self.workers[number];
+        if worker.up && worker.stopping.is_none() {
+            worker.stopping = Some(away);
+            self.queue.at(deadline, Happens::Worker(number, worker.boot, WorkerEvent::Exit(away)));
+            self.tell_worker(number, Some(Event::Drain));
+        }
+    }
+
+    fn drained(&mut self, number: usize) {
+        let (now, worker) = (self.now(), &self.workers[number]);
+        let Some(away) = worker.stopping else { return };
+        self.queue.at(now, Happens::Worker(number, worker.boot, WorkerEvent::Exit(away)));
+        self.coverage.graceful_stops += 1;
+        for stream in worker.streams.values().copied().collect::<Vec<_>>() {
+            self.stopped_with(stream);
+        }
+    }
+
+    fn end_worker(&mut self, number: usize) {
+        let worker = &mut self.workers[number];
         worker.up = false;
+        worker.stopping = None;
         worker.boot += 1;
         worker.streams.clear();
         worker.works.clear();
         worker.jobs.clear();
         worker.alarm = (0, Micros::MAX);
-        self.coverage.workers_killed += 1;
         self.cut_streams_of_worker(number);
     }
 
@@ -193,6 +230,9 @@ impl World {
                 }
             }
             Action::Send { stream, request } => {
+                if let Some(work_request::Message::Outcomes(report)) = &request.message {
+                    report.outcomes.iter().for_each(|outcome| self.reported(outcome));
+                }
                 if let Some(open) = self.workers[number].streams.get(&stream).copied() {
                     self.send_up(open, request);
                 }
@@ -204,7 +244,7 @@ impl World {
                 self.coverage.aborted += u64::from(dropped);
             }
             Action::Settled(settled) => self.settled(number, &settled),
-            Action::Drained => {}
+            Action::Drained => self.drained(number),
         }
     }
 
@@ -233,6 +273,7 @@ impl World {
     }
 
     fn begin_work(&mut self, number: usize, work: u64, delivery: &v1::Delivery) {
+        self.handovers.started(delivery);
         if self.begin_job(number, work, delivery) {
             return;
         }
@@ -250,8 +291,10 @@ impl World {
             () => Outcome::Success,
         };
         let key = Key::new(delivery.namespace.clone(), delivery.id.clone());
-        let early = planted::is(Bug::ReportsBeforeEffect) && outcome == Outcome::Success;
-        let working = Working { key, generation: delivery.generation, outcome, reported: early };
+        let snoozes = !quiet && self.rng.chance(self.swarm.snooze_ppm);
+        let snooze = snoozes.then(|| Duration::from_millis(self.rng.between(1, 2_000)));
+        let early = planted::is(Bug::ReportsBeforeEffect) && outcome == Outcome::Success && !snoozes;
+        let working = Working { key, generation: delivery.generation, outcome, snooze, reported: early };
         let boot = self.workers[number].boot;
         self.workers[number].works.insert(work, working);
         if early {
@@ -259,8 +302,16 @@ impl World {
             self.queue.at(at, Happens::Worker(number, boot, WorkerEvent::Done(u64::MAX - work)));
         }
         if !self.rng.chance(hang) {
-            let takes = if self.rng.chance(20_000) { 3_000 * MS } else { self.swarm.work };
-            let at = self.now() + MS + self.rng.below(takes);
+            let lease = delivery.lease.and_then(|lease| lease.try_into().ok()).map_or(0, micros).min(3_000 * MS);
+            let takes = match () {
+                () if !quiet && self.rng.chance(self.swarm.slow_ppm) => {
+                    self.coverage.slow_handlers += 1;
+                    self.rng.between(lease * 6 / 10, lease * 7 / 10)
+                }
+                () if self.rng.chance(20_000) => self.rng.below(3_000 * MS),
+                () => self.rng.below(self.swarm.work),
+            };
+            let at = self.now() + MS + takes;
             self.queue.at(at, Happens::Worker(number, boot, WorkerEvent::Done(work)));
         }
     }
@@ -270,9 +321,13 @@ impl World {
             let event = Event::Finished { work: u64::MAX - work, outcome: Outcome::Success };
             return self.tell_worker(number, Some(event));
         }
-        let at_us = self.recorded_us();
+        let (now, at_us) = (self.now(), self.recorded_us());
         let worker = &mut self.workers[number];
         let Some(working) = worker.works.remove(&work) else { return };
+        if let Some(after) = working.snooze {
+            worker.engine.snoozed(duration(now - worker.began), work, after, "later".into());
+            return self.wake_worker(number);
+        }
         if working.outcome == Outcome::Success {
             let executor = worker.name();
             self.ledger.push(Effect { trigger: working.key, generation: working.generation, executor, at_us });
@@ -293,8 +348,12 @@ impl World {
             report: match settled.outcome {
                 delivery_outcome::Outcome::Success(_) => Report::Success,
                 delivery_outcome::Outcome::Retry(_) => Report::Retry,
-                // These use no attempt, and the history has no event for them.
-                delivery_outcome::Outcome::Release(_) | delivery_outcome::Outcome::Snooze(_) => return,
+                delivery_outcome::Outcome::Snooze(_) => Report::Snooze,
+                // The log does not decide a release. It is recorded when it is sent.
+                delivery_outcome::Outcome::Release(_) => {
+                    self.coverage.work_released += u64::from(settled.verdict == v1::OutcomeVerdict::Accepted);
+                    return;
+                }
                 delivery_outcome::Outcome::Fail(_) => Report::Fail,
             },
             verdict: convert::verdict(settled.verdict),
@@ -309,6 +368,11 @@ impl World {
         let Some(stream) = self.streams.get(&number) else { return };
         let (worker, boot, id) = (stream.worker, stream.worker_boot, stream.id);
         if self.workers[worker].boot == boot {
+            if let Some(work_response::Message::Deliveries(batch)) = &message.message
+                && self.workers[worker].streams.contains_key(&id)
+            {
+                batch.deliveries.iter().for_each(|delivery| self.handovers.arrived(delivery));
+            }
             self.tell_worker(worker, Some(Event::Message { stream: id, message }));
         }
     }

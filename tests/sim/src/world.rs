@@ -19,6 +19,7 @@ use crate::events::{Micros, Queue};
 use crate::gifts;
 use crate::gifts::Gifts;
 use crate::gifts::provider::{Asker, Said as Provided};
+use crate::handovers::Handovers;
 use crate::log::Message;
 use crate::nemesis::Relief;
 use crate::net::{Address, Net};
@@ -131,6 +132,8 @@ pub enum WorkerEvent {
     Provider(u64, u64, Provided),
     /// A pause in a piece of work is over.
     Rested(u64, u64),
+    /// Its process exits after a request to stop, and comes back after this time.
+    Exit(Micros),
     /// It comes back after a crash.
     Start,
 }
@@ -209,6 +212,8 @@ pub struct Stream {
     pub up_at: Micros,
     /// and the last to the executor.
     pub down_at: Micros,
+    /// The time at which the last segment that was held up gets through.
+    pub slow_until: Micros,
     /// Nothing arrives any more.
     pub broken: bool,
 }
@@ -266,6 +271,10 @@ pub struct World {
     pub committed: BTreeMap<u64, u64>,
     /// What handlers did.
     pub ledger: Vec<effects::Effect>,
+    /// The way of each delivery to its handler.
+    pub handovers: Handovers,
+    /// The first delivery that exceeded the rate of its topic.
+    pub rate_exceeded: Option<String>,
     /// What was broken that no history shows.
     pub broken: Vec<String>,
     /// What was met.
@@ -293,7 +302,7 @@ impl World {
         let epoch = 500_000 * hour - rng.below(90_000_000);
         let mut fate = rng.fork();
         let upgrades = upgrade::plan(seed).is_some();
-        let build = if upgrades { upgrade::OLD } else { upgrade::NEW };
+        let build = if upgrades { upgrade::old(seed) } else { upgrade::NEW };
         let nodes = (0..NODES).map(|number| Node::new(number, build, &swarm, &mut fate)).collect();
         let workers =
             (0..swarm.workers).map(|number| Worker::new(number, &swarm, gifts::has_gifts(seed), &mut rng)).collect();
@@ -324,6 +333,8 @@ impl World {
             counted: Vec::new(),
             committed: BTreeMap::new(),
             ledger: Vec::new(),
+            handovers: Handovers::default(),
+            rate_exceeded: None,
             broken: Vec::new(),
             coverage: Coverage::default(),
             trace: Trace::default(),

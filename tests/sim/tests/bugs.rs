@@ -67,6 +67,12 @@ found! {
     priority_pushes_back Ideal PriorityPushesBack
     moves_money_every_time Ideal MovesMoneyEveryTime
     offers_never_end Ideal OffersNeverEnd
+    release_uses_attempt Ideal ReleaseUsesAttempt
+    snooze_uses_attempt Ideal SnoozeUsesAttempt
+    forgets_take_back Ideal ForgetsTakeBack
+    claims_never_delivered Ideal ClaimsNeverDelivered
+    dispatches_aborted Ideal DispatchesAborted
+    ignores_delivery_rate Ideal IgnoresDeliveryRate
     leader_restore Openraft LeaderRestore
     flush_reported_early Openraft FlushReportedEarly
     vote_not_synced Openraft VoteNotSynced

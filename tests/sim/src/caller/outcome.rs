@@ -1,9 +1,11 @@
 //! What a caller is answered, in the words of the history.
 
+use checkers::convert;
 use checkers::history::{Answer, Decided, Outcome, Refusal, State};
 use client::{Error, Repeat};
 use scheduler::reply::{Outcome as Standing, Receipt, Reply};
 
+use crate::wire;
 use crate::world::Said;
 
 /// What the caller concludes: from the answer, or from what the client's error says of the effect.
@@ -45,12 +47,20 @@ fn answer_of(reply: &Reply) -> Answer {
             decided: decided(receipt),
             replayed: *replayed,
         },
+        Reply::Moved(receipt) if receipt.outcome == Standing::Retrying => {
+            Answer::Retrying { generation: receipt.generation.number() }
+        }
+        Reply::Decided(receipt) if receipt.outcome == Standing::Aborted => Answer::Aborted {
+            generation: receipt.generation.number(),
+            decided: decided(receipt),
+            never_delivered: convert::facts(&wire::receipt(receipt)).never_delivered,
+        },
         Reply::Moved(receipt) => Answer::Rescheduled {
             generation: receipt.generation.number(),
             due_ms: receipt.due.as_millis() as i64,
             decided: decided(receipt),
         },
-        Reply::Ended(receipt) => {
+        Reply::Ended(receipt) | Reply::Decided(receipt) => {
             Answer::Cancelled { generation: receipt.generation.number(), decided: decided(receipt) }
         }
         // To settings of topics, which are no part of the history.
@@ -66,6 +76,7 @@ pub fn state(state: Standing) -> State {
         Standing::Fired | Standing::Retrying => State::Fired,
         Standing::Completed => State::Completed,
         Standing::Cancelled => State::Cancelled,
-        Standing::DeadLettered | Standing::Aborted => State::DeadLettered,
+        Standing::DeadLettered => State::DeadLettered,
+        Standing::Aborted => State::Aborted,
     }
 }

@@ -29,9 +29,12 @@ impl World {
         if let Some(id) = caller.racing.take() {
             return self.cancel(number, id, 0);
         }
+        if let Some(call) = self.invent_control(number) {
+            return call;
+        }
         let known = {
             let callers = self.swarm.callers as u64;
-            let whose = caller.rng.below(callers) as usize;
+            let whose = self.callers[number].rng.below(callers) as usize;
             let ids = &self.callers[whose].ids;
             // Those of late are more likely to be still there.
             let recent = ids.len().saturating_sub(5);
@@ -166,7 +169,7 @@ impl Caller {
             concurrency_max: if topic == "bulk" { 3 } else { 0 },
             retention_ms,
             rate_per_second_total: 0,
-            max_run_ms: 0,
+            max_run_ms: if self.rng.chance(400_000) { self.rng.between(1_000, 3_000) } else { 0 },
             concurrency_total: 0,
             pause: None,
             target_ms: 0,
