@@ -90,7 +90,8 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
             (false, _) => "None",
         };
         let drawn = if is(&call, "draws_id") {
-            format!("Some(&mut self.{})", text(&call, "creates"))
+            let id = format!("Some(&mut self.{})", text(&call, "creates"));
+            if has("if_exists") { format!("if self.restarts() {{ None }} else {{ {id} }}") } else { id }
         } else {
             "None".to_owned()
         };

@@ -56,14 +56,19 @@ pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
         .user_agent(concat!("bosingak-executor/", env!("CARGO_PKG_VERSION"))))
 }
 
-/// Seconds, or a date. What is neither, or past, asks for nothing.
+/// Returns the delay that the header Retry-After asks for, unless it is zero.
 pub(crate) fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
+    retry_after_or_zero(headers, now).filter(|wait| !wait.is_zero())
+}
+
+/// Parses the header Retry-After, which has seconds or a date. A date in the past is a delay of zero.
+pub(crate) fn retry_after_or_zero(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
     let text = headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
-    let wait = match text.parse::<u64>() {
-        Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(now).ok()?,
+    let wait = match text.parse::<f64>() {
+        Ok(seconds) if seconds >= 0.0 => Duration::try_from_secs_f64(seconds).unwrap_or(RETRY_AFTER_MAX),
+        _ => httpdate::parse_http_date(text).ok()?.duration_since(now).unwrap_or_default(),
     };
-    Some(wait.min(RETRY_AFTER_MAX)).filter(|wait| !wait.is_zero())
+    Some(wait.min(RETRY_AFTER_MAX))
 }
 
 /// The innermost cause says what happened; the outer ones name the URL, which may hold what is nobody's business.

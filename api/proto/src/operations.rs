@@ -8,6 +8,11 @@ impl ScheduleRequest {
     pub fn replaces(&self) -> bool {
         matches!(self.if_exists(), IfExists::Replace | IfExists::Restart)
     }
+
+    /// Returns whether it has `if_exists` RESTART. It then needs an id and a request id.
+    pub fn restarts(&self) -> bool {
+        self.if_exists() == IfExists::Restart
+    }
 }
 
 impl Operation {

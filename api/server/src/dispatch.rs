@@ -281,6 +281,7 @@ impl Runner {
         let config = Config {
             late_bound: Delay::from_millis(u64::try_from(context.late_bound.as_millis()).unwrap_or(u64::MAX)),
             late_except: Some(canary::NAMESPACE.into()),
+            partition: context.partition,
             ..Config::default()
         };
         let driver = Driver::new(config, context.term, now(&context.clock), Duration::ZERO);

@@ -174,6 +174,8 @@ impl Attempts {
             Error::Refused(refusal) if refusal.reason == Reason::ShuttingDown => {
                 return (Duration::ZERO.max(error.retry_after().unwrap_or_default()), Target::Other);
             }
+            // Another node may run the older release, and would ignore the fields that it does not know.
+            Error::Refused(refusal) if refusal.reason.as_str() == "UPGRADE_UNFINISHED" => Target::Same,
             Error::Refused(refusal)
                 if matches!(
                     refusal.reason,
@@ -251,6 +253,12 @@ mod tests {
         assert_eq!(begun(false).failed(200 * MS, &gone(), 0), Next::GiveUp);
         let full = refused(Reason::Overloaded, None, None);
         assert!(matches!(begun(false).failed(200 * MS, &full, 0), Next::Again { .. }));
+    }
+
+    #[test]
+    fn an_unfinished_upgrade_is_retried_at_the_same_node() {
+        let unfinished = refused(Reason::from_wire("UPGRADE_UNFINISHED"), None, None);
+        assert!(matches!(begun(true).failed(200 * MS, &unfinished, 0), Next::Again { target: Target::Same, .. }));
     }
 
     /// Red when `verdict` returns `last`: whoever calls would take what an earlier try did for not done. Found by seed 3035

@@ -11,8 +11,8 @@ impl Client {
         self.send(request).await
     }
 
-    /// Deletes a series. With `abort_pending` it also aborts the work that has not ended; servers before 0.3.0 ignore
-    /// that field.
+    /// Deletes a series. With `abort_pending` it also aborts the work that has not ended; nodes before 0.3.0 ignore
+    /// that field, and `aborted` is then `None`.
     pub async fn delete_series(&self, request: DeleteSeriesRequest) -> Result<DeleteSeriesResponse, Error> {
         self.send(request).await
     }

@@ -163,7 +163,7 @@ fn outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
     let error = if said.is_empty() { ended } else { format!("{ended}: {said}") };
     match (status.code(), retry_after(said)) {
         (Some(EX_DATAERR), _) => Outcome::fail(error),
-        (Some(EX_TEMPFAIL), Some(after)) => delivery.snooze(after, error),
+        (Some(EX_TEMPFAIL), Some(after)) => delivery.snooze(super::snooze_delay(after), error),
         _ => Outcome::retry(error),
     }
 }
@@ -171,8 +171,8 @@ fn outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
 /// Parses a last line of the form `retry-after: SECONDS`.
 fn retry_after(stderr: &str) -> Option<Duration> {
     let (name, seconds) = stderr.lines().next_back()?.split_once(':')?;
-    let after = Duration::try_from_secs_f64(seconds.trim().parse().ok()?).ok()?;
-    (name.trim().eq_ignore_ascii_case("retry-after") && !after.is_zero()).then_some(after)
+    let after = Duration::try_from_secs_f64(seconds.trim().trim_end_matches('s').parse().ok()?).ok()?;
+    name.trim().eq_ignore_ascii_case("retry-after").then_some(after)
 }
 
 fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
@@ -305,7 +305,8 @@ mod tests {
             ("echo 'retry-after: 30' >&2; exit 1", None),
             ("echo 'retry-after: 30' >&2; echo busy >&2; exit 75", None),
             ("echo 'retry-after: -1' >&2; exit 75", None),
-            ("echo 'retry-after: 0' >&2; exit 75", None),
+            ("echo 'retry-after: 0' >&2; exit 75", Some(1_000)),
+            ("echo 'retry-after: 30s' >&2; exit 75", Some(30_000)),
             ("echo 'errors: 30' >&2; exit 75", None),
         ] {
             let delivery = delivery("");

@@ -239,7 +239,10 @@ impl Dispatcher {
         while let Some(generation) = self.leases.expired(now.up) {
             let held = self.leases.get(generation);
             let session = held.map(|held| held.session);
-            let overran = held.is_some_and(|held| self.run_until(held.lane, held.started) <= now.up);
+            // An executor whose stream has ended may have crashed, whatever the run time is.
+            let is_present = |held: &Held| held.poll || self.sessions.contains_key(&held.session);
+            let overran =
+                held.is_some_and(|held| is_present(held) && self.run_until(held.lane, held.started) <= now.up);
             self.give_up(now, generation, if overran { Loss::Overran } else { Loss::Expired });
             // An executor that lets leases run out and takes nothing new is likely gone: its shards move until it
             // shows life. One that still has credit would be offered the shards back at once, so it keeps them.

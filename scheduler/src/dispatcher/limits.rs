@@ -31,6 +31,12 @@ impl Bucket {
         Bucket { level: TRIGGER, at: now }
     }
 
+    /// Returns a bucket that lacks a part of its first trigger, so that partitions do not all deliver at one moment.
+    /// Reversing the bits spreads any number of partitions evenly over the period.
+    pub fn staggered(now: Uptime, partition: u32) -> Self {
+        Bucket { level: TRIGGER - ((u64::from(partition.reverse_bits()) * TRIGGER) >> 32), at: now }
+    }
+
     /// Triggers it holds when full; at least one.
     fn capacity(rate: u64) -> u64 {
         (rate.saturating_mul(FULL_AFTER_MS) / TRIGGER).max(1)

@@ -51,6 +51,8 @@ pub struct Config {
     pub late_bound: Delay,
     /// Namespace of which nothing is noted. Default none.
     pub late_except: Option<Arc<str>>,
+    /// The number of the partition. It staggers the deliveries of a rate-limited topic after a pause. Default 0.
+    pub partition: u32,
 }
 
 impl Default for Config {
@@ -73,6 +75,7 @@ impl Default for Config {
             propose_again: Delay::from_millis(100),
             late_bound: Delay::from_secs(1),
             late_except: None,
+            partition: 0,
         }
     }
 }

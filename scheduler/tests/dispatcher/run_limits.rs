@@ -27,6 +27,42 @@ fn a_rate_slows_work_that_fired_before_it_was_set() {
 }
 
 #[test]
+fn partitions_take_turns_after_a_pause() {
+    let first_delivery_ms = |partition| {
+        let mut w = World::new(Config { partition, ..Config::default() });
+        let topic = w.topic("shop", "send");
+        w.schedule(topic, Class::Normal, 2_000, "a", "");
+        w.advance(2_000);
+        // A quarter of one trigger per second.
+        w.set(topic, TopicSettings { paused: true, rate_milli_per_second: 250, ..TopicSettings::default() });
+        w.open("e", "shop", &["send"], 1);
+        w.wait(60_000);
+        w.pause(topic, false);
+        let resumed = w.up;
+        while w.settle().is_empty() {
+            let wake = w.d.next_wake().expect("the dispatcher wakes for the delivery");
+            w.wait(wake.since(w.up).as_millis().max(1));
+        }
+        w.up.since(resumed).as_millis()
+    };
+    assert_eq!([0, 1, 2, 3].map(first_delivery_ms), [0, 2_000, 1_000, 3_000]);
+}
+
+#[test]
+fn a_crash_counts_as_an_expired_lease_also_under_a_maximum_run_time() {
+    let mut w = World::new(Config::default());
+    let topic = w.topic_with("shop", "send", TopicSettings { max_run_ms: 2_000, ..TopicSettings::default() });
+    w.schedule(topic, Class::Normal, 2_000, "a", "");
+    w.advance(2_000);
+    let session = w.open("e", "shop", &["send"], 1);
+    w.poll();
+    w.d.close(session);
+    w.wait(3_000);
+    w.poll();
+    assert!(matches!(&w.proposals[0].1, Kind::Retry(retry) if retry.lease_expired));
+}
+
+#[test]
 fn no_extension_passes_the_maximum_run_time() {
     for (waited_ms, expected_ms) in [(0, 25_500), (8_000, 33_500)] {
         let mut w = World::new(Config::default());

@@ -3,7 +3,7 @@
 //! A *round* begins with a call that schedules a trigger. Each further call replaces that trigger. The round ends when the trigger fires or
 //! is cancelled, and at its deadline even in a paused topic. One timer for each id removes the row after the last round.
 //!
-//! From feature level 3 on, rounds never overlap. While the previous trigger has not ended, the new one is *parked* with a
+//! From feature level 3 on, rounds run in order. While the previous trigger has not ended, the new one is *parked* with a
 //! due time far ahead, and takes further calls. The timer watches the previous trigger, and then unparks the new one.
 
 mod record;

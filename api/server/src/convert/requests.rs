@@ -37,8 +37,10 @@ pub struct Scheduled {
 /// [`Error::Invalid`] with everything that is wrong.
 pub fn schedule(request: v1::ScheduleRequest, zones: &Zones, prefix: &str) -> Result<Scheduled, Error> {
     let mut v = Violations::under(prefix);
-    let restarts = request.if_exists() == v1::IfExists::Restart;
-    v.require(!restarts || !request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
+    if request.restarts() {
+        v.require(!request.id.is_empty(), "id", || "expected the id of the trigger to restart, got none".into());
+        v.require(!request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
+    }
     checked_schedule(v, request, zones)
 }
 

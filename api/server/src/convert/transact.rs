@@ -33,7 +33,7 @@ pub fn transact(request: v1::TransactRequest, zones: &Zones) -> Result<Transact,
             v.push(&path, "expected one of schedule, cancel, reschedule, run_now, got none");
             continue;
         };
-        let restarts = matches!(&given, Given::Schedule(request) if request.if_exists() == v1::IfExists::Restart);
+        let restarts = matches!(&given, Given::Schedule(request) if request.restarts());
         v.require(!restarts || !request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
         let change = v.include(change(given, &path, &request.namespace, &traceparent, zones))?;
         operations.push(Operation { change });

@@ -69,7 +69,7 @@ impl Lead<v1::DeleteSeriesRequest> for Services {
         }
         let (_, replayed) = self.change_series(at, message.id.clone(), Kind::Delete(())).await?;
         // Also when the series is gone already, so that a retry finishes what an interrupted call began.
-        let aborted = if message.abort_pending { work::abort_pending(at, &message.id).await? } else { 0 };
+        let aborted = if message.abort_pending { Some(work::abort_pending(at, &message.id).await?) } else { None };
         Ok(v1::DeleteSeriesResponse { deleted: !replayed, aborted })
     }
 

@@ -289,7 +289,7 @@ pub(super) fn level_needed(message: &v1::ScheduleRequest) -> u32 {
 }
 
 pub(super) fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
-    if message.id.is_empty() {
+    if message.id.is_empty() && !message.restarts() {
         message.id = uuid::Uuid::now_v7().to_string();
     }
     message

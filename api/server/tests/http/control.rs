@@ -118,6 +118,8 @@ async fn a_replay_has_the_present_state_and_restart_starts_again() {
 
     let restart = json!({"id": "a", "topic": "t", "when": {"after": "0s"}, "ifExists": "restart"});
     assert_eq!(http.post(TRIGGERS, restart.clone()).await.fields(), ["requestId"]);
+    let nameless = json!({"topic": "t", "when": {"after": "0s"}, "ifExists": "restart", "requestId": "k-0"});
+    assert_eq!(http.post(TRIGGERS, nameless).await.fields(), ["id"]);
     let send = async || http.send(http.posting(TRIGGERS, restart.clone()).header("Idempotency-Key", "k-1")).await.json;
     let first = send().await;
     report(&http, &poll(&http).await, "success", json!({})).await;

@@ -154,8 +154,11 @@ async fn delete(context: &mut Context, id: String, abort_pending: bool) -> Resul
     let answer = context.client.delete_series(request).await?;
     let mut text = if answer.deleted { format!("{id} is deleted") } else { format!("there is no series {id}") };
     if abort_pending {
-        let noun = if answer.aborted == 1 { "trigger" } else { "triggers" };
-        text += &format!(", {} {noun} aborted", answer.aborted);
+        let Some(aborted) = answer.aborted else {
+            let error = format!("{text}, but an older node has ignored --abort-pending");
+            return Err(Failure::error(error).or_hint("the same command again when all nodes are upgraded"));
+        };
+        text += &format!(", {aborted} {} aborted", if aborted == 1 { "trigger" } else { "triggers" });
     }
     tell(context, &answer, &text)
 }

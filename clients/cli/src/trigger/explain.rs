@@ -50,9 +50,20 @@ fn state(trigger: &Trigger, is_due: bool) -> Finding {
             return Finding { text, command: if is_due { String::new() } else { command("trigger retry-now") } };
         }
         _ if is_due => format!("{id} has been due since {due}"),
+        _ if is_parked_round(trigger) => {
+            let name = trigger.labels.get("debounce").map_or("", String::as_str);
+            let command = format!("bosingak -n {namespace} trigger list -l debounce={name}");
+            return Finding { text: format!("{id} waits for the previous round of its debounce id to end"), command };
+        }
         _ => format!("{id} is not due until {due}"),
     };
     Finding { text, command: String::new() }
+}
+
+/// Returns whether this is a debounce round that waits for the previous one. No other round lasts longer than a day.
+fn is_parked_round(trigger: &Trigger) -> bool {
+    let seconds = |at: Option<prost_types::Timestamp>| at.unwrap_or_default().seconds;
+    trigger.id.starts_with("bosingak.debounce.") && seconds(trigger.due) - seconds(trigger.created) > 365 * 86_400
 }
 
 /// What keeps a trigger of this topic from being handed out, now or when it is due.

@@ -134,7 +134,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     }
     let request = ScheduleRequest {
         topic: options.topic.unwrap_or_default(),
-        id: options.id.unwrap_or_else(new_id),
+        id: options.id.unwrap_or_else(|| if if_exists == IfExists::Restart { String::new() } else { new_id() }),
         when: Some(options.when.required()?),
         if_exists: if_exists.into(),
         request_id: options.request_id.unwrap_or_default(),
@@ -298,7 +298,7 @@ fn item(line: &str) -> Result<ScheduleRequest, Failure> {
     if request.topic.is_empty() {
         return Err(wrong("topic: is missing".to_owned()));
     }
-    if request.id.is_empty() {
+    if request.id.is_empty() && !request.restarts() {
         request.id = new_id();
     }
     Ok(request)

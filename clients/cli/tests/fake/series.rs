@@ -32,7 +32,7 @@ impl SeriesService for Fake {
     }
 
     async fn delete_series(&self, request: Request<DeleteSeriesRequest>) -> Answer<DeleteSeriesResponse> {
-        ok(DeleteSeriesResponse { deleted: true, aborted: request.get_ref().abort_pending.into() })
+        ok(DeleteSeriesResponse { deleted: true, aborted: request.get_ref().abort_pending.then_some(1) })
     }
 
     async fn run_series_now(&self, request: Request<RunSeriesNowRequest>) -> Answer<RunSeriesNowResponse> {

@@ -6,7 +6,8 @@ use reqwest::header::{HeaderMap, LOCATION};
 use reqwest::{Response, StatusCode, Url};
 
 use crate::delivery::Delivery;
-use crate::outbound::retry_after;
+use crate::handlers::snooze_delay;
+use crate::outbound::retry_after_or_zero;
 use crate::outcome::Outcome;
 
 /// Bytes of an answer that are read for the error text.
@@ -67,15 +68,15 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response) -> Outcome 
     if status.is_success() {
         return Outcome::Success;
     }
-    let after = retry_after(response.headers(), SystemTime::now());
+    let after = retry_after_or_zero(response.headers(), SystemTime::now());
     let said = beginning(response).await;
     let error = match said.trim() {
         "" => format!("HTTP {status}"),
         said => format!("HTTP {status}: {said}"),
     };
     match after {
-        Some(after) if status == StatusCode::TOO_MANY_REQUESTS => delivery.snooze(after, error),
-        _ if may_pass(status) => Outcome::Retry { error, after },
+        Some(after) if status == StatusCode::TOO_MANY_REQUESTS => delivery.snooze(snooze_delay(after), error),
+        _ if may_pass(status) => Outcome::Retry { error, after: after.filter(|after| !after.is_zero()) },
         _ => Outcome::Fail { error },
     }
 }
