@@ -532,6 +532,7 @@ mod tests {
                 "ALREADY_FIRED",
                 "ALREADY_ENDED",
                 "NOT_DEAD_LETTERED",
+                "NOT_RETRYING",
                 "VERSION_MISMATCH",
                 "REQUEST_TOO_OLD",
                 "BEYOND_HORIZON",

@@ -31,10 +31,11 @@ impl Bucket {
         Bucket { level: TRIGGER, at: now }
     }
 
-    /// Returns a bucket that lacks a part of its first trigger, so that partitions do not all deliver at one moment.
+    /// Leaves at most a part of one trigger in the bucket, so that partitions do not all deliver at one moment.
     /// Reversing the bits spreads any number of partitions evenly over the period.
-    pub fn staggered(now: Uptime, partition: u32) -> Self {
-        Bucket { level: TRIGGER - ((u64::from(partition.reverse_bits()) * TRIGGER) >> 32), at: now }
+    pub fn stagger(&mut self, now: Uptime, rate: u64, partition: u32) {
+        self.fill(now, rate);
+        self.level = self.level.min(TRIGGER - ((u64::from(partition.reverse_bits()) * TRIGGER) >> 32));
     }
 
     /// Triggers it holds when full; at least one.

@@ -242,7 +242,9 @@ impl Dispatcher {
             let settings = topic.settings;
             if known.info.settings.paused && !settings.paused {
                 known.resumed = now.time;
-                known.delivery_bucket = limits::Bucket::staggered(now.up, self.config.partition);
+                if let Some(rate) = limits::rate(&settings) {
+                    known.delivery_bucket.stagger(now.up, rate, self.config.partition);
+                }
             }
             for lane in &mut known.lanes {
                 // What is delivered first after a pause has waited for it, however long ago it ended.
