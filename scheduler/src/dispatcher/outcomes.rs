@@ -67,6 +67,14 @@ impl Dispatcher {
             self.answer(from, sequence, Verdict::Superseded, None);
             return;
         }
+        // A leader between that of the lease and this one may have dispatched the work to another executor, which may
+        // have done it. The work is dispatched again, and that handler finds out.
+        if matches!(result, Done::Nothing { .. }) && lease.token.term + 1 < self.term.term {
+            if self.working(&lease).is_some() {
+                self.take_back(now, generation);
+            }
+            return self.answer(from, sequence, Verdict::Superseded, None);
+        }
         let mut attempt = lease.attempt;
         let mut held = None;
         if let Some(known) = known {

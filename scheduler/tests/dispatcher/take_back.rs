@@ -3,7 +3,7 @@
 use scheduler::dispatcher::{Config, Done, Hello, Verdict};
 use scheduler::lane::Class;
 
-use super::world::{World, held, ids, of};
+use super::world::{World, held, ids, nothing, of};
 
 /// Returns a world in which the triggers a to e of one shard have fired.
 fn backlog() -> World {
@@ -86,4 +86,22 @@ fn the_first_credit_may_be_less_than_the_window() {
     assert_eq!(ids(&w.poll()), ["a"]);
     w.d.credit(w.now(), session, 9);
     assert_eq!(ids(&w.poll()), ["b", "c", "d"]);
+}
+
+/// The leader of the term between may have let another executor take the payment.
+#[test]
+fn nothing_was_done_counts_only_from_the_previous_term_or_this_one() {
+    for (terms, is_believed) in [(1, true), (2, false)] {
+        let mut w = backlog();
+        let hello = w.hello("e", "shop", &["send"], 1);
+        let session = w.open_with(hello.clone()).session;
+        let delivered = of(&w.poll(), session);
+        (0..terms).for_each(|_| w.new_term());
+        let session = w.open_with(Hello { held: vec![held(&delivered[0])], ..hello }).session;
+        w.report(session, &delivered, nothing());
+        w.d.credit(w.now(), session, 1);
+        w.wait(500);
+        assert_eq!(ids(&w.settle()), [if is_believed { "b" } else { "a" }]);
+        assert_eq!(w.results[0].1.verdict, if is_believed { Verdict::Accepted } else { Verdict::Superseded });
+    }
 }
