@@ -194,7 +194,6 @@ impl Engine {
         };
         partition.link.welcomed();
         partition.accepts_release = welcome.accepts_release;
-        partition.has_unlisted_lease = false;
         if !welcome.accepts_release {
             // The leadership has moved to a node that is not upgraded yet, so the work has to run here after all.
             for delivery in partition.outbox.take_releases() {
@@ -209,9 +208,12 @@ impl Engine {
             if self.works.get(id).is_some_and(is_adopted) {
                 self.works.adopted(id);
                 unfinished += 1;
-            } else if self.works.remove(id).is_some_and(|work| work.is_running()) {
-                // Another executor may have it by now.
-                actions.push(Action::Abort { work: id });
+            } else if let Some(work) = self.works.remove(id) {
+                partition.forgotten += 1;
+                if work.is_running() {
+                    // Another executor may have it by now.
+                    actions.push(Action::Abort { work: id });
+                }
             }
         }
         partition.window.opened(now, adopted.len(), unfinished);
@@ -265,7 +267,7 @@ impl Engine {
         if is_transient {
             partition.outbox.unsettled(now, result.sequence, &REPORT_BACKOFF, random);
         } else if let Some(report) = partition.outbox.settled(result.sequence) {
-            partition.has_unlisted_lease |= verdict == OutcomeVerdict::Error;
+            partition.forgotten += u64::from(verdict == OutcomeVerdict::Error);
             let (delivery, outcome) = (report.delivery, report.outcome);
             actions.push(Action::Settled(Settled { delivery, outcome, verdict, result }));
         }
@@ -293,7 +295,9 @@ impl Engine {
         let Some(work) = self.works.remove(id) else {
             return;
         };
-        self.partitions.entry(work.delivery.partition).or_default().window.ended();
+        let partition = self.partitions.entry(work.delivery.partition).or_default();
+        partition.window.ended();
+        partition.forgotten += 1;
         if work.is_running() {
             actions.push(Action::Abort { work: id });
         }

@@ -21,8 +21,9 @@ pub(super) struct Partition {
     pub window: Window,
     /// Whether the last server that sent a welcome accepts the outcomes release and snooze.
     pub accepts_release: bool,
-    /// The server rejected a report, so it may count a lease as held that the next hello does not list.
-    pub has_unlisted_lease: bool,
+    /// The number of deliveries that were dropped without an accepted report. A leader may still count them as held,
+    /// for example if a deposed leader declined to adopt them.
+    pub forgotten: u64,
     /// Set while deliveries that the server sent before it saw the drain may still arrive.
     pub drain_unconfirmed_until: Option<Duration>,
     /// Leases to extend with the next flush, without and with `not_started`.

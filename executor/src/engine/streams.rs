@@ -153,8 +153,9 @@ impl Engine {
         let unfinished = self.works.of_partition(number).into_iter().filter_map(|id| self.works.get(id));
         let mut held: Vec<_> =
             unfinished.map(|work| held_lease(&work.delivery)).chain(partition.outbox.held()).collect();
-        // With an instance, the server concludes that work missing from `held` has never run.
-        let is_complete = held.len() <= HELD_MAX && !partition.has_unlisted_lease;
+        // The server concludes that work of the same instance has never run if it is missing from `held`. Forgotten
+        // work may have run, so it changes the instance.
+        let instance = if held.len() <= HELD_MAX { self.settings.seed.wrapping_add(partition.forgotten) } else { 0 };
         held.truncate(HELD_MAX);
         Hello {
             executor: self.settings.name.clone(),
@@ -167,7 +168,7 @@ impl Engine {
             direct: partition.link.is_direct(),
             polled: None,
             credit: 0,
-            instance: if is_complete { self.settings.seed } else { 0 },
+            instance,
         }
     }
 

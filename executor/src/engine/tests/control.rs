@@ -144,7 +144,7 @@ fn a_result_that_never_comes_delays_a_job_that_runs_alone_only_briefly() {
 
 /// Work whose report was rejected has run. The server must not conclude that it never arrived.
 #[test]
-fn a_hello_has_the_instance_only_if_it_lists_every_lease() {
+fn a_rejected_report_changes_the_instance() {
     let mut script = Script::connected_to_current(Settings { seed: 7, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
@@ -152,8 +152,17 @@ fn a_hello_has_the_instance_only_if_it_lists_every_lease() {
     let error = Some(proto::RpcStatus { code: 3, message: "bad".into(), details: vec![] });
     let result = OutcomeResult { sequence: 1, verdict: OutcomeVerdict::Error.into(), receipt: None, error };
     script.message(1, work_response::Message::Results(OutcomeResults { results: vec![result] }));
-    assert_eq!(script.engine.hello(0).instance, 0);
+    assert_ne!(script.engine.hello(0).instance, 7);
+}
+
+/// A deposed leader adopts nothing. The real leader must still count the attempt of the handler that was stopped.
+#[test]
+fn work_that_was_not_adopted_changes_the_instance() {
+    let mut script = Script::connected_to_current(Settings { seed: 7, ..Settings::default() });
+    script.deliver(1, "x", 1, 1);
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
-    script.message(2, work_response::Message::Welcome(Welcome::default()));
     assert_eq!(script.engine.hello(0).instance, 7);
+    script.message(2, work_response::Message::Welcome(Welcome::default()));
+    let hello = script.engine.hello(0);
+    assert!(hello.held.is_empty() && hello.instance != 7, "{hello:?}");
 }
