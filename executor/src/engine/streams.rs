@@ -155,7 +155,9 @@ impl Engine {
             unfinished.map(|work| held_lease(&work.delivery)).chain(partition.outbox.held()).collect();
         // The server concludes that work of the same instance has never run if it is missing from `held`. Forgotten
         // work may have run, so it changes the instance.
-        let instance = if held.len() <= HELD_MAX { self.settings.seed.wrapping_add(partition.forgotten) } else { 0 };
+        // The multiplier keeps it apart from that of a process with a neighbouring seed.
+        let instance = self.settings.seed ^ partition.forgotten.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let instance = if held.len() <= HELD_MAX { instance } else { 0 };
         held.truncate(HELD_MAX);
         Hello {
             executor: self.settings.name.clone(),
