@@ -304,9 +304,12 @@ impl World {
         self.hold(3_000, 5_000).await;
         let went_on = self.progress("beside a full disk").await;
         self.disk(node).empty()?;
-        // It may have stopped rather than go on with a log it cannot write, and a process takes a moment to end.
         self.progress("after there was room again").await?;
-        if self.cluster.has_ended(node.into())? {
+        // A node exits when a write fails, and may still be shutting down. Either it becomes ready or it ends.
+        if let Err(error) = self.healed().await {
+            if !self.cluster.has_ended(node.into())? {
+                return Err(error);
+            }
             self.cluster.spawn(node.into())?;
         }
         went_on.map(|()| Attempt::Survived)
