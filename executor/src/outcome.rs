@@ -10,7 +10,7 @@ const ERROR_CHARS_MAX: usize = 1_024;
 /// The longest wait that the server takes.
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
 
-/// What became of a delivery. To postpone it without using an attempt, see [`crate::Delivery::snooze`].
+/// The result of a handler. To postpone it without using an attempt, see [`crate::Delivery::snooze`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// Done; the trigger is completed.

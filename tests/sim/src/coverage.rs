@@ -177,7 +177,7 @@ counters! {
     levels_held_back: "required",
     /// Replicas that went over to a higher level.
     levels_raised: "required",
-    /// Of these, the replicas that had been at level 2.
+    /// Replicas that went from level 2 to a higher level.
     levels_raised_from_second: "required",
     /// Times all machines slept until a gift was due.
     midnights: "required",

@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn a_recount_runs_only_for_a_gap_and_stays_within_it() {
-        // Of 10 previewed: confirmed, unchanged, the result of the recount if there is one, and the total.
+        // The preview counted 10 triggers in each case.
         for (confirmed, unchanged, recount, total) in
             [(10, 0, None, 10), (7, 3, None, 7), (4, 1, Some(8), 8), (4, 1, Some(50), 9), (4, 1, Some(0), 4)]
         {
