@@ -418,6 +418,21 @@ async fn messages_of_one_moment_go_in_one_call() {
 }
 
 #[tokio::test]
+async fn a_message_whose_deadline_has_passed_is_not_sent() {
+    let outside = Outside::start().await;
+    for case in outside.cases(PATIENT) {
+        let (late, timely, now) = (case.message("late"), case.message("timely"), tokio::time::Instant::now());
+        let outcomes = tokio::join!(
+            case.adapter.send_before(&late, now - HASTY),
+            case.adapter.send_before(&timely, now + PATIENT)
+        );
+        assert!(matches!(outcomes, (None, Some(SendOutcome::Accepted { .. }))), "{outcomes:?}");
+        let arrived = outside.fakes.inbox().at(&case.inbox);
+        assert_eq!(arrived.iter().filter(|one| one.channel == case.adapter.channel().as_str()).count(), 1);
+    }
+}
+
+#[tokio::test]
 async fn addresses_of_another_kind_are_refused_without_a_call() {
     let outside = Outside::start().await;
     let cases = outside.cases(PATIENT);

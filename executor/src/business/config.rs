@@ -5,9 +5,9 @@
 //! topics = ["gift.send", "gift.find", "notify.sms"]
 //! # What operators read: "ko" (default) or "en".
 //! operator_language = "ko"
-//! # How long a provider that lists what it took may take to list it: 0..=20,000 ms. Default 10,000. Not less than the timeout_ms of
-//! # [solapi]: a call of an executor that has lost its work may arrive until then, and a message be sent twice.
-//! settle_ms = 10000
+//! # The longest time from the start of a call to SOLAPI until it lists the message: 0..=180,000 ms. Default: the
+//! # timeout_ms of [solapi] plus 5,000. With less than that timeout, a gift can be sent twice.
+//! settle_ms = 15000
 //!
 //! [toss]
 //! secret_key_file = "toss.key"            # test_sk_… or live_sk_…
@@ -60,7 +60,9 @@ use crate::providers::{fcm, slack, solapi, toss};
 
 use super::{MESSAGE_TOPICS, PAYMENT_TOPICS, Services, Subject, TemplateConfig};
 
-const SETTLE_MS_MAX: u64 = 20_000;
+const SETTLE_MS_MAX: u64 = 180_000;
+/// The time that SOLAPI gets by default to list a message after a call has ended.
+const LISTING_DELAY: Duration = Duration::from_secs(5);
 const RATE_MAX: u32 = 100_000;
 
 /// What is wrong with the settings.
@@ -247,6 +249,12 @@ impl Config {
             let secret = self.file(&section.api_secret_file);
             let mut config = solapi::Config::new(&section.api_key, secret, &section.sender);
             self.endpoint(&mut config.endpoint, &section.base_url, section.timeout_ms, &section.ca_file);
+            let timeout = config.endpoint.timeout;
+            if self.settle_ms.is_none() {
+                services.settle = timeout + LISTING_DELAY;
+            } else if services.settle < timeout {
+                tracing::warn!("settle_ms is less than solapi.timeout_ms: a slow call can send a gift twice");
+            }
             let rate = rate("solapi", section.rate_per_s)?;
             let wrong = |error| Error::of("solapi", error);
             let account = Solapi::new(config).map_err(wrong)?;

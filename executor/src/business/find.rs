@@ -12,8 +12,8 @@ use crate::outcome::Outcome;
 use crate::providers::message::FindOutcome;
 
 use super::messengers::Messengers;
-use super::person;
 use super::result::{self, Report};
+use super::{person, turns};
 
 /// Attempts in which a provider may fail to answer before a human is asked: with the pauses of the trigger, about two hours.
 const ATTEMPTS_MAX: u32 = 19;
@@ -23,7 +23,8 @@ const RESULT_ATTEMPTS_MAX: u32 = 28;
 /// Asks the provider for a message that may have been sent, and reports [`SendFound`].
 ///
 /// Found is sent, unless the provider says that it did not reach anybody; not found is not sent. Who gives no answer is asked for some
-/// hours, then a human is; at once where nobody can be asked (SMTP). A message that is not listed `settle` after it was begun is asked for again before that counts.
+/// hours, then a human is; at once where nobody can be asked (SMTP).
+/// A message that is not listed is searched for again, once the call of the gift's last turn would be listed.
 ///
 /// Work that names a message is about one that was taken: it is reported as not sent when its provider says that it reached nobody, and
 /// asked about for a day while that is open.
@@ -82,17 +83,11 @@ impl FindGift {
             return give_up_or(delivery.attempt(), error, || found(Kind::Unspecified, String::new()));
         };
         let begun = about.begun.and_then(|at| at.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH);
-        match provider.query(&about.idempotency_key, &to, begun).await {
+        // `begun` is the time of the first turn. The last one may be much newer, so the pause counts from now.
+        match provider.query_twice(&about.idempotency_key, &to, begun, turns::listed_within(self.settle)).await {
             FindOutcome::Found { delivered: Some(false), provider_id } => Ok(found(Kind::NotSent, provider_id)),
             FindOutcome::Found { provider_id, .. } => Ok(found(Kind::Sent, provider_id)),
-            FindOutcome::NotFound => {
-                // A clock that is behind that of the cluster: it was just now.
-                let age = SystemTime::now().duration_since(begun).unwrap_or_default();
-                match self.settle.checked_sub(age).filter(|rest| !rest.is_zero()) {
-                    Some(rest) => Err(Outcome::Retry { error: "not listed, or not yet".to_owned(), after: Some(rest) }),
-                    None => Ok(found(Kind::NotSent, String::new())),
-                }
-            }
+            FindOutcome::NotFound => Ok(found(Kind::NotSent, String::new())),
             FindOutcome::CannotTell { .. } if !provider.can_be_asked() => Ok(found(Kind::Unspecified, String::new())),
             FindOutcome::CannotTell { reason } => {
                 give_up_or(delivery.attempt(), reason, || found(Kind::Unspecified, String::new()))

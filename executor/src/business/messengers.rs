@@ -81,12 +81,31 @@ impl Messenger {
     }
 
     pub(super) async fn send(&self, message: &Message) -> SendOutcome {
+        self.wait_for_rate_limit().await;
+        self.send_now(message).await
+    }
+
+    /// Waits until `rate_per_s` allows one more message.
+    pub(super) async fn wait_for_rate_limit(&self) {
         self.pace.turn().await;
-        let channel = self.provider.channel().as_str();
-        metrics::send_begun(channel);
-        let outcome = self.provider.send(message).await;
+    }
+
+    /// Sends a message that has already waited for the rate limit.
+    pub(super) async fn send_now(&self, message: &Message) -> SendOutcome {
+        metrics::send_begun(self.provider.channel().as_str());
+        self.record(self.provider.send(message).await)
+    }
+
+    /// Like [`Self::send_now`], but returns `None` and sends nothing if the call cannot start by `deadline`.
+    pub(super) async fn send_before(&self, message: &Message, deadline: Instant) -> Option<SendOutcome> {
+        let outcome = self.provider.send_before(message, deadline).await?;
+        metrics::send_begun(self.provider.channel().as_str());
+        Some(self.record(outcome))
+    }
+
+    fn record(&self, outcome: SendOutcome) -> SendOutcome {
         if matches!(outcome, SendOutcome::Accepted { .. }) {
-            metrics::send_accepted(channel);
+            metrics::send_accepted(self.provider.channel().as_str());
         }
         let works = match &outcome {
             SendOutcome::Accepted { .. } | SendOutcome::Unregistered => true,
@@ -102,6 +121,21 @@ impl Messenger {
     pub(super) async fn query(&self, key: &str, to: &Address, not_before: SystemTime) -> FindOutcome {
         self.pace.turn().await;
         self.provider.query(key, to, not_before).await
+    }
+
+    /// Searches for a message, and again after `pause` if it is not listed yet.
+    pub(super) async fn query_twice(
+        &self,
+        key: &str,
+        to: &Address,
+        not_before: SystemTime,
+        pause: Duration,
+    ) -> FindOutcome {
+        match self.query(key, to, not_before).await {
+            FindOutcome::NotFound => tokio::time::sleep(pause).await,
+            outcome => return outcome,
+        }
+        self.query(key, to, not_before).await
     }
 
     pub(super) async fn query_any(&self, keys: &[String], to: &Address, not_before: SystemTime) -> FindOutcome {

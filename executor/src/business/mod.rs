@@ -76,7 +76,8 @@ pub struct Services {
     pub templates: Templates,
     /// What operators read. Default: Korean.
     pub operators: Language,
-    /// How long a provider that lists what it took may take to list it. Default 10 s.
+    /// The longest time from the start of a call until the provider lists its message. It must cover the provider's
+    /// timeout, and be the same in all executors. Default 10 s.
     pub settle: Duration,
 }
 

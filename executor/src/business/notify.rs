@@ -142,7 +142,8 @@ impl Notify {
 
     async fn tell(&self, delivery: &Delivery, provider: &Messenger, channel: Channel, message: &Message) -> Step {
         let since = delivery.due();
-        if delivery.attempt() > 1 && !provider.remembers(delivery.fired()) {
+        // A new leader repeats a delivery with the same attempt number.
+        if !delivery.is_first() && !provider.remembers(delivery.fired()) {
             let found = provider.query(&message.idempotency_key, &message.to, since).await;
             if let Some(step) = told(provider, found) {
                 return step;

@@ -12,6 +12,15 @@
 //! | can be asked (SOLAPI) | asked: found is sent; not found twice, with a pause between in which a list catches up, is not sent |
 //! | neither (SMTP) | nothing: `SendUnknown`, and a human finds out |
 //!
+//! After a leader change, two executors can work on one gift at the same time. Three rules keep "not found" true:
+//!
+//! 1. A turn expires. Its provider call starts within [`turns::validity`] of the request for the turn, or not at all.
+//! 2. Between its two searches, a resumed executor waits until the call of every earlier turn would be listed.
+//! 3. It then renews its turn, and sends only if the new number follows its old one: no other executor has had a turn
+//!    since the wait began. An executor whose turn expired unused renews it in the same way.
+//!
+//! At feature level 1 turns have no numbers, so only the second rule applies.
+//!
 //! A channel that refuses makes way for the next: then there is certainly no message on the first. When none is left, the gift has failed,
 //! unless one refused for what concerns our account with the provider: then it waits, as for a provider that is down.
 //!
@@ -33,6 +42,7 @@ use futures::future::BoxFuture;
 use proto::gift::v1::{
     BeginSendRequest, BeginSendResponse, Channel, Rejection, SendLater, SendUnknown, SendWork, Sent,
 };
+use tokio::time::Instant;
 
 use crate::delivery::Delivery;
 use crate::handler::Handler;
@@ -44,11 +54,13 @@ use super::messengers::{Messenger, Messengers};
 use super::payments::cut;
 use super::result::{self, Report};
 use super::texts::{self, Facts, Subject, Templates};
-use super::turns::Turns;
+use super::turns::{self, Turns};
 use super::{lost, person};
 
-/// Turns of one attempt: one per channel there is, and one that says that it is over.
-const TURNS_MAX: usize = 8;
+/// Turns of one attempt: two per channel, the renewals of expired ones, and one that reports the end.
+const TURNS_MAX: usize = 16;
+/// Expired turns that one attempt renews. After that, the gift waits for the next round.
+const EXPIRIES_MAX: u32 = 3;
 /// Before an attempt whose answer was lost is repeated under its key.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 
@@ -66,6 +78,19 @@ pub struct SendGift {
 enum Step {
     End(Outcome),
     Next(Rejection),
+    /// No earlier turn has sent the message, but sending it takes a new turn.
+    Renew,
+    /// The turn expired before the provider was called.
+    Expired,
+}
+
+/// The executor's side of a turn.
+#[derive(Clone, Copy)]
+struct Grant {
+    /// The time by which the provider call must start.
+    deadline: Instant,
+    /// The turn directly follows an unused turn of this handler on the same channel.
+    is_renewal: bool,
 }
 
 /// One gift in one round.
@@ -87,7 +112,8 @@ impl SendGift {
     async fn send(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: SendWork = result::work(&delivery)?;
         let mut rejected: Vec<Rejection> = Vec::new();
-        let mut turn = 0;
+        let (mut turn, mut expiries, mut has_searched_lost) = (0, 0, false);
+        let mut renewing: Option<Channel> = None;
         for _ in 0..TURNS_MAX {
             let request = BeginSendRequest {
                 namespace: delivery.namespace().to_owned(),
@@ -97,7 +123,8 @@ impl SendGift {
                 turn,
                 can_wait: true,
             };
-            let mut facts = self.turns.begin_send(request).await.map_err(|error| result::refused(&error))?;
+            let (mut facts, requested) =
+                self.turns.begin_send(request).await.map_err(|error| result::refused(&error))?;
             if facts.over {
                 return Ok(Outcome::Success);
             }
@@ -107,28 +134,46 @@ impl SendGift {
                 let error = cut(format!("an account has to be mended: {}", error.unwrap_or_default()));
                 return Ok(SendLater { gift, round, error, outage: true, after_ms: 0, turn }.report());
             }
+            let is_renewal = renewing.take() == Some(facts.channel());
+            if is_renewal && facts.turn != turn.saturating_add(1) {
+                tracing::info!(gift = work.gift, turn, newest = facts.turn, "not sent: another turn was granted");
+                return Ok(Outcome::retry("another executor may be sending this gift"));
+            }
             turn = facts.turn;
             if let Some(lost) = facts.lost.take() {
                 // A channel without a provider is refused first: a retry would leave it begun, with nobody to ask.
                 let provider = self.messengers.on(facts.channel());
-                if provider.is_some()
-                    && let Some((channel, provider_id)) =
-                        lost::find(&self.messengers, &facts, &lost, self.settle).await.map_err(Outcome::retry)?
-                {
-                    return Ok(sent(&work, channel, provider_id));
+                if provider.is_some() && !std::mem::replace(&mut has_searched_lost, true) {
+                    let found = lost::find(&self.messengers, &facts, &lost, self.settle).await;
+                    if let Some((channel, provider_id)) = found.map_err(Outcome::retry)? {
+                        return Ok(sent(&work, channel, provider_id));
+                    }
                 }
                 // Only a provider that cannot be asked may still have a forgotten message.
                 facts.resumed = lost.resumed || provider.is_some_and(|provider| !provider.can_be_asked());
             }
-            match self.on_channel(&work, &facts).await {
+            let grant = Grant { deadline: requested + turns::validity(self.settle), is_renewal };
+            match self.on_channel(&work, &facts, grant).await {
                 Step::End(outcome) => return Ok(outcome),
                 Step::Next(rejection) => rejected.push(rejection),
+                Step::Renew => renewing = Some(facts.channel()),
+                Step::Expired if expiries == EXPIRIES_MAX => {
+                    let (gift, round) = (work.gift, work.round);
+                    let error = "its turns expired before the provider could be called".to_owned();
+                    tracing::warn!(gift, round, turn, error, "not sent, later");
+                    return Ok(SendLater { gift, round, error, outage: true, after_ms: 0, turn }.report());
+                }
+                Step::Expired => {
+                    tracing::info!(gift = work.gift, turn, "the turn expired unused; renewing it");
+                    expiries += 1;
+                    renewing = Some(facts.channel());
+                }
             }
         }
         Err(Outcome::retry("the cluster asks for channels that were refused"))
     }
 
-    async fn on_channel(&self, work: &SendWork, facts: &BeginSendResponse) -> Step {
+    async fn on_channel(&self, work: &SendWork, facts: &BeginSendResponse, grant: Grant) -> Step {
         let channel = facts.channel();
         if channel == Channel::Unspecified {
             // Nobody to call: whoever gave it passes the link on.
@@ -146,15 +191,29 @@ impl SendGift {
         };
         let begun = facts.begun.and_then(|at| at.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH);
         let turn = Turn { work, facts, provider, to: &to, begun, settle: self.settle };
-        if facts.resumed
-            && !provider.remembers(begun)
-            && let Err(step) = turn.make_sure().await
-        {
+        let must_search = facts.resumed && !grant.is_renewal && !provider.remembers(begun);
+        if must_search && let Err(step) = turn.make_sure().await {
             return step;
         }
-        match self.message(work, facts, &to) {
-            Some(message) => turn.send(message).await,
-            None => Step::Next(rejection(channel, "NO_TEMPLATE")),
+        let Some(message) = self.message(work, facts, &to) else {
+            return Step::Next(rejection(channel, "NO_TEMPLATE"));
+        };
+        if !grant.is_renewal {
+            provider.wait_for_rate_limit().await;
+        }
+        // Only a search lets another executor send again, and only a numbered turn can be renewed.
+        if facts.turn == 0 || !provider.can_be_asked() {
+            return turn.judge(provider.send_now(&message).await).await;
+        }
+        if must_search {
+            tracing::info!(gift = work.gift, turn = facts.turn, "no earlier turn sent the message; renewing the turn");
+            return Step::Renew;
+        }
+        match provider.send_before(&message, grant.deadline).await {
+            Some(outcome) => turn.judge(outcome).await,
+            // A new round has another key, and the provider may have accepted this one in an earlier turn.
+            None if facts.resumed && provider.remembers(begun) => Step::End(Outcome::retry("the turn expired")),
+            None => Step::Expired,
         }
     }
 
@@ -189,16 +248,19 @@ impl Handler for SendGift {
 impl Turn<'_> {
     /// Goes on only when an attempt that was begun has certainly sent nothing.
     ///
-    /// That attempt may have ended a moment ago, however long ago it began: only the second look, a pause after this one, counts.
+    /// The previous turn may have been granted a moment ago, however old the first one is, so the pause counts from now.
     async fn make_sure(&self) -> Result<(), Step> {
-        self.look().await?;
-        tokio::time::sleep(self.settle).await;
-        self.look().await
+        let (key, pause) = (&self.facts.idempotency_key, turns::listed_within(self.settle));
+        self.unless_found(self.provider.query_twice(key, self.to, self.begun, pause).await)
     }
 
     /// Goes on when the provider does not list it.
     async fn look(&self) -> Result<(), Step> {
-        match self.provider.query(&self.facts.idempotency_key, self.to, self.begun).await {
+        self.unless_found(self.provider.query(&self.facts.idempotency_key, self.to, self.begun).await)
+    }
+
+    fn unless_found(&self, found: FindOutcome) -> Result<(), Step> {
+        match found {
             FindOutcome::NotFound => Ok(()),
             FindOutcome::Found { delivered: Some(false), .. } => Err(self.next("NOT_DELIVERED")),
             FindOutcome::Found { provider_id, .. } => Err(self.sent(provider_id)),
@@ -210,10 +272,10 @@ impl Turn<'_> {
         }
     }
 
-    async fn send(&self, message: Message) -> Step {
+    async fn judge(&self, outcome: SendOutcome) -> Step {
         // Begun before and its fate unknown: possible only where the same key is the same message.
         let repeated = self.facts.resumed && self.provider.remembers(self.begun);
-        match self.provider.send(&message).await {
+        match outcome {
             SendOutcome::Accepted { provider_id } => self.sent(provider_id),
             SendOutcome::Rejected { code, .. } => self.rejected(&code, repeated).await,
             SendOutcome::Unregistered => self.rejected("UNREGISTERED", repeated).await,
@@ -235,7 +297,7 @@ impl Turn<'_> {
     /// No for this attempt. Of one before that may have been taken it says something only when that is not listed: an account
     /// without balance refuses before it looks at keys.
     async fn rejected(&self, code: &str, repeated: bool) -> Step {
-        if repeated && let Err(step) = self.look().await {
+        if repeated && let Err(step) = self.make_sure().await {
             return step;
         }
         self.next(code)

@@ -1,14 +1,26 @@
-//! Turns at sending. Those that are asked for at nearly the same moment are asked for in one call to the node that gives them.
+//! Turns at sending: their time limits, and the batching of requests for them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use client::{Client, Error};
 use proto::gift::v1::{BeginSendRequest, BeginSendResponse};
+use tokio::time::Instant;
 
 use crate::gathered::{Gathered, Waiting};
 
 type Answer = Result<BeginSendResponse, Error>;
+
+/// Returns how long after the request for a turn its provider call may still start.
+pub(super) fn validity(settle: Duration) -> Duration {
+    (settle / 2).clamp(Duration::from_secs(1), Duration::from_secs(5))
+}
+
+/// Returns how long after the grant of a turn the provider lists its message at the latest.
+pub(super) fn listed_within(settle: Duration) -> Duration {
+    validity(settle).saturating_add(settle)
+}
 
 /// Whoever asks for turns. Clones ask together.
 #[derive(Clone)]
@@ -23,23 +35,24 @@ impl Turns {
         Turns { client, queues: Arc::default() }
     }
 
-    /// As [`Client::begin_send`].
-    pub(super) async fn begin_send(&self, request: BeginSendRequest) -> Answer {
+    /// Requests a turn like [`Client::begin_send`]. Also returns a time at which the turn had not been granted yet.
+    pub(super) async fn begin_send(&self, request: BeginSendRequest) -> Result<(BeginSendResponse, Instant), Error> {
         let queue = {
             let endpoint = self.client.endpoint_of(&request.namespace, &request.gift_id);
             let mut queues = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
             queues.entry(endpoint).or_default().clone()
         };
-        let client = self.client.clone();
+        let (client, requested) = (self.client.clone(), Instant::now());
         match queue.ask(request.clone(), move |together| ask(client.clone(), together)).await {
+            // A node that has too much to do is not asked once more by everybody at once.
             Some(Err(error)) if error.is_retryable() => {
-                // A node that has too much to do is not asked once more by everybody at once.
                 tokio::time::sleep(error.retry_after().unwrap_or_default()).await;
-                self.client.begin_send(request).await
             }
-            Some(answer) => answer,
-            None => self.client.begin_send(request).await,
+            Some(answer) => return Ok((answer?, requested)),
+            None => {}
         }
+        let requested = Instant::now();
+        Ok((self.client.begin_send(request).await?, requested))
     }
 }
 

@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
 use ring::digest;
+use tokio::time::Instant;
 
 use super::address::Address;
 
@@ -27,6 +28,12 @@ pub trait MessageProvider: Send + Sync + 'static {
 
     /// Sends a message once. Never retries by itself; ends within the adapter's time-out.
     fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome>;
+
+    /// Sends a message like [`send`](Self::send), unless the call cannot start by `deadline`. Returns `None` in that
+    /// case, and never sends the message afterwards. An adapter that queues messages must override this method.
+    fn send_before<'a>(&'a self, message: &'a Message, deadline: Instant) -> BoxFuture<'a, Option<SendOutcome>> {
+        Box::pin(async move { if Instant::now() > deadline { None } else { Some(self.send(message).await) } })
+    }
 
     /// Looks for a message that may have been accepted: what to do after [`SendOutcome::Unknown`].
     ///

@@ -42,6 +42,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::BoxFuture;
 use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
+use tokio::time::Instant;
 
 use super::address::Address;
 use super::charset;
@@ -140,10 +141,21 @@ impl Solapi {
         Sms { account: self.clone() }
     }
 
-    async fn send(&self, message: &Message, mut body: Body, fallback: Fallback) -> SendOutcome {
+    /// Returns `None` if the call could not start by the deadline.
+    async fn send(
+        &self,
+        message: &Message,
+        body: Result<Body, InvalidMessage>,
+        fallback: Fallback,
+        deadline: Option<Instant>,
+    ) -> Option<SendOutcome> {
+        let mut body = match body {
+            Ok(body) => body,
+            Err(invalid) => return Some(invalid.into()),
+        };
         let tag = tag(&message.idempotency_key);
         body.mark(&tag);
-        self.send_gathered(Ready { body, tag, to: message.to.clone(), fallback }).await
+        self.send_gathered(Ready { body, tag, to: message.to.clone(), fallback, deadline }).await
     }
 
     async fn find(&self, keys: &[String], to: &Address, not_before: SystemTime, types: &[&str]) -> FindOutcome {
@@ -286,12 +298,12 @@ impl MessageProvider for Kakao {
     }
 
     fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome> {
-        Box::pin(async move {
-            match self.prepare(message) {
-                Ok(body) => self.account.send(message, body, Fallback::Text).await,
-                Err(invalid) => invalid.into(),
-            }
-        })
+        let outcome = self.account.send(message, self.prepare(message), Fallback::Text, None);
+        Box::pin(async move { outcome.await.expect("a message without a deadline does not expire") })
+    }
+
+    fn send_before<'a>(&'a self, message: &'a Message, deadline: Instant) -> BoxFuture<'a, Option<SendOutcome>> {
+        Box::pin(self.account.send(message, self.prepare(message), Fallback::Text, Some(deadline)))
     }
 
     fn query<'a>(&'a self, key: &'a str, to: &'a Address, not_before: SystemTime) -> BoxFuture<'a, FindOutcome> {
@@ -396,12 +408,12 @@ impl MessageProvider for Sms {
     }
 
     fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome> {
-        Box::pin(async move {
-            match self.prepare(message) {
-                Ok(body) => self.account.send(message, body, Fallback::None).await,
-                Err(invalid) => invalid.into(),
-            }
-        })
+        let outcome = self.account.send(message, self.prepare(message), Fallback::None, None);
+        Box::pin(async move { outcome.await.expect("a message without a deadline does not expire") })
+    }
+
+    fn send_before<'a>(&'a self, message: &'a Message, deadline: Instant) -> BoxFuture<'a, Option<SendOutcome>> {
+        Box::pin(self.account.send(message, self.prepare(message), Fallback::None, Some(deadline)))
     }
 
     fn query<'a>(&'a self, key: &'a str, to: &'a Address, not_before: SystemTime) -> BoxFuture<'a, FindOutcome> {

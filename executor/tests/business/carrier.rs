@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use executor::providers::address::Address;
 use executor::providers::message::{Channel, FindOutcome, Idempotency, Message, MessageProvider, SendOutcome};
 use futures::future::BoxFuture;
-use tokio::sync::Notify;
+use tokio::sync::{Barrier, Notify};
 
 /// Clones are the same carrier.
 #[derive(Clone)]
@@ -31,6 +31,8 @@ struct State {
     says: VecDeque<Say>,
     /// What the next calls of query say instead.
     lists: VecDeque<FindOutcome>,
+    /// Queries respond in groups of the barrier's size.
+    barrier: Option<Arc<Barrier>>,
 }
 
 /// What a call does other than it should.
@@ -59,6 +61,11 @@ impl Carrier {
 
     pub fn list(&self, found: FindOutcome) {
         self.state.lock().expect("not poisoned").lists.push_back(found);
+    }
+
+    /// Makes queries respond only when `count` of them have read the list.
+    pub fn answer_together(&self, count: usize) {
+        self.state.lock().expect("not poisoned").barrier = Some(Arc::new(Barrier::new(count)));
     }
 
     pub fn delivered(&self) -> usize {
@@ -119,15 +126,19 @@ impl MessageProvider for Carrier {
 
     fn query<'a>(&'a self, key: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
         Box::pin(async move {
-            let mut state = self.state.lock().expect("not poisoned");
-            state.queries += 1;
-            if let Some(found) = state.lists.pop_front() {
-                return found;
+            let (found, barrier) = {
+                let mut state = self.state.lock().expect("not poisoned");
+                state.queries += 1;
+                let listed = match state.delivered.iter().find(|delivered| *delivered == key) {
+                    Some(key) => FindOutcome::Found { provider_id: format!("carrier/{key}"), delivered: None },
+                    None => FindOutcome::NotFound,
+                };
+                (state.lists.pop_front().unwrap_or(listed), state.barrier.clone())
+            };
+            if let Some(barrier) = barrier {
+                barrier.wait().await;
             }
-            match state.delivered.iter().find(|delivered| *delivered == key) {
-                Some(key) => FindOutcome::Found { provider_id: format!("carrier/{key}"), delivered: None },
-                None => FindOutcome::NotFound,
-            }
+            found
         })
     }
 }

@@ -17,6 +17,7 @@ use proto::gift::v1::{
 };
 use proto::product::v1::Product;
 use tokio::net::TcpListener;
+use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Code, Request, Response, Status};
@@ -35,6 +36,8 @@ struct Gifts {
     /// Turns that were given in one call, at most.
     together: Arc<AtomicUsize>,
     load: Arc<Mutex<Load>>,
+    /// Delays the response to the next turn that is granted.
+    hold: Arc<Mutex<Option<oneshot::Receiver<()>>>>,
 }
 
 /// Too much to do, once.
@@ -64,6 +67,8 @@ pub struct Gift {
     pub void: bool,
     /// The cluster was restored, and may have sent it before.
     pub restored: bool,
+    /// Turns have numbers, as they do from feature level 2 on.
+    pub numbered: bool,
 }
 
 impl Cluster {
@@ -92,6 +97,7 @@ impl Cluster {
             turns: 0,
             void: false,
             restored: false,
+            numbered: true,
         };
         self.gifts.lock().insert(id.to_owned(), gift);
     }
@@ -108,6 +114,13 @@ impl Cluster {
     /// Refuses the next call for turns, as a node that has too much to do.
     pub fn refuse_turns_once(&self, retry_after: Duration) {
         self.gifts.load().refuses = Some(retry_after);
+    }
+
+    /// Grants the next turn, but responds only when the returned sender is dropped.
+    pub fn hold_next_response(&self) -> oneshot::Sender<()> {
+        let (release, released) = oneshot::channel();
+        *self.gifts.hold.lock().expect("not poisoned") = Some(released);
+        release
     }
 
     /// Turns that were refused like that, and those of them that were asked for again too early.
@@ -219,10 +232,8 @@ fn lost_sends(id: &str, resumed: bool) -> LostSends {
     }
 }
 
-#[tonic::async_trait]
-impl GiftDeliveryService for Gifts {
-    async fn begin_send(&self, request: Request<BeginSendRequest>) -> Result<Response<BeginSendResponse>, Status> {
-        let request = request.into_inner();
+impl Gifts {
+    fn grant(&self, request: BeginSendRequest) -> Result<Response<BeginSendResponse>, Status> {
         {
             let mut load = self.load();
             let is_early = load.again.is_some_and(|again| Instant::now() < again);
@@ -234,9 +245,9 @@ impl GiftDeliveryService for Gifts {
         if gift.over.is_some() || gift.round != request.round {
             return over();
         }
+        let is_last_turn = !gift.numbered || request.turn == gift.turns;
         for rejected in request.rejected {
-            assert_eq!(request.turn, gift.turns, "of the turn in which it was refused");
-            if !gift.rejected.iter().any(|known| known.channel == rejected.channel) {
+            if is_last_turn && !gift.rejected.iter().any(|known| known.channel == rejected.channel) {
                 gift.rejected.push(rejected);
             }
         }
@@ -258,7 +269,7 @@ impl GiftDeliveryService for Gifts {
             over: false,
             later: false,
             lost: gift.restored.then(|| lost_sends(&request.gift_id, begun.is_some())),
-            turn: gift.turns,
+            turn: if gift.numbered { gift.turns } else { 0 },
             channel: channel.into(),
             resumed: begun.is_some() || gift.restored,
             begun: Some(at.into()),
@@ -275,6 +286,18 @@ impl GiftDeliveryService for Gifts {
             }),
             expires_at: Some(prost_types::Timestamp { seconds: 1_805_122_800, nanos: 0 }),
         }))
+    }
+}
+
+#[tonic::async_trait]
+impl GiftDeliveryService for Gifts {
+    async fn begin_send(&self, request: Request<BeginSendRequest>) -> Result<Response<BeginSendResponse>, Status> {
+        let hold = self.hold.lock().expect("not poisoned").take();
+        let response = self.grant(request.into_inner());
+        if let Some(released) = hold {
+            let _ = released.await;
+        }
+        response
     }
 
     async fn batch_begin_send(

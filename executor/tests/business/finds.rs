@@ -2,13 +2,15 @@
 
 use std::time::{Duration, SystemTime};
 
-use executor::business::{FindGift, Services};
+use executor::business::{FindGift, Messengers, Services};
+use executor::providers::message::{FindOutcome, Idempotency};
 use executor::{Handler, Outcome};
 use fakes::switches::{Mode, Reach, Switch};
 use fakes::{smtp, solapi};
 use futures::future::join_all;
-use proto::gift::v1::{SendFound, SendWork, Sent, send_found::Kind};
+use proto::gift::v1::{Channel, SendFound, SendWork, Sent, send_found::Kind};
 
+use crate::carrier::Carrier;
 use crate::world::*;
 
 impl World {
@@ -82,12 +84,14 @@ async fn what_was_taken_is_asked_about_later() {
 /// Red when a list that lags behind is believed at once: the money would go back for a gift that arrives.
 #[tokio::test]
 async fn what_is_not_listed_in_time_was_not_sent() {
-    let mut world = World::open().await;
-    world.services.settle = Duration::from_secs(20);
-    world.begun(person(), Duration::from_secs(1)).await;
-    let (after, _) = retry(world.find(1).await);
-    assert!(after.is_some_and(|after| after <= Duration::from_secs(19)), "{after:?}");
-    world.begun(person(), Duration::from_secs(60)).await;
+    let (mut world, carrier) = (World::open().await, Carrier::new(Idempotency::None));
+    world.services.messengers = Messengers::new().with(carrier.clone(), None);
+    // The first turn is old, but the last one may have been granted a moment ago.
+    world.begun(person(), Duration::from_secs(600)).await;
+    world.cluster.change("g", |gift| gift.begun = gift.begun.map(|(_, at)| (Channel::Sms, at)));
+    carrier.list(FindOutcome::NotFound);
+    carrier.list(FindOutcome::Found { provider_id: "late".into(), delivered: None });
+    assert_eq!(kind(&world.find(1).await), Kind::Sent);
     assert_eq!(kind(&world.find(2).await), Kind::NotSent);
     world.close().await;
 }

@@ -8,6 +8,7 @@ mod finds;
 mod gifts;
 mod news;
 mod payments;
+mod races;
 mod restored;
 mod runtime;
 mod world;

@@ -158,6 +158,17 @@ async fn an_executor_that_dies_leaves_one_text_message() {
     world.close().await;
 }
 
+/// A new leader repeats a delivery with the same attempt number.
+#[tokio::test]
+async fn a_delivery_that_a_new_leader_repeats_sends_no_second_text_message() {
+    let world = World::open().await;
+    let news = notice(News::Sent, &[Channel::Sms]);
+    let first = told(&world.tell(&news, 1).await);
+    let repeated = notify(&world.services).handle(delivery_by("notify.push", &news, 1, false)).await;
+    assert_eq!((told(&repeated), world.inbox(PHONE).len()), (first, 1));
+    world.close().await;
+}
+
 #[tokio::test]
 async fn news_of_a_gift_whose_link_is_void_is_no_news() {
     let world = World::open().await;

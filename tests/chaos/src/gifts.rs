@@ -4,7 +4,10 @@
 //! Gifts are reserved at least ten minutes ahead. So the nodes begin behind the machine's time, and are moved on to it when everything is
 //! reserved.
 
+use std::fs::File;
+use std::io::Write as _;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +36,10 @@ const MOMENTS_MAX: u32 = 450;
 const UNTIL_FIRST: Duration = Duration::from_secs(10);
 /// The provider has taken a message, and says so only after so many milliseconds: time to die in.
 const SLOW_MS: u64 = 700;
+/// The timeout of calls to the provider. The executors' `settle_ms` covers it, as sending only once requires.
+const SOLAPI_TIMEOUT: Duration = Duration::from_secs(4);
+/// The folder of a run that has the executors' logs and the messages that the providers delivered.
+const RECORDS: &str = "gifts";
 /// Executors, and what each does at a time.
 const EXECUTORS: usize = 3;
 const CONCURRENCY: usize = 8;
@@ -82,7 +89,7 @@ pub struct Seen {
 /// # Errors
 ///
 /// When the key cannot be written.
-pub fn settings(directory: &std::path::Path) -> Result<Vec<(String, String)>> {
+pub fn settings(directory: &Path) -> Result<Vec<(String, String)>> {
     let key = gifts::write_key(directory).map_err(wrong)?;
     Ok(vec![
         ("gift.key_file".to_owned(), format!("{:?}", key.display().to_string())),
@@ -94,6 +101,32 @@ pub fn settings(directory: &std::path::Path) -> Result<Vec<(String, String)>> {
 #[must_use]
 pub fn behind() -> (&'static str, String) {
     ("clock.behind", format!("\"{}s\"", BEHIND.as_secs()))
+}
+
+/// Copies the executors' logs and the providers' messages from the directory of a run to `kept`.
+///
+/// # Errors
+///
+/// When a file cannot be copied.
+pub fn keep(directory: &Path, kept: &Path) -> Result<()> {
+    // A run without gifts has no such folder.
+    for entry in std::fs::read_dir(directory.join(RECORDS)).into_iter().flatten() {
+        let entry = entry?;
+        std::fs::copy(entry.path(), kept.join(entry.file_name()))?;
+    }
+    Ok(())
+}
+
+/// Writes each message that a provider delivers, with its time and tag, as a line of JSON.
+fn record_messages(world: &World, path: &Path) -> Result<()> {
+    let file = File::options().create(true).append(true).open(path)?;
+    world.fakes().inbox().listen(move |message| {
+        let line = serde_json::to_string(message).unwrap_or_default() + "\n";
+        if let Err(error) = (&file).write_all(line.as_bytes()) {
+            eprintln!("a delivered message was not recorded: {error}");
+        }
+    });
+    Ok(())
 }
 
 fn wrong(error: anyhow::Error) -> Error {
@@ -116,9 +149,18 @@ impl Gifts {
     /// # Errors
     ///
     /// When one is refused.
-    pub async fn reserve(addresses: Vec<SocketAddr>, run: Duration) -> Result<Gifts> {
-        let options = Options { executors: EXECUTORS, concurrency: CONCURRENCY, ..Options::default() };
+    pub async fn reserve(addresses: Vec<SocketAddr>, run: Duration, directory: &Path) -> Result<Gifts> {
+        let records = directory.join(RECORDS);
+        std::fs::create_dir_all(&records)?;
+        let options = Options {
+            executors: EXECUTORS,
+            concurrency: CONCURRENCY,
+            solapi_timeout: Some(SOLAPI_TIMEOUT),
+            logs: Some(records.clone()),
+            ..Options::default()
+        };
         let world = World::around(addresses, &options).await.map_err(wrong)?;
+        record_messages(&world, &records.join("messages.jsonl"))?;
         let moments = moments(Timestamp::now(), run);
         let due = |number: usize| moments[number / TOGETHER];
         let midnight = Midnight::reserve(&world, moments.len() * TOGETHER, due).await.map_err(wrong)?;

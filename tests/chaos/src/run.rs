@@ -78,7 +78,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         hosts: hosts(&network, &disks, &clocks, directory.path()),
         ..Options::default()
     })?;
-    let (cluster, falling) = open(cluster, arguments).await?;
+    let (cluster, falling) = open(cluster, arguments, directory.path()).await?;
     let endpoints = MEMBERS.map(|node| cluster.node(node.into()).endpoint()).into();
     let workload = Workload::start(endpoints, arguments.seed).await?;
     let dice = StdRng::seed_from_u64(arguments.seed);
@@ -128,7 +128,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     if outcome.last_word() == crate::outcome::LastWord::Broken {
         let walk = if arguments.crash_points { " --crash-points" } else { "" };
         eprintln!("replay with: bosingak-chaos --minutes {} --seed {}{walk}", arguments.minutes, arguments.seed);
-        keep(&world, arguments)?;
+        keep(&world, arguments, directory.path())?;
     }
     let World { cluster, workload, network, disks, .. } = world;
     // In this order: nobody may use what is taken away.
@@ -141,7 +141,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
 }
 
 /// Starts the nodes, and has gifts reserved that fall due from now on.
-async fn open(mut cluster: Cluster, arguments: &Arguments) -> Result<(Cluster, Option<Falling>)> {
+async fn open(mut cluster: Cluster, arguments: &Arguments, directory: &Path) -> Result<(Cluster, Option<Falling>)> {
     let (key, behind) = gifts::behind();
     for node in cluster.ids() {
         if arguments.lie_about_syncs {
@@ -155,7 +155,7 @@ async fn open(mut cluster: Cluster, arguments: &Arguments) -> Result<(Cluster, O
         return Ok((cluster, None));
     }
     let addresses = cluster.nodes().iter().map(|node| node.client).collect();
-    let reserved = Gifts::reserve(addresses, arguments.length()).await?;
+    let reserved = Gifts::reserve(addresses, arguments.length(), directory).await?;
     let falling = reserved.fall_due(arguments.seed).await?;
     Ok((cluster, Some(falling)))
 }
@@ -260,7 +260,7 @@ fn judge(world: &World, clock_error_us: i64) -> checkers::Verdict {
 }
 
 /// Keeps what somebody will want to look at.
-fn keep(world: &World, arguments: &Arguments) -> Result<()> {
+fn keep(world: &World, arguments: &Arguments, directory: &Path) -> Result<()> {
     let kept = arguments.dir.join(format!("chaos-{}-{}", arguments.seed, harness::clock::now_ms()));
     std::fs::create_dir_all(&kept)?;
     let history = world.workload.recorder().history();
@@ -271,6 +271,7 @@ fn keep(world: &World, arguments: &Arguments) -> Result<()> {
             std::fs::copy(log, kept.join(format!("node-{}.log", node.id)))?;
         }
     }
+    gifts::keep(directory, &kept)?;
     eprintln!("history and logs are in {}", kept.display());
     Ok(())
 }

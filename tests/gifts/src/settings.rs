@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use fakes::Fakes;
@@ -36,11 +37,12 @@ impl Providers {
     }
 
     /// Writes the file for `bosingak-executor --gift`, and the secrets it names beside it; returns where it is.
+    /// [`Options::solapi_timeout`](crate::Options::solapi_timeout) explains the timeout.
     ///
     /// # Errors
     ///
     /// When a file cannot be written.
-    pub fn write(&self, directory: &Path) -> Result<PathBuf> {
+    pub fn write(&self, directory: &Path, solapi_timeout: Option<Duration>) -> Result<PathBuf> {
         let Providers { toss, solapi, fcm, slack, smtp } = self;
         let slack = format!("http://{slack}{}", fakes::slack::PATH);
         let account = fakes::fcm::service_account_file(&format!("http://{fcm}/token"));
@@ -52,9 +54,13 @@ impl Providers {
         ] {
             std::fs::write(directory.join(name), content).with_context(|| format!("write {name}"))?;
         }
+        let (timeout_ms, settle_ms) = match solapi_timeout {
+            Some(timeout) => (timeout.as_millis(), timeout.as_millis()),
+            None => (10_000, 100),
+        };
         let mut text = format!(
-            r#"# A stand-in lists at once what it took.
-settle_ms = 100
+            r#"# The fake lists a message as soon as it has accepted it.
+settle_ms = {settle_ms}
 
 [toss]
 secret_key_file = "toss.key"
@@ -66,6 +72,7 @@ api_secret_file = "solapi.secret"
 sender = "{sender}"
 kakao_pf_id = "{channel}"
 base_url = "http://{solapi}"
+timeout_ms = {timeout_ms}
 
 [fcm]
 service_account_file = "firebase.json"

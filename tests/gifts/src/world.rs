@@ -49,6 +49,11 @@ pub struct Options {
     pub settings: Vec<(String, String)>,
     /// The access file of a cluster with TLS and keys, for [`World::around`].
     pub access: Option<PathBuf>,
+    /// The timeout of calls to SOLAPI, with a `settle_ms` that covers it. By default `settle_ms` is only 100: that is
+    /// fast, but a call that is slow to arrive can send a gift twice.
+    pub solapi_timeout: Option<Duration>,
+    /// A directory for the executors' logs. By default they are removed with the world.
+    pub logs: Option<PathBuf>,
 }
 
 impl Default for Options {
@@ -61,6 +66,8 @@ impl Default for Options {
             time: Time::Virtual,
             settings: Vec::new(),
             access: None,
+            solapi_timeout: None,
+            logs: None,
         }
     }
 }
@@ -81,7 +88,8 @@ pub struct World {
     concurrency: usize,
     gift_file: PathBuf,
     access: Option<PathBuf>,
-    directory: tempfile::TempDir,
+    logs: PathBuf,
+    _directory: tempfile::TempDir,
 }
 
 impl World {
@@ -114,13 +122,24 @@ impl World {
             let done = fakes.solapi().approve(approved.id, Some(approved.title), approved.content);
             done.map_err(anyhow::Error::msg)?;
         }
-        let gift_file = Providers::of(&fakes).write(directory.path())?;
+        let gift_file = Providers::of(&fakes).write(directory.path(), options.solapi_timeout)?;
         let access = options.access.clone();
         let client = connect(endpoints(&nodes, &access), &access).await?;
         let clock = ClusterClock::new(&client, fakes.clock().clone(), options.time == Time::Virtual);
         let concurrency = options.concurrency;
-        let mut world =
-            World { executors: Vec::new(), nodes, client, clock, fakes, concurrency, gift_file, access, directory };
+        let logs = options.logs.clone().unwrap_or_else(|| directory.path().to_owned());
+        let mut world = World {
+            executors: Vec::new(),
+            nodes,
+            client,
+            clock,
+            fakes,
+            concurrency,
+            gift_file,
+            access,
+            logs,
+            _directory: directory,
+        };
         for number in 1..=options.executors {
             world.start_executor(&format!("executor-{number}"))?;
         }
@@ -195,7 +214,7 @@ impl World {
                 .iter()
                 .map(|file| ("BOSINGAK_ACCESS".into(), file.display().to_string()))
                 .collect(),
-            log: self.directory.path().join(format!("{name}.log")),
+            log: self.logs.join(format!("{name}.log")),
             piped: false,
         })?;
         self.executors.push(Executor { name: name.to_owned(), process });

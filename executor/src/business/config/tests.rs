@@ -87,6 +87,23 @@ async fn everything_can_be_set_and_secrets_lie_beside_the_file() {
     assert_eq!(error, r#"provider: one of ["toss"] expected, not "boss""#);
 }
 
+const SOLAPI: &str = r#"
+[solapi]
+base_url = "http://127.0.0.1:9"
+api_key = "KEY"
+api_secret_file = "solapi.secret"
+sender = "02-123-4567"
+"#;
+
+#[tokio::test]
+async fn the_default_settle_time_covers_the_timeout_of_solapi() {
+    let files = Files::new();
+    for (timeout, seconds) in [("", 15), ("timeout_ms = 60000", 65)] {
+        let (services, _) = files.load(&format!("{SOLAPI}{timeout}")).expect("valid settings");
+        assert_eq!(services.settle, Duration::from_secs(seconds));
+    }
+}
+
 #[tokio::test]
 async fn topics_are_those_of_what_is_configured() {
     let files = Files::new();
@@ -116,7 +133,7 @@ async fn what_is_wrong_is_named() {
             "[toss]\nsecret_key_file = \"toss.key\"\nbase_url = \"http://127.0.0.1:9\"\nrate_per_s = 0",
             "toss.rate_per_s: 0; 1..=100000 expected",
         ),
-        ("settle_ms = 20001", "settle_ms: 20001; at most 20000 expected"),
+        ("settle_ms = 180001", "settle_ms: 180001; at most 180000 expected"),
         ("operator_language = \"fr\"", "operator_language: ko or en expected, not \"fr\""),
         ("[smtp]\nhost = \"mail.example.com\"\ntls = \"none\"\nsender = \"a@example.com\"", "smtp.tls: "),
         ("[templates.gfit.ko]\nid = \"x\"", "templates.gfit: one of gift, reserved, "),

@@ -4,7 +4,7 @@
 use futures::future::join_all;
 use serde::Serialize;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::body::Body;
 use super::wire::{self, Fallback};
@@ -13,7 +13,7 @@ use crate::gathered::{APART, Gathered, Waiting};
 use crate::providers::address::Address;
 
 /// Those that wait for the next call.
-pub(super) type Queue = Gathered<Ready, SendOutcome>;
+pub(super) type Queue = Gathered<Ready, Option<SendOutcome>>;
 
 /// A message that is ready to go.
 #[derive(Debug)]
@@ -22,6 +22,14 @@ pub(super) struct Ready {
     pub(super) tag: String,
     pub(super) to: Address,
     pub(super) fallback: Fallback,
+    /// The time by which its call must start.
+    pub(super) deadline: Option<Instant>,
+}
+
+impl Ready {
+    fn has_expired(&self) -> bool {
+        self.deadline.is_some_and(|deadline| Instant::now() > deadline)
+    }
 }
 
 #[derive(Serialize)]
@@ -39,7 +47,8 @@ struct Many<'a> {
 
 impl Solapi {
     /// Sends a message with others that are ready. Ends within the endpoint's time-out once it is its turn.
-    pub(super) async fn send_gathered(&self, message: Ready) -> SendOutcome {
+    /// Returns `None` if the message expired in the queue.
+    pub(super) async fn send_gathered(&self, message: Ready) -> Option<SendOutcome> {
         let account = self.clone();
         let call = move |messages| {
             let account = account.clone();
@@ -50,10 +59,14 @@ impl Solapi {
             }
         };
         let outcome = self.0.queue.ask(message, call).await;
-        outcome.unwrap_or_else(|| SendOutcome::Unknown { error: "no answer in time".to_owned() })
+        outcome.unwrap_or_else(|| Some(SendOutcome::Unknown { error: "no answer in time".to_owned() }))
     }
 
-    async fn call(&self, messages: Vec<Waiting<Ready, SendOutcome>>) {
+    async fn call(&self, messages: Vec<Waiting<Ready, Option<SendOutcome>>>) {
+        let (expired, messages): (Vec<_>, Vec<_>) = messages.into_iter().partition(|one| one.item.has_expired());
+        for one in expired {
+            let _ = one.answer.send(None);
+        }
         if messages.len() > 1 {
             let (ready, outcomes): (Vec<_>, Vec<_>) = messages.into_iter().map(|m| (m.item, m.answer)).unzip();
             match self.send_many(&ready).await {
@@ -100,7 +113,7 @@ impl Solapi {
     }
 }
 
-fn tell(outcome: oneshot::Sender<SendOutcome>, answer: SendOutcome) {
+fn tell(outcome: oneshot::Sender<Option<SendOutcome>>, answer: SendOutcome) {
     // Whoever gave up waiting will ask the list.
-    let _ = outcome.send(answer);
+    let _ = outcome.send(Some(answer));
 }

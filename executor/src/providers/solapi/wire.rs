@@ -439,6 +439,7 @@ mod tests {
             tag: tag.to_owned(),
             to: Address::phone("010-1234-5678").expect("a number"),
             fallback,
+            deadline: None,
         };
         let none = Fallback::None;
         let messages = [

@@ -12,10 +12,14 @@ use super::Gifts;
 use super::executors::{Happened, Next, Refused};
 use super::provider::{Class, LATE_MAX, Request, Said, Sent as Handed};
 use crate::coverage::Coverage;
-use crate::events::{Micros, SECOND};
+use crate::events::{MS, Micros, SECOND};
 
-/// How long a provider may take to list what it took: longer than a request may be on its way.
-const SETTLE: Micros = LATE_MAX + SECOND;
+/// How long after the request for a turn its provider call may still start.
+const VALIDITY: Micros = SECOND;
+/// How long after the grant of a turn the provider lists its message at the latest.
+const SETTLE: Micros = VALIDITY + LATE_MAX;
+/// Expired turns that one attempt renews.
+const EXPIRIES_MAX: u32 = 3;
 /// Attempts in which a provider may fail to answer before a human is asked.
 const FIND_ATTEMPTS_MAX: u32 = 19;
 
@@ -26,6 +30,9 @@ pub struct Sending {
     rejected: Vec<Attempt>,
     turn: Option<Turn>,
     at: Place,
+    /// The time at which the newest turn was requested.
+    requested_ms: u64,
+    expiries: u32,
 }
 
 /// What the cluster told about the turn.
@@ -43,6 +50,8 @@ struct Turn {
 enum Place {
     /// A turn is asked for.
     Asks,
+    /// A turn is requested in place of one that was not used.
+    Renews,
     /// The provider is asked for the first time whether it has the message.
     LooksFirst,
     /// A pause, in which its list catches up.
@@ -59,14 +68,14 @@ impl Sending {
     /// The work of a trigger.
     #[must_use]
     pub fn new(work: SendWork) -> Sending {
-        Sending { work, rejected: Vec::new(), turn: None, at: Place::Asks }
+        Sending { work, rejected: Vec::new(), turn: None, at: Place::Asks, requested_ms: 0, expiries: 0 }
     }
 
     /// What follows from what happened.
     pub fn next(&mut self, gifts: &mut Gifts, coverage: &mut Coverage, what: Happened, true_ms: u64) -> Next {
         match what {
-            Happened::Begun => self.ask(gifts, true_ms),
-            Happened::Decided(Ok(reply)) => self.begin(gifts, coverage, *reply),
+            Happened::Begun => self.ask(gifts, Place::Asks, true_ms),
+            Happened::Decided(Ok(reply)) => self.begin(gifts, coverage, *reply, true_ms),
             Happened::Decided(Err(Refused(why))) | Happened::Read(Err(Refused(why))) => Next::again(&why, None),
             Happened::Rested => self.look(Place::LooksAgain),
             Happened::Provided(said) => self.heard(gifts, said, true_ms),
@@ -74,8 +83,8 @@ impl Sending {
         }
     }
 
-    fn ask(&mut self, gifts: &mut Gifts, true_ms: u64) -> Next {
-        self.at = Place::Asks;
+    fn ask(&mut self, gifts: &mut Gifts, at: Place, true_ms: u64) -> Next {
+        (self.at, self.requested_ms) = (at, true_ms);
         let expires_at = true_ms + gifts.rng.between(90, 400) * 60_000;
         Next::Command(Box::new(Kind::BeginSend(BeginSend {
             gift: self.work.gift.clone(),
@@ -88,12 +97,16 @@ impl Sending {
         })))
     }
 
-    fn begin(&mut self, gifts: &Gifts, coverage: &mut Coverage, reply: domain::Reply) -> Next {
+    fn begin(&mut self, gifts: &mut Gifts, coverage: &mut Coverage, reply: domain::Reply, true_ms: u64) -> Next {
         let (turn, gift) = (reply.turn.unwrap_or_default(), reply.gift.unwrap_or_default());
         if turn.over {
             return Next::End(Outcome::Success);
         }
         let channel = turn.channel();
+        let is_renewal = self.at == Place::Renews && self.turn.as_ref().is_some_and(|old| old.channel == channel);
+        if is_renewal && turn.number != self.number() + 1 {
+            return Next::again("another turn was granted", None);
+        }
         let key = key_of(&gift, channel);
         let link = gift.draw.and_then(|draw| draw.link).map(|link| link.hash);
         self.turn = Some(Turn { number: turn.number, channel, resumed: turn.resumed, key, link });
@@ -102,10 +115,18 @@ impl Sending {
             return self.sent(channel);
         }
         let remembers = gifts.provider.class(channel) == Class::Keyed;
-        if turn.resumed && !remembers && !planted::is(Bug::SendsAgainUnseen) {
+        if turn.resumed && !is_renewal && !remembers && !planted::is(Bug::SendsAgainUnseen) {
             return self.look(Place::LooksFirst);
         }
-        self.hand()
+        let expires = turn.number != 0 && gifts.provider.class(channel) != Class::Blind;
+        if !expires || true_ms.saturating_sub(self.requested_ms) * MS < VALIDITY {
+            return self.hand();
+        }
+        if turn.resumed && remembers {
+            return Next::again("the turn expired", None);
+        }
+        self.expiries += 1;
+        if self.expiries > EXPIRIES_MAX { self.later(true) } else { self.ask(gifts, Place::Renews, true_ms) }
     }
 
     fn look(&mut self, at: Place) -> Next {
@@ -133,12 +154,13 @@ impl Sending {
                 self.at = Place::Rests;
                 Next::Rest(SETTLE)
             }
-            (Place::LooksAgain, Said::NotFound) => self.hand(),
+            (Place::LooksAgain, Said::NotFound) if turn.number == 0 => self.hand(),
+            (Place::LooksAgain, Said::NotFound) => self.ask(gifts, Place::Renews, true_ms),
             // Not listed, or not yet: the next attempt is told that one was begun, and makes sure.
             (Place::LooksAfter, Said::NotFound) => Next::again("no answer", Some(SETTLE)),
             (Place::Hands, Said::Rejected) => {
                 self.rejected.push(Attempt { channel: turn.channel.into(), ..Attempt::default() });
-                self.ask(gifts, true_ms)
+                self.ask(gifts, Place::Asks, true_ms)
             }
             // A new round has another key; the one that may have been taken stays.
             (Place::Hands, Said::NotReached | Said::Later) if repeated => Next::again("later", None),
