@@ -35,6 +35,7 @@ pub mod metrics;
 pub mod options;
 mod outbound;
 mod outcome;
+mod pace;
 pub mod providers;
 mod refused;
 mod runtime;

@@ -8,10 +8,9 @@ use proto::gift::v1::Channel;
 use tokio::time::Instant;
 
 use crate::metrics;
+use crate::pace::Pace;
 use crate::providers::address::Address;
 use crate::providers::message::{self, FindOutcome, Idempotency, Message, MessageProvider, SendOutcome};
-
-use super::pace::Pace;
 
 /// How long a provider that took something is known to work.
 const WORKED_WITHIN: Duration = Duration::from_secs(60);

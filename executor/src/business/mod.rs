@@ -23,7 +23,6 @@ mod find;
 mod lost;
 mod messengers;
 mod notify;
-mod pace;
 mod payments;
 mod person;
 mod query;

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use crate::metrics;
 use crate::outcome::Outcome;
+use crate::pace::Pace;
 use crate::providers::payment::PaymentProvider;
-
-use super::pace::Pace;
 
 /// Characters of an error that are worth reporting: the domain keeps as many.
 const ERROR_CHARS_MAX: usize = 256;

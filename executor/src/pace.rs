@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// Lets calls through one by one, so many a second; clones share the count. Whoever waits is a handler that runs, so the queue is
 /// as long as the executor has handlers.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Pace(Option<Arc<Spread>>);
+pub(crate) struct Pace(Option<Arc<Spread>>);
 
 #[derive(Debug)]
 struct Spread {
@@ -18,13 +18,13 @@ struct Spread {
 
 impl Pace {
     /// So many a second, evenly; `None` or 0: no limit.
-    pub(super) fn new(per_second: Option<u32>) -> Self {
+    pub(crate) fn new(per_second: Option<u32>) -> Self {
         let apart = per_second.and_then(|rate| Duration::from_secs(1).checked_div(rate));
         Pace(apart.map(|apart| Arc::new(Spread { apart, next: Mutex::default() })))
     }
 
     /// Returns when the next call may be made.
-    pub(super) async fn turn(&self) {
+    pub(crate) async fn turn(&self) {
         let Some(spread) = &self.0 else { return };
         let at = {
             // A moment is whole whoever wrote it.
