@@ -42,9 +42,8 @@ impl ConfirmPayment {
             payment_key: work.payment_key,
             order_id: work.order_id,
             amount_won: work.amount_won,
-            // One of this attempt's own: a provider answers a key with its first answer again, "too busy" included. A payment is
-            // captured once whatever the key, so an attempt whose outcome was lost is safe to be made again under another one.
-            idempotency_key: format!("{}/{}", work.idempotency_key, delivery.attempt()),
+            // A payment is captured at most once, whatever the key.
+            idempotency_key: payments::attempt_key(&work.idempotency_key, &delivery),
         };
         metrics::confirm_begun(provider.name());
         let said = provider.confirm(request).await;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::delivery::Delivery;
 use crate::metrics;
 use crate::outcome::Outcome;
 use crate::pace::Pace;
@@ -56,6 +57,13 @@ impl Payments {
             }
         }
     }
+}
+
+/// Returns an idempotency key for this attempt alone, so that the provider does not replay an earlier attempt's error.
+/// Use it only for requests that cannot take effect twice.
+pub(super) fn attempt_key(prefix: &str, delivery: &Delivery) -> String {
+    // A requeue restarts the attempt numbers, but changes the generation.
+    format!("{prefix}/{}/{}", delivery.generation(), delivery.attempt())
 }
 
 /// Again, not before the provider wants to be asked.

@@ -20,7 +20,7 @@ const NOT_FOUND_ATTEMPTS: u32 = 4;
 const NOT_FOUND_PAUSE: Duration = Duration::from_secs(60);
 /// For whoever wanted to pay into one.
 const NO_ACCOUNTS: &str =
-    "WAITING_FOR_DEPOSIT: 선물은 예약할 때 결제해야 합니다. 가상계좌 대신 다른 결제 수단을 골라 주세요.";
+    "WAITING_FOR_DEPOSIT: 가상계좌로는 결제할 수 없습니다. 다른 결제 수단을 골라 주세요.";
 
 /// Asks the provider what became of a payment, and reports what it says as a [`PaymentOutcome`]. Moves nothing.
 ///
@@ -30,7 +30,7 @@ const NO_ACCOUNTS: &str =
 /// | captured, and given back by somebody | `DECLINED` when all of it was, else `CAPTURED` with the rest, which is not the price, so that the domain gives it back too |
 /// | ended without a capture | `DECLINED` |
 /// | still open | `UNKNOWN`: a confirmation may be under way |
-/// | it waits for somebody to pay into an account | `DECLINED`, once the account is closed: a gift is paid when it is reserved |
+/// | it waits for somebody to pay into an account | `DECLINED`, once the account is closed: gifts and orders are paid at once |
 /// | not known | `DECLINED`, but not at once: see below |
 /// | no answer, or captured for another order | `UNKNOWN` |
 ///
@@ -75,18 +75,10 @@ impl Handler for QueryPayment {
 fn close(work: &PayWork, delivery: &Delivery) -> Cancel {
     Cancel {
         payment_key: work.payment_key.clone(),
-        reason: "가상계좌로는 선물할 수 없습니다".to_owned(),
+        reason: "가상계좌로는 결제할 수 없습니다".to_owned(),
         amount_won: work.amount_won,
         balance_won: Some(work.amount_won),
-        // The provider replays its first response to a key, so each attempt needs its own. A requeue restarts the
-        // attempt numbers and keeps the delivery's key, but changes the generation.
-        idempotency_key: format!(
-            "{}/{}/{}/{}",
-            delivery.namespace(),
-            delivery.id(),
-            delivery.generation(),
-            delivery.attempt()
-        ),
+        idempotency_key: payments::attempt_key(&format!("{}/{}", delivery.namespace(), delivery.id()), delivery),
     }
 }
 

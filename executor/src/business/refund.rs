@@ -18,9 +18,8 @@ const REASON_CHARS_MAX: usize = 200;
 
 /// Gives back all that is left of a payment, and reports it as a [`RefundOutcome`].
 ///
-/// Nothing is given back twice: each request names the balance it is about, and a provider with another one gives nothing. So a
-/// request that is still under way from an attempt whose answer was lost, and the one made now, cannot both take effect. Every
-/// attempt but the first begins with a look at the balance.
+/// Every attempt first reads the balance, and then requests a refund of all of it. Such a request cannot take effect
+/// twice, so each attempt has its own idempotency key.
 ///
 /// What somebody gave back by hand counts. Nothing left is `DONE`; more than the books say is `REFUSED`, as is what the provider will
 /// not give back: both are for a human. Everything else is retried, for the money is owed, with the growing pauses of the trigger: its
@@ -39,19 +38,16 @@ impl RefundPayment {
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: RefundWork = result::work(&delivery)?;
         let provider = self.payments.named(&work.provider).await?;
-        let balance_won = match delivery.attempt() {
-            0 | 1 => work.amount_won,
-            _ => balance(&work, provider.query(PaymentRef::Key(work.payment_key.clone())).await)?,
-        };
+        let found = provider.query_balance(work.payment_key.clone()).await;
+        let balance_won = balance(&work, found.outcome)?;
         let request = Cancel {
             payment_key: work.payment_key.clone(),
             reason: reason(&work.reason),
             amount_won: balance_won,
             balance_won: Some(balance_won),
-            // Of this attempt alone: the answer to another one, "too busy" included, is not this one's.
-            idempotency_key: format!("{}/{}", work.idempotency_key, delivery.attempt()),
+            idempotency_key: payments::attempt_key(&work.idempotency_key, &delivery),
         };
-        match provider.cancel(request).await {
+        match provider.refund(request, found.tax_free_won).await.outcome {
             CancelOutcome::Done { .. } | CancelOutcome::AlreadyDone => Err(done(&work)),
             CancelOutcome::Refused { code, message } => Err(refuse(&work, payments::words(&code, &message))),
             CancelOutcome::Later { after, error } => Err(payments::later(after, error)),

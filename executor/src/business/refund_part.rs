@@ -9,12 +9,22 @@ use super::result;
 use crate::delivery::Delivery;
 use crate::handler::Handler;
 use crate::outcome::Outcome;
-use crate::providers::payment::{Cancel, CancelOutcome, PaymentProvider, PaymentRef};
+use crate::providers::payment::{Cancel, CancelOutcome, PaymentProvider, PaymentRef, QueryOutcome, RefundResponse};
 
-/// Gives back a part of a payment, once.
+/// From this attempt on, about an hour after the first, a stored error with an unknown outcome goes to manual review.
+/// Retries cannot settle it: the provider replays the error, and a new key could refund twice.
+const REVIEW_FROM_ATTEMPT: u32 = 13;
+
+/// Refunds a part of a payment at most once.
 ///
-/// Two partial refunds of one amount look alike, so the provider's balance decides. It is read before each attempt, and after each answer
-/// that leaves a doubt. Unchanged: the refund is still owed. Lower by exactly the amount: it is done. Anything else is for a human.
+/// The provider's balance is read before each attempt, and after each response that leaves a doubt. If it is unchanged,
+/// the refund is still owed. If it is lower by exactly the amount, the refund is done. Anything else needs manual
+/// review.
+///
+/// An unchanged balance does not prove that an earlier request has failed, because it may be in flight. So the
+/// idempotency key changes only after the provider has stored a temporary rejection for it. Executors keep no state:
+/// every attempt starts with the first key, and passes over the keys whose rejections the provider replays. Each
+/// attempt may add one key.
 #[derive(Clone)]
 pub struct RefundPart {
     payments: Payments,
@@ -29,22 +39,50 @@ impl RefundPart {
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: RefundWork = result::work(&delivery)?;
         let provider = self.payments.named(&work.provider).await?;
-        still_owed(&work, &*provider).await?;
-        let request = Cancel {
-            payment_key: work.payment_key.clone(),
-            reason: reason(&work.reason),
-            amount_won: work.amount_won,
-            balance_won: Some(work.balance_won),
-            idempotency_key: format!("{}/{}", work.idempotency_key, delivery.attempt()),
-        };
-        let if_unchanged = match provider.cancel(request).await {
+        let found = provider.query_balance(work.payment_key.clone()).await;
+        still_owed(&work, found.outcome, "")?;
+        let response = self.request(&work, &*provider, found.tax_free_won, delivery.attempt()).await?;
+        let (error, is_final) = match response.outcome {
             CancelOutcome::Done { .. } => return Ok(done(&work)),
             CancelOutcome::Later { after, error } => return Ok(payments::later(after, error)),
-            CancelOutcome::Refused { code, message } => refuse(&work, payments::words(&code, &message)),
-            CancelOutcome::Unknown { error } => payments::later(None, error),
-            CancelOutcome::AlreadyDone => payments::later(None, "the provider says that nothing is left".to_owned()),
+            CancelOutcome::Refused { code, message } => (payments::words(&code, &message), true),
+            CancelOutcome::Unknown { error } if response.is_stored && delivery.attempt() >= REVIEW_FROM_ATTEMPT => {
+                (format!("ask the provider whether it has refunded, before any retry: {error}"), true)
+            }
+            CancelOutcome::Unknown { error } => (error, false),
+            CancelOutcome::AlreadyDone => ("the provider reports that nothing is left".to_owned(), false),
         };
-        still_owed(&work, &*provider).await.map(|()| if_unchanged)
+        still_owed(&work, provider.query(PaymentRef::Key(work.payment_key.clone())).await, &error)?;
+        Ok(if is_final { refuse(&work, error) } else { payments::later(None, error) })
+    }
+
+    /// Sends the refund with the first key that has no stored temporary rejection.
+    async fn request(
+        &self,
+        work: &RefundWork,
+        provider: &dyn PaymentProvider,
+        tax_free_balance_won: u64,
+        attempt: u32,
+    ) -> Result<RefundResponse, Outcome> {
+        let tax_free_won = tax_free_share(work.amount_won, work.balance_won, tax_free_balance_won);
+        let mut number = 1;
+        loop {
+            let request = Cancel {
+                payment_key: work.payment_key.clone(),
+                reason: reason(&work.reason),
+                amount_won: work.amount_won,
+                balance_won: Some(work.balance_won),
+                idempotency_key: format!("{}/{number}", work.idempotency_key),
+            };
+            let response = provider.refund(request, tax_free_won).await;
+            let is_rejected = response.is_stored && matches!(response.outcome, CancelOutcome::Later { .. });
+            if !is_rejected || number >= attempt {
+                return Ok(response);
+            }
+            number += 1;
+            // Each further key counts toward the provider's rate limit.
+            self.payments.named(&work.provider).await?;
+        }
     }
 }
 
@@ -55,12 +93,23 @@ impl Handler for RefundPart {
     }
 }
 
-/// Passes while the balance is the one before this refund; else says what has become of it.
-async fn still_owed(work: &RefundWork, provider: &dyn PaymentProvider) -> Result<(), Outcome> {
-    let (_, left) = held(work, provider.query(PaymentRef::Key(work.payment_key.clone())).await)?;
+/// Succeeds if the balance is still the one before this refund. Otherwise returns the outcome to report, which names
+/// `last_error` if the balance is unexpected.
+fn still_owed(work: &RefundWork, found: QueryOutcome, last_error: &str) -> Result<(), Outcome> {
+    let (_, left) = held(work, found)?;
     match work.balance_won.checked_sub(left) {
         Some(0) => Ok(()),
         Some(back) if back == work.amount_won => Err(done(work)),
-        _ => Err(refuse(work, format!("{left} won are left at the provider, {} in the books", work.balance_won))),
+        _ => {
+            let (books, separator) = (work.balance_won, if last_error.is_empty() { "" } else { "; " });
+            let error = format!("{left} won are left at the provider, {books} in the books{separator}{last_error}");
+            Err(refuse(work, error))
+        }
     }
+}
+
+/// Returns the refund's proportional share of the tax-free balance, rounded down. The last refund gets the remainder.
+fn tax_free_share(amount_won: u64, balance_won: u64, tax_free_balance_won: u64) -> u64 {
+    let share = (u128::from(amount_won) * u128::from(tax_free_balance_won)).checked_div(u128::from(balance_won));
+    u64::try_from(share.unwrap_or(0)).unwrap_or(amount_won).min(amount_won)
 }

@@ -6,18 +6,20 @@
 //! |---|---|---|
 //! | `Done`, `Declined`, `Refused`, `AlreadyDone` | known | nothing more |
 //! | `Mismatch` | taken, and not what was asked | [`Mismatch::is_ours`]: refund; tell a human |
-//! | `NotReached`, `Later` | nothing was moved | again, with a **new** idempotency key, not before `after` |
+//! | `NotReached`, `Later` | nothing was moved by this call | again, not before `after` |
 //! | `Unknown` | nobody knows | [`PaymentProvider::query`], until it says something else |
 //!
-//! A provider answers an idempotency key with its first answer again, errors included, for days. So a key belongs to one attempt: the
-//! same key when an attempt is repeated because its outcome was lost, a new one when it is a new attempt.
+//! A provider replays its first response to an idempotency key for days, errors included. So a retry after a stored
+//! error needs a new key. But after `Unknown` the first request may still be in flight, whatever a query shows:
 //!
-//! After `Unknown` and a query that shows nothing moved, the first request may still be on its way. A **confirm** may be tried anew
-//! with a new key all the same: a payment is captured once, whatever the key. A **cancel** may not, unless it says which balance it
-//! is about ([`Cancel::balance_won`]): two partial refunds of the same amount look alike.
+//! - A **confirmation** or a **refund of the whole balance** may take a new key at any time. It can take effect only
+//!   once.
+//! - A **partial refund** must keep its key until the provider has stored a rejection for it
+//!   ([`RefundResponse::is_stored`]). With a new key, it would be a second refund.
 
 use std::time::{Duration, SystemTime};
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 
 /// Moves money. One call each, which is not tried again; a future that is dropped has done what `Unknown` says.
@@ -33,6 +35,24 @@ pub trait PaymentProvider: Send + Sync + 'static {
 
     /// Gives money back, all of it or a part.
     fn cancel(&self, request: Cancel) -> BoxFuture<'static, CancelOutcome>;
+
+    /// Queries a payment before a refund. The default calls [`query`](Self::query), and reports no tax-free amount.
+    fn query_balance(&self, payment_key: String) -> BoxFuture<'static, Balance> {
+        self.query(PaymentRef::Key(payment_key)).map(|outcome| Balance::new(outcome, 0)).boxed()
+    }
+
+    /// Refunds an amount of which `tax_free_won` are tax-free.
+    ///
+    /// The default calls [`cancel`](Self::cancel), and treats every `Later` as stored. That is safe only if the
+    /// provider enforces [`Cancel::balance_won`].
+    fn refund(&self, request: Cancel, tax_free_won: u64) -> BoxFuture<'static, RefundResponse> {
+        let _ = tax_free_won;
+        let response = |outcome: CancelOutcome| {
+            let is_stored = matches!(outcome, CancelOutcome::Later { .. });
+            RefundResponse::new(outcome, is_stored)
+        };
+        self.cancel(request).map(response).boxed()
+    }
 
     /// Whether an [open](QueryOutcome::Open) payment of this status waits for its customer, who was given an account and pays into it within days,
     /// or never. Until then it can be cancelled.
@@ -79,10 +99,10 @@ pub struct Cancel {
     pub reason: String,
     /// Won, at least 1. The rest stays captured.
     pub amount_won: u64,
-    /// Won that are captured and not given back as far as we know. When the provider has another balance it gives nothing back
-    /// and the outcome is `Unknown`: so the same refund is never made twice, whatever the key. `None`: whatever the balance is.
+    /// The expected balance before the refund, in won. If the provider has another, the outcome is `Unknown`, and the
+    /// provider should refund nothing. `None` accepts any balance.
     pub balance_won: Option<u64>,
-    /// Of this attempt: see the [module](self).
+    /// The [module](self) explains when this key may change.
     pub idempotency_key: String,
 }
 
@@ -217,6 +237,41 @@ pub enum CancelOutcome {
         /// For a human.
         error: String,
     },
+}
+
+/// The result of [`PaymentProvider::query_balance`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Balance {
+    /// The state of the payment.
+    pub outcome: QueryOutcome,
+    /// The tax-free part of the amount that has not been refunded, in won.
+    pub tax_free_won: u64,
+}
+
+impl Balance {
+    /// Creates a result from its fields.
+    pub fn new(outcome: QueryOutcome, tax_free_won: u64) -> Self {
+        Balance { outcome, tax_free_won }
+    }
+}
+
+/// The result of [`PaymentProvider::refund`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RefundResponse {
+    /// The result of the refund.
+    pub outcome: CancelOutcome,
+    /// Whether the provider has finished the request of this idempotency key, and will replay this response. False if
+    /// there was no response, if a gateway sent it, or if the request is still in flight.
+    pub is_stored: bool,
+}
+
+impl RefundResponse {
+    /// Creates a result from its fields.
+    pub fn new(outcome: CancelOutcome, is_stored: bool) -> Self {
+        RefundResponse { outcome, is_stored }
+    }
 }
 
 /// The code of what was never sent, because a field of the request is none the provider takes. The message names it.

@@ -9,6 +9,7 @@ mod gifts;
 mod news;
 mod payments;
 mod races;
+mod refunds;
 mod restored;
 mod runtime;
 mod world;

@@ -14,7 +14,7 @@ use proto::payment::v1::{PayWork, PaymentOutcome, RefundOutcome, RefundWork, ref
 
 use crate::world::*;
 
-const WON: u64 = 10_000;
+pub const WON: u64 = 10_000;
 
 impl World {
     fn order(&self, new: NewPayment) -> PayWork {
@@ -38,13 +38,18 @@ impl World {
         QueryPayment::new(self.services.payments.clone()).handle(delivery("payment.query", work, attempt)).await
     }
 
-    async fn refund(&self, work: &RefundWork, attempt: u32) -> Outcome {
+    pub async fn refund(&self, work: &RefundWork, attempt: u32) -> Outcome {
         RefundPayment::new(self.services.payments.clone()).handle(delivery("payment.refund", work, attempt)).await
     }
 
     /// A payment that was captured, and the work of giving it back.
     async fn captured(&self, order: &str) -> RefundWork {
-        let work = self.order(NewPayment::new(order, WON));
+        self.captured_as(NewPayment::new(order, WON)).await
+    }
+
+    pub async fn captured_as(&self, new: NewPayment) -> RefundWork {
+        let order = new.order_id.clone();
+        let work = self.order(new);
         assert_eq!(kind(&self.confirm(&work, 1).await), Kind::Captured);
         RefundWork {
             payment: work.payment,
@@ -58,7 +63,7 @@ impl World {
     }
 
     /// What somebody does in the provider's own pages.
-    async fn by_hand(&self, payment_key: &str, amount_won: u64) {
+    pub async fn by_hand(&self, payment_key: &str, amount_won: u64) {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), fakes::toss::SECRET_KEY).expect("written");
         let mut config = toss::Config::new(file.path());
@@ -77,7 +82,7 @@ impl World {
     }
 
     /// Captures, captured, refunds, refunded.
-    fn ledger(&self) -> (u64, u64, u64, u64) {
+    pub fn ledger(&self) -> (u64, u64, u64, u64) {
         let ledger = self.fakes.toss().ledger(0);
         (ledger.captures, ledger.captured_won, ledger.refunds, ledger.refunded_won)
     }
@@ -89,7 +94,7 @@ fn kind(outcome: &Outcome) -> Kind {
     outcome.kind()
 }
 
-fn refunded(outcome: &Outcome) -> refund_outcome::Kind {
+pub fn refunded(outcome: &Outcome) -> refund_outcome::Kind {
     result::<RefundOutcome>(outcome).kind()
 }
 
@@ -236,6 +241,7 @@ async fn a_virtual_account_is_closed_and_the_payment_declined() {
     for attempt in [1, 2] {
         let outcome: PaymentOutcome = result(&world.query(&work, attempt).await);
         assert_eq!(outcome.kind(), Kind::Declined);
+        assert!(!outcome.error.contains("선물"), "the payment may be an order's: {}", outcome.error);
     }
     assert!(!world.fakes.toss().deposit("order-1"), "nobody can pay into it any more");
 
@@ -330,21 +336,18 @@ async fn a_refund_that_fails_again_and_again_leaves_the_pauses_to_the_trigger() 
     world.close().await;
 }
 
-/// Red when the balance is not named: 3,000 won would go back twice.
+/// Fails if the first attempt trusts the books instead of reading the balance.
 #[tokio::test]
 async fn what_was_given_back_by_hand_counts() {
     let world = World::open().await;
     let work = world.captured("order-1").await;
     world.by_hand(&work.payment_key, 3_000).await;
-    // The first attempt is about a balance there is not.
-    retry(world.refund(&work, 1).await);
-    assert_eq!(world.ledger().3, 3_000);
-    assert_eq!(refunded(&world.refund(&work, 2).await), refund_outcome::Kind::Done);
+    assert_eq!(refunded(&world.refund(&work, 1).await), refund_outcome::Kind::Done);
     assert_eq!(world.ledger(), (1, WON, 2, WON));
 
     // More at the provider than in the books is nobody's to give back without a human.
     let more = RefundWork { amount_won: WON - 1, ..world.captured("order-2").await };
-    let outcome: RefundOutcome = result(&world.refund(&more, 2).await);
+    let outcome: RefundOutcome = result(&world.refund(&more, 1).await);
     assert_eq!(outcome.kind(), refund_outcome::Kind::Refused);
     assert_eq!(outcome.error, "10000 of 10000 won are left at the provider, 9999 in the books");
     assert_eq!(world.ledger().3, WON);

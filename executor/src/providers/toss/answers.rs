@@ -41,6 +41,8 @@ struct Payment {
     method: Option<String>,
     total_amount: u64,
     balance_amount: u64,
+    /// Decreases with each refund of a tax-free share.
+    tax_free_amount: Option<f64>,
     approved_at: Option<String>,
     last_transaction_key: Option<String>,
     cancels: Option<Vec<Refund>>,
@@ -146,6 +148,25 @@ pub(super) fn query(asked: &PaymentRef, answer: Result<Answer, NoAnswer>) -> Que
         Ok(outcome) => outcome,
         Err(error) => QueryOutcome::Unknown { error },
     }
+}
+
+/// Returns the tax-free part of the balance in the response to a query, or 0 if the response is not a payment.
+pub(super) fn tax_free_won(answer: &Answer) -> u64 {
+    payment(answer).map_or(0, |payment| (payment.tax_free_amount.unwrap_or(0.0) as u64).min(payment.balance_amount))
+}
+
+/// Returns whether Toss Payments replays this response for its idempotency key.
+pub(super) fn is_stored(answer: &Answer) -> bool {
+    match answer.status {
+        200 => payment(answer).is_ok(),
+        429 => false,
+        _ => problem(answer).is_some_and(|problem| codes::is_stored(&problem.code)),
+    }
+}
+
+/// Describes an error response.
+pub(super) fn error_text(answer: &Answer) -> String {
+    text_of(answer, problem(answer).as_ref())
 }
 
 fn state_of(asked: &PaymentRef, payment: Payment) -> Result<QueryOutcome, String> {
@@ -274,6 +295,10 @@ fn refunded(asked: &Cancel, answer: &Answer) -> Result<(u64, SystemTime), String
     }
     if refund.cancel_amount != asked.amount_won {
         return Err(format!("{} won given back, {} asked", refund.cancel_amount, asked.amount_won));
+    }
+    let (won, left) = (refund.cancel_amount, payment.balance_amount);
+    if let Some(expected) = asked.balance_won.map(|before| before.saturating_sub(won)).filter(|won| *won != left) {
+        return Err(format!("{won} won were refunded, but {left} are left instead of {expected}"));
     }
     Ok((refund.cancel_amount, moment("canceledAt", &refund.canceled_at)?))
 }

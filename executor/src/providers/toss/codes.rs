@@ -83,6 +83,12 @@ pub(super) fn cancel(code: &str) -> Option<CancelCode> {
     )
 }
 
+/// Returns whether an error is the final response to its idempotency key. Errors about the merchant's settings may come
+/// from a check before the key is looked up, so they prove nothing about an earlier request with that key.
+pub(super) fn is_stored(code: &str) -> bool {
+    code != "IDEMPOTENT_REQUEST_PROCESSING" && !is_configuration(code)
+}
+
 /// Whether a code of a query says that there is no such payment. Every other one says that it could not be found out.
 pub(super) fn is_not_found(code: &str) -> bool {
     matches!(code, "NOT_FOUND_PAYMENT" | "NOT_FOUND")

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | confirm | `POST /v1/payments/confirm` `{paymentKey, orderId, amount}` |
 //! | query | `GET /v1/payments/{paymentKey}`, `GET /v1/payments/orders/{orderId}` |
-//! | cancel | `POST /v1/payments/{paymentKey}/cancel` `{cancelReason, cancelAmount?, refundableAmount?}` |
+//! | cancel | `POST /v1/payments/{paymentKey}/cancel` `{cancelReason, cancelAmount?, taxFreeAmount?, refundableAmount?}` |
+//! | transactions | `GET /v1/transactions?startDate&endDate&startingAfter&limit` |
 //!
 //! Authentication is Basic, with the secret key for a user and nothing for a password. An `Idempotency-Key` has at most 300 characters
 //! and is answered alike for 15 days; it counts per secret key, method and path, so the same key for two payments is answered about the
@@ -14,9 +15,11 @@
 //! this attempt: an earlier one, whose answer was lost, may have captured or given back. What the payment itself says counts.
 //!
 //! A refund without `cancelAmount` is one of all that is left. Some ways of paying know no other.
+//! `refundableAmount` is deprecated. It is still sent as a second safeguard, but nothing relies on it.
 
 mod answers;
 mod codes;
+mod transactions;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -33,10 +36,11 @@ use serde_json::{Value, json};
 
 use self::answers::Next;
 pub use self::codes::is_configuration;
+pub use self::transactions::Transaction;
 use crate::providers::endpoint::{Answer, Endpoint, NoAnswer};
 use crate::providers::payment::{
-    Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, INVALID_ARGUMENT, PaymentProvider, PaymentRef,
-    QueryOutcome,
+    Balance, Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, INVALID_ARGUMENT, PaymentProvider, PaymentRef,
+    QueryOutcome, RefundResponse,
 };
 use crate::providers::{EndpointConfig, Error, Secret};
 
@@ -52,7 +56,7 @@ const REASON_CHARS_MAX: usize = 200;
 pub struct Config {
     /// Where it is. Default: [`BASE_URL`], 10 s.
     pub endpoint: EndpointConfig,
-    /// A file with the secret key, `live_sk_…` or `test_sk_…`, and nothing else.
+    /// A file with the secret key, such as `live_sk_…` or the payment widget's `live_gsk_…`, and nothing else.
     pub secret_key_file: PathBuf,
 }
 
@@ -101,6 +105,10 @@ impl Toss {
     }
 
     async fn query(self, payment: PaymentRef) -> QueryOutcome {
+        self.balance(payment).await.outcome
+    }
+
+    async fn balance(self, payment: PaymentRef) -> Balance {
         let path = match &payment {
             PaymentRef::Key(key) => check_payment_key(key).map(|()| vec!["v1", "payments", key]),
             PaymentRef::Order(order) => check_order_id(order).map(|()| vec!["v1", "payments", "orders", order]),
@@ -108,31 +116,38 @@ impl Toss {
         match path {
             Ok(path) => {
                 let answer = self.send(self.endpoint.get(&path)).await;
-                answers::query(&payment, answer)
+                let tax_free_won = answer.as_ref().map_or(0, answers::tax_free_won);
+                Balance::new(answers::query(&payment, answer), tax_free_won)
             }
-            Err(error) => QueryOutcome::Unknown { error },
+            Err(error) => Balance::new(QueryOutcome::Unknown { error }, 0),
         }
     }
 
-    async fn cancel(self, asked: Cancel) -> CancelOutcome {
+    async fn refund(self, asked: Cancel, tax_free_won: u64) -> RefundResponse {
         if let Err(message) = check_cancel(&asked) {
-            return CancelOutcome::Refused { code: INVALID_ARGUMENT.to_owned(), message };
+            return RefundResponse::new(CancelOutcome::Refused { code: INVALID_ARGUMENT.to_owned(), message }, false);
         }
         let mut body = json!({"cancelReason": asked.reason});
         if asked.balance_won != Some(asked.amount_won) {
             body["cancelAmount"] = asked.amount_won.into();
         }
+        if tax_free_won > 0 {
+            body["taxFreeAmount"] = tax_free_won.into();
+        }
         if let Some(balance_won) = asked.balance_won {
             body["refundableAmount"] = balance_won.into();
         }
         let path = ["v1", "payments", &asked.payment_key, "cancel"];
-        match answers::cancel(&asked, self.post(&path, &asked.idempotency_key, &body).await) {
+        let answer = self.post(&path, &asked.idempotency_key, &body).await;
+        let is_stored = answer.as_ref().is_ok_and(answers::is_stored);
+        let outcome = match answers::cancel(&asked, answer) {
             Next::Say(outcome) => outcome,
             Next::Query(said) => {
                 let found = self.query(PaymentRef::Key(asked.payment_key)).await;
                 answers::cancel_found(said, found)
             }
-        }
+        };
+        RefundResponse::new(outcome, is_stored)
     }
 
     async fn post(&self, path: &[&str], idempotency_key: &str, body: &Value) -> Result<Answer, NoAnswer> {
@@ -164,7 +179,16 @@ impl PaymentProvider for Toss {
     }
 
     fn cancel(&self, request: Cancel) -> BoxFuture<'static, CancelOutcome> {
-        Box::pin(self.clone().cancel(request))
+        let refund = self.clone().refund(request, 0);
+        Box::pin(async move { refund.await.outcome })
+    }
+
+    fn query_balance(&self, payment_key: String) -> BoxFuture<'static, Balance> {
+        Box::pin(self.clone().balance(PaymentRef::Key(payment_key)))
+    }
+
+    fn refund(&self, request: Cancel, tax_free_won: u64) -> BoxFuture<'static, RefundResponse> {
+        Box::pin(self.clone().refund(request, tax_free_won))
     }
 
     fn waits_for_deposit(&self, status: &str) -> bool {

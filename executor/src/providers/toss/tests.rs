@@ -338,6 +338,31 @@ fn a_cancel_is_judged_by_refund_and_code() {
 }
 
 #[test]
+fn a_refund_is_done_only_with_the_expected_balance() {
+    let judge = |balance_won| {
+        answers::cancel(&Cancel { balance_won: Some(balance_won), ..asked_back() }, answer(200, &refunded(json!({}))))
+    };
+    assert!(matches!(judge(WON), Next::Say(CancelOutcome::Done { .. })));
+    let error = "4000 won were refunded, but 6000 are left instead of 10000".to_owned();
+    assert_eq!(judge(WON + 4_000), Next::Say(CancelOutcome::Unknown { error }));
+}
+
+#[test]
+fn only_final_responses_of_the_provider_count_as_stored() {
+    for (status, code, expected) in [
+        (403, "FORBIDDEN_CONSECUTIVE_REQUEST", true),
+        (500, "FAILED_REFUND_PROCESS", true),
+        (409, "IDEMPOTENT_REQUEST_PROCESSING", false),
+        (429, "FORBIDDEN_CONSECUTIVE_REQUEST", false),
+        (401, "UNAUTHORIZED_KEY", false),
+        (504, "", false),
+        (200, "", false),
+    ] {
+        assert_eq!(answers::is_stored(&error(status, code).expect("a response")), expected, "{status} {code}");
+    }
+}
+
+#[test]
 fn the_newest_refund_is_ours() {
     let mut twice = refunded(json!({}));
     let older = json!({"cancelAmount": 1_000, "canceledAt": "2027-01-15T16:00:00+09:00", "transactionKey": "t-0"});

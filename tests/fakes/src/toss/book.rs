@@ -1,5 +1,7 @@
 //! The books: payments and what became of them. A calculation over moments it is given.
 
+mod transactions;
+
 use std::collections::HashMap;
 
 use jiff::tz::{Offset, TimeZone};
@@ -7,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::{Value, json};
 
 use super::ledger::{Entry, Ledger, NewPayment, PAYMENTS_MAX, PayError};
+pub(super) use transactions::Page;
 
 /// How long a customer has to authenticate a payment, as published.
 const TO_AUTHENTICATE: SignedDuration = SignedDuration::from_mins(30);
@@ -51,6 +54,8 @@ pub(super) struct Amounts {
     pub(super) refund: Option<u64>,
     /// What the merchant thinks is left; nothing is given back when that is wrong.
     pub(super) balance: Option<u64>,
+    /// The tax-free part of the refund.
+    pub(super) tax_free: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,6 +87,7 @@ impl Status {
 
 struct Refund {
     amount: u64,
+    tax_free: u64,
     reason: String,
     at: Timestamp,
     left: u64,
@@ -116,6 +122,14 @@ impl Payment {
         self.captured_won().saturating_sub(self.cancelled_won())
     }
 
+    fn refunded_tax_free_won(&self) -> u64 {
+        self.refunds.iter().map(|refund| refund.tax_free).sum()
+    }
+
+    fn tax_free_balance_won(&self) -> u64 {
+        self.new.tax_free_amount - self.refunded_tax_free_won()
+    }
+
     fn is_by(&self, method: &str) -> bool {
         self.new.method.as_deref() == Some(method)
     }
@@ -141,6 +155,7 @@ impl Payment {
             status: self.status.text().to_owned(),
             captured_won: self.captured_won(),
             refunded_won: self.refunded_won(),
+            refunded_tax_free_won: self.refunded_tax_free_won(),
         }
     }
 
@@ -148,7 +163,8 @@ impl Payment {
     fn object(&self) -> Value {
         let total = self.captured.map_or(self.new.amount, |(won, _)| won);
         let balance = total.saturating_sub(self.cancelled_won());
-        let vat = (balance + 5) / 11;
+        let tax_free = self.tax_free_balance_won().min(balance);
+        let vat = (balance - tax_free + 5) / 11;
         let cancels: Vec<Value> =
             self.refunds.iter().enumerate().map(|(index, refund)| self.cancel(index, refund)).collect();
         let transaction = match self.refunds.len() {
@@ -167,9 +183,9 @@ impl Payment {
             "status": self.status.text(),
             "totalAmount": total,
             "balanceAmount": balance,
-            "suppliedAmount": balance - vat,
+            "suppliedAmount": balance - tax_free - vat,
             "vat": vat,
-            "taxFreeAmount": 0,
+            "taxFreeAmount": tax_free,
             "taxExemptionAmount": 0,
             "requestedAt": korean(self.since),
             "approvedAt": self.captured.map(|(_, at)| korean(at)),
@@ -189,7 +205,7 @@ impl Payment {
             let message = "입금 대기중인 결제는 부분 환불이 불가합니다.";
             return Answer::error(403, "NOT_ALLOWED_PARTIAL_REFUND_WAITING_DEPOSIT", message);
         }
-        self.refunds.push(Refund { amount: self.new.amount, reason: reason.to_owned(), at: now, left: 0 });
+        self.refunds.push(Refund { amount: self.new.amount, tax_free: 0, reason: reason.to_owned(), at: now, left: 0 });
         self.status = Status::Canceled;
         Answer { status: 200, body: self.object() }
     }
@@ -204,7 +220,7 @@ impl Payment {
             "cancelReason": refund.reason,
             "canceledAt": korean(refund.at),
             "refundableAmount": refund.left,
-            "taxFreeAmount": 0,
+            "taxFreeAmount": refund.tax_free,
             "transactionKey": self.transaction(index),
             "cancelStatus": "DONE",
         })
@@ -351,15 +367,20 @@ impl Book {
         if payment.new.whole_refund_only && amounts.refund.is_some() {
             return Answer::error(403, "NOT_ALLOWED_PARTIAL_REFUND", "부분 환불이 불가능한 결제입니다.");
         }
-        if amounts.balance.is_some_and(|expected| expected != balance) {
+        if !payment.new.ignores_refundable_amount && amounts.balance.is_some_and(|expected| expected != balance) {
             return Answer::error(400, "NOT_MATCHES_REFUNDABLE_AMOUNT", "잔액 결과가 일치하지 않습니다.");
         }
         let amount = amounts.refund.unwrap_or(balance);
         if amount > balance {
             return not_cancelable_amount();
         }
+        // Neither the tax-free part nor the taxable part of a refund may exceed what is left of it.
+        let (tax_free, tax_free_left) = (amounts.tax_free, payment.tax_free_balance_won());
+        if tax_free > amount.min(tax_free_left) || amount - tax_free > balance.saturating_sub(tax_free_left) {
+            return not_cancelable_amount();
+        }
         let is_whole = payment.refunds.is_empty() && amount == balance;
-        payment.refunds.push(Refund { amount, reason: reason.to_owned(), at: now, left: balance - amount });
+        payment.refunds.push(Refund { amount, tax_free, reason: reason.to_owned(), at: now, left: balance - amount });
         // What was refunded in parts stays that, also when nothing is left.
         payment.status = if is_whole { Status::Canceled } else { Status::PartialCanceled };
         let body = payment.object();

@@ -29,6 +29,12 @@ pub struct NewPayment {
     /// Nothing but the whole of it is given back: whoever names an amount is refused.
     #[serde(default)]
     pub whole_refund_only: bool,
+    /// The tax-free part of the amount, in won.
+    #[serde(default)]
+    pub tax_free_amount: u64,
+    /// Refunds do not check the deprecated `refundableAmount`.
+    #[serde(default)]
+    pub ignores_refundable_amount: bool,
 }
 
 impl NewPayment {
@@ -43,6 +49,8 @@ impl NewPayment {
             captures: None,
             expired: false,
             whole_refund_only: false,
+            tax_free_amount: 0,
+            ignores_refundable_amount: false,
         }
     }
 }
@@ -118,4 +126,6 @@ pub struct Entry {
     pub captured_won: u64,
     /// Won.
     pub refunded_won: u64,
+    /// The tax-free part of the refunds, in won.
+    pub refunded_tax_free_won: u64,
 }

@@ -5,12 +5,14 @@
 //! |---|---|
 //! | `POST /v1/payments/confirm` | `{paymentKey, orderId, amount}` |
 //! | `GET /v1/payments/{paymentKey}`, `GET /v1/payments/orders/{orderId}` | |
-//! | `POST /v1/payments/{paymentKey}/cancel` | `{cancelReason, cancelAmount?, refundableAmount?}` |
+//! | `POST /v1/payments/{paymentKey}/cancel` | `{cancelReason, cancelAmount?, taxFreeAmount?, refundableAmount?}` |
+//! | `GET /v1/transactions` | `startDate`, `endDate`, `startingAfter?`, `limit?` |
 //! | `POST /fake/toss/payments` | [`NewPayment`]: what the customer does in the browser; answers `{paymentKey}` |
 //! | `GET /fake/toss/ledger?limit=` | [`Ledger`], with the newest `limit` payments (1,000 unless said) |
 //!
-//! Calls in switches are `confirm`, `query` and `cancel`. Errors of a switch come from before the provider: they are not
-//! what an idempotency key is answered with later. With `slow`, a key counts as under way until the first answer left.
+//! Calls in switches are `confirm`, `query`, `cancel` and `transactions`.
+//! Errors of a switch come from a gateway in front of the provider: they are not stored for the idempotency key. With
+//! `slow`, a key counts as in flight until its first response has been sent.
 
 mod book;
 mod ledger;
@@ -38,8 +40,8 @@ use crate::clock::Clock;
 use crate::control::{parse, refusal};
 use crate::provider::Provider;
 use crate::switches::{Failure, Pause};
-use book::{Amounts, Answer, Book};
-use replies::Replies;
+use book::{Amounts, Answer, Book, Page};
+use replies::{KEPT_FOR, Replies};
 
 /// Its name in switches and on the command line.
 pub const NAME: &str = "toss";
@@ -64,7 +66,12 @@ struct Inner {
 struct Books {
     book: Book,
     replies: Replies,
+    is_next_stalled: bool,
+    /// Requests that are in flight and have had no effect yet, with their paths and keys.
+    stalled: Vec<(String, Action)>,
 }
+
+type Action = Box<dyn FnOnce(&mut Book, Timestamp) -> Answer + Send>;
 
 impl Toss {
     pub(crate) fn new(secret_key: &str) -> Self {
@@ -95,6 +102,22 @@ impl Toss {
         self.books().book.deposit(order_id, self.now())
     }
 
+    /// Keeps the next POST with a new idempotency key in flight, without any effect, until [`Toss::finish_stalled`].
+    /// The caller gets a gateway timeout.
+    pub fn stall_next(&self) {
+        self.books().is_next_stalled = true;
+    }
+
+    /// Carries out the stalled requests, and stores their responses.
+    pub fn finish_stalled(&self) {
+        let mut books = self.books();
+        let stalled = std::mem::take(&mut books.stalled);
+        for (call, act) in stalled {
+            let answer = act(&mut books.book, self.now());
+            books.replies.finish(&call, &answer, Instant::now());
+        }
+    }
+
     /// Its time, which is not that of the message providers: sessions, refunds and their deadlines go by it.
     pub fn clock(&self) -> &Clock {
         &self.0.clock
@@ -111,6 +134,7 @@ impl Toss {
             .route("/v1/payments/{payment_key}", get(by_key))
             .route("/v1/payments/orders/{order_id}", get(by_order))
             .route("/v1/payments/{payment_key}/cancel", post(cancel))
+            .route("/v1/transactions", get(transactions))
             .route_layer(middleware::from_fn_with_state(self.clone(), authorized))
             .with_state(self.clone());
         let control = Router::new()
@@ -135,7 +159,7 @@ impl Toss {
         path: &str,
         headers: &HeaderMap,
         pause: Option<Extension<Pause>>,
-        act: impl FnOnce(&mut Book, Timestamp) -> Answer,
+        act: impl FnOnce(&mut Book, Timestamp) -> Answer + Send + 'static,
     ) -> Response {
         let mut books = self.books();
         let Some(key) = headers.get("idempotency-key") else {
@@ -149,6 +173,12 @@ impl Toss {
         if let Some(answer) = books.replies.of(&call, now) {
             return respond(answer);
         }
+        if std::mem::take(&mut books.is_next_stalled) {
+            let timeout = Answer { status: 504, body: Value::Null };
+            books.replies.keep(call.clone(), &timeout, now, now + KEPT_FOR);
+            books.stalled.push((call, Box::new(act)));
+            return respond(timeout);
+        }
         let answer = act(&mut books.book, self.now());
         let pause = pause.map_or(Duration::ZERO, |Extension(Pause(pause))| pause);
         books.replies.keep(call, &answer, now, now + pause);
@@ -158,6 +188,7 @@ impl Toss {
 
 fn call_of(method: &Method, path: &str) -> &'static str {
     match (method, path) {
+        (_, "/v1/transactions") => "transactions",
         (&Method::GET, _) => "query",
         (_, "/v1/payments/confirm") => "confirm",
         _ => "cancel",
@@ -207,7 +238,7 @@ async fn confirm(
     pause: Option<Extension<Pause>>,
     body: Bytes,
 ) -> Response {
-    toss.once("confirm", &headers, pause, |book, now| match serde_json::from_slice::<ConfirmBody>(&body) {
+    toss.once("confirm", &headers, pause, move |book, now| match serde_json::from_slice::<ConfirmBody>(&body) {
         Ok(body) => book.confirm(&body.payment_key, &body.order_id, body.amount, now),
         Err(_) => Answer::invalid_request(),
     })
@@ -219,6 +250,8 @@ struct CancelBody {
     cancel_reason: String,
     cancel_amount: Option<u64>,
     refundable_amount: Option<u64>,
+    #[serde(default)]
+    tax_free_amount: u64,
 }
 
 async fn cancel(
@@ -229,9 +262,10 @@ async fn cancel(
     body: Bytes,
 ) -> Response {
     let path = format!("cancel {payment_key}");
-    toss.once(&path, &headers, pause, |book, now| match serde_json::from_slice::<CancelBody>(&body) {
+    toss.once(&path, &headers, pause, move |book, now| match serde_json::from_slice::<CancelBody>(&body) {
         Ok(body) => {
-            let amounts = Amounts { refund: body.cancel_amount, balance: body.refundable_amount };
+            let amounts =
+                Amounts { refund: body.cancel_amount, balance: body.refundable_amount, tax_free: body.tax_free_amount };
             book.cancel(&payment_key, &body.cancel_reason, amounts, now)
         }
         Err(_) => Answer::invalid_request(),
@@ -244,6 +278,10 @@ async fn by_key(State(toss): State<Toss>, Path(payment_key): Path<String>) -> Re
 
 async fn by_order(State(toss): State<Toss>, Path(order_id): Path<String>) -> Response {
     respond(toss.books().book.by_order(&order_id, toss.now()))
+}
+
+async fn transactions(State(toss): State<Toss>, Query(page): Query<Page>) -> Response {
+    respond(toss.books().book.transactions(&page))
 }
 
 async fn pay(State(toss): State<Toss>, body: Bytes) -> Response {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::book::Answer;
 
 /// How long a key is known, as published: 15 days.
-const KEPT_FOR: Duration = Duration::from_secs(15 * 24 * 3_600);
+pub(super) const KEPT_FOR: Duration = Duration::from_secs(15 * 24 * 3_600);
 /// Keys that are known at a time; beyond it the oldest is forgotten.
 const KEYS_MAX: usize = 2_000_000;
 
@@ -48,6 +48,13 @@ impl Replies {
         }
         self.calls.push_back((now, call.clone()));
         self.first.insert(call, Reply { status: answer.status, body: answer.body.to_string().into(), ready });
+    }
+
+    /// Replaces the stored response to a call, and ends its time in flight.
+    pub(super) fn finish(&mut self, call: &str, answer: &Answer, now: Instant) {
+        if let Some(reply) = self.first.get_mut(call) {
+            *reply = Reply { status: answer.status, body: answer.body.to_string().into(), ready: now };
+        }
     }
 
     fn forget_oldest(&mut self) {

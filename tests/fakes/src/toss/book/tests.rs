@@ -1,6 +1,6 @@
 use super::*;
 
-const ALL: Amounts = Amounts { refund: None, balance: None };
+const ALL: Amounts = Amounts { refund: None, balance: None, tax_free: 0 };
 const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
 
 fn book(new: NewPayment) -> (Book, String) {
@@ -10,7 +10,7 @@ fn book(new: NewPayment) -> (Book, String) {
 }
 
 fn won(refund: u64) -> Amounts {
-    Amounts { refund: Some(refund), balance: None }
+    Amounts { refund: Some(refund), ..ALL }
 }
 
 fn code(answer: &Answer) -> (u16, &str) {
