@@ -2,6 +2,8 @@
 
 mod compare;
 mod statement;
+mod toss;
+mod transactions;
 
 use clap::{Args, Subcommand};
 use proto::payment::v1::{
@@ -33,10 +35,7 @@ pub enum Verb {
         days: bool,
     },
     /// Compares the provider's list of payments with the books, as after a restore. Exits with 5 when they differ.
-    Compare {
-        /// CSV with the columns order_id, captured_won and refunded_won; `-` is standard input.
-        file: std::path::PathBuf,
-    },
+    Compare(compare::Options),
     /// Says what became of a payment that the provider was asked about in vain: for a day, and for an order ten minutes.
     Resolve {
         /// Id of the gift; of an order, SALE=ORDER.
@@ -108,7 +107,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             }
             Ok(0)
         }
-        Verb::Compare { file } => compare::run(context, &file).await,
+        Verb::Compare(options) => compare::run(context, &options).await,
         Verb::Reconcile { as_of, days } => reconcile(context, as_of, days).await,
         Verb::Resolve { id, found, captured_won, operator, confirm } => {
             let what = if found.not_captured { "was not captured, which ends the gift," } else { "was captured" };

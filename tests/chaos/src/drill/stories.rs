@@ -4,8 +4,8 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use fakes::solapi;
 use fakes::switches::{Failure, Mode, Switch};
+use fakes::{solapi, toss};
 
 use super::machines::NODES;
 use super::scene::{GIFTS, Scene};
@@ -151,16 +151,22 @@ async fn recover(scene: &mut Scene, lost: &[usize], resume: &str) -> Result<()> 
         payments.iter().map(|it| format!("{},{},{}\n", it.order_id, it.captured_won, it.refunded_won)).collect();
     fs::write(scene.machines.place.join("toss.csv"), format!("order_id,captured_won,refunded_won\n{rows}"))?;
     scene.set("PAYMENTS", "toss.csv");
+    fs::write(scene.machines.place.join("toss.key"), toss::SECRET_KEY)?;
+    scene.set("TOSS_KEY", "toss.key");
+    scene.set("TOSS_URL", scene.world.fakes().url_of(toss::NAME));
+    scene.set("SINCE", scene.due - Duration::from_secs(3_600));
+    scene.set("GIFT_PREFIX", "midnight-");
     scene.set("CLUSTER", "shop-2");
     for (node, [client, peers, _]) in NODES.into_iter().zip(scene.machines.addresses.clone()) {
         scene.set(&format!("NODE_{node}"), client);
         scene.set(&format!("PEER_{node}"), peers);
     }
 
-    has(&scene.follow_to(resume).await?, "cluster shop-2")?;
+    let printed = scene.follow_to(resume).await?;
+    has(&printed, "cluster shop-2")?;
     let waiting = scene.gifts.on_their_way(&scene.world).await?;
     ensure!(waiting == GIFTS, "expected all {GIFTS} gifts to wait for the resume, got {waiting}");
-    scene.follow_to_end().await?;
+    has(&(printed + &scene.follow_to_end().await?), &format!("0 of {GIFTS} payments differ"))?;
     scene.ends_with(GIFTS).await
 }
 
