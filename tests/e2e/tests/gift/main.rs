@@ -1,6 +1,8 @@
 //! Gifts and sales with real processes: three nodes on a virtual clock, executors of gifts, and the providers' contracts on loopback.
 
+mod checkout;
 mod cli;
+mod compare;
 mod demo;
 mod faults;
 mod import;
