@@ -8,9 +8,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
+use crate::pace::Pace;
+
 /// From one call to the next.
-pub(crate) const APART: Duration = Duration::from_millis(20);
-/// Items in one call: when no answer comes, each of them has to be looked into.
+const APART: Duration = Duration::from_millis(20);
+/// Items in one call by default: when no answer comes, each of them has to be looked into.
 const TOGETHER_MAX: usize = 100;
 
 /// Something that waits for a call, and whom to tell what came of it. Dropped untold, it says that nobody knows.
@@ -22,7 +24,11 @@ pub(crate) struct Waiting<I, A> {
 
 /// Those that wait for the next call. Clones are the same queue.
 #[derive(Debug)]
-pub(crate) struct Gathered<I, A>(Arc<Mutex<State<I, A>>>);
+pub(crate) struct Gathered<I, A> {
+    state: Arc<Mutex<State<I, A>>>,
+    pace: Pace,
+    together_max: usize,
+}
 
 #[derive(Debug)]
 struct State<I, A> {
@@ -35,24 +41,32 @@ struct State<I, A> {
 
 impl<I, A> Default for Gathered<I, A> {
     fn default() -> Self {
-        Gathered(Arc::new(Mutex::new(State { waiting: Vec::new(), next_call: None, is_served: false })))
+        Gathered::paced(Pace::default(), TOGETHER_MAX)
+    }
+}
+
+impl<I, A> Gathered<I, A> {
+    /// Creates a queue whose calls also wait for `pace`. A batch keeps growing during that wait.
+    pub(crate) fn paced(pace: Pace, together_max: usize) -> Self {
+        let state = State { waiting: Vec::new(), next_call: None, is_served: false };
+        Gathered { state: Arc::new(Mutex::new(state)), pace, together_max }
     }
 }
 
 impl<I, A> Clone for Gathered<I, A> {
     fn clone(&self) -> Self {
-        Gathered(self.0.clone())
+        Gathered { state: self.state.clone(), pace: self.pace.clone(), together_max: self.together_max }
     }
 }
 
 impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
     fn state(&self) -> MutexGuard<'_, State<I, A>> {
         // Nothing between lock and unlock leaves it half done.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks with others, by `call`, which tells each of at most a hundred what came of it and ends by itself. `None`: it did not say. More than
-    /// a hundred in [`APART`] wait for their turn.
+    /// Adds an item to the next batch. `call` must answer the items of a batch and end by itself. Returns `None` if it
+    /// gave this item no answer.
     pub(crate) async fn ask<C, F>(&self, item: I, call: C) -> Option<A>
     where
         C: Fn(Vec<Waiting<I, A>>) -> F + Send + 'static,
@@ -81,20 +95,29 @@ impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
             if let Some(at) = next_call.filter(|at| *at > Instant::now()) {
                 sleep_until(at).await;
             }
+            if !self.keeps_serving() {
+                return;
+            }
+            self.pace.turn().await;
             let together: Vec<Waiting<I, A>> = {
                 let mut state = self.state();
                 // Whoever is gone may have been told something else about it since.
                 state.waiting.retain(|waiting| !waiting.answer.is_closed());
-                if state.waiting.is_empty() {
-                    state.is_served = false;
-                    return;
-                }
                 state.next_call = Some(Instant::now() + APART);
-                let together = state.waiting.len().min(TOGETHER_MAX);
+                let together = state.waiting.len().min(self.together_max);
                 state.waiting.drain(..together).collect()
             };
-            tokio::spawn(call(together));
+            if !together.is_empty() {
+                tokio::spawn(call(together));
+            }
         }
+    }
+
+    /// Returns whether an item waits. If none does, the next one starts a new task.
+    fn keeps_serving(&self) -> bool {
+        let mut state = self.state();
+        state.is_served = !state.waiting.is_empty();
+        state.is_served
     }
 }
 
@@ -125,5 +148,17 @@ mod tests {
             assert_eq!(answer, (number % 10 != 0).then_some(expected), "{number}");
         }
         assert_eq!(began.elapsed(), 2 * APART);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_grows_while_it_waits_for_the_pace() {
+        let (queue, began) = (Gathered::paced(Pace::new(Some(1)), 500), Instant::now());
+        assert_eq!(queue.ask(1, count).await, Some(1));
+        let spread = (1..=200).map(async |number| {
+            tokio::time::sleep(Duration::from_millis(4 * number)).await;
+            queue.ask(1, count).await
+        });
+        assert_eq!(join_all(spread).await, [Some(200); 200]);
+        assert_eq!(began.elapsed(), Duration::from_secs(1));
     }
 }

@@ -1,6 +1,6 @@
 //! Calls to a provider, spread over time.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -13,28 +13,60 @@ pub(crate) struct Pace(Option<Arc<Spread>>);
 #[derive(Debug)]
 struct Spread {
     apart: Duration,
-    next: Mutex<Option<Instant>>,
+    slots: Mutex<Slots>,
+}
+
+#[derive(Debug, Default)]
+struct Slots {
+    /// The time of the first slot that is not reserved.
+    next: Option<Instant>,
+    paused_until: Option<Instant>,
 }
 
 impl Pace {
     /// So many a second, evenly; `None` or 0: no limit.
     pub(crate) fn new(per_second: Option<u32>) -> Self {
-        let apart = per_second.and_then(|rate| Duration::from_secs(1).checked_div(rate));
-        Pace(apart.map(|apart| Arc::new(Spread { apart, next: Mutex::default() })))
+        per_second.and_then(|rate| Duration::from_secs(1).checked_div(rate)).map_or(Pace(None), Pace::every)
+    }
+
+    /// Allows one call per interval.
+    pub(crate) fn every(interval: Duration) -> Self {
+        Pace(Some(Arc::new(Spread { apart: interval, slots: Mutex::default() })))
     }
 
     /// Returns when the next call may be made.
     pub(crate) async fn turn(&self) {
         let Some(spread) = &self.0 else { return };
-        let at = {
-            // A moment is whole whoever wrote it.
-            let mut next = spread.next.lock().unwrap_or_else(PoisonError::into_inner);
+        loop {
             let now = Instant::now();
-            let at = next.unwrap_or(now).max(now);
-            *next = Some(at + spread.apart);
-            at
-        };
-        tokio::time::sleep_until(at).await;
+            let at = {
+                let mut slots = spread.slots();
+                let at = slots.next.unwrap_or(now).max(now);
+                slots.next = Some(at + spread.apart);
+                at
+            };
+            if at > now {
+                tokio::time::sleep_until(at).await;
+            }
+            if spread.slots().paused_until.is_none_or(|until| until <= at) {
+                return;
+            }
+        }
+    }
+
+    /// Holds back all calls for this long, also those that already wait. It has no effect without a limit.
+    pub(crate) fn pause(&self, wait: Duration) {
+        let Some(spread) = &self.0 else { return };
+        let (mut slots, until) = (spread.slots(), Some(Instant::now() + wait));
+        slots.paused_until = slots.paused_until.max(until);
+        slots.next = slots.next.max(until);
+    }
+}
+
+impl Spread {
+    fn slots(&self) -> MutexGuard<'_, Slots> {
+        // Each field is valid by itself, whichever thread wrote it last.
+        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -55,6 +87,14 @@ mod tests {
         assert_eq!(begun.elapsed(), Duration::ZERO);
         pace.turn().await;
         assert_eq!(begun.elapsed(), Duration::from_millis(250));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pause_also_holds_back_calls_that_already_wait() {
+        let (pace, begun) = (Pace::new(Some(4)), Instant::now());
+        pace.turn().await;
+        tokio::join!(biased; pace.turn(), pace.turn(), async { pace.pause(Duration::from_secs(2)) });
+        assert_eq!(begun.elapsed(), Duration::from_millis(2_250));
     }
 
     #[tokio::test(start_paused = true)]

@@ -59,10 +59,15 @@ impl Outside {
     }
 
     fn solapi(&self, timeout: Duration, secret: &str) -> solapi::Solapi {
+        let unpaced = solapi::Limits::new(1_000_000, 1_000_000);
+        solapi::Solapi::with_limits(self.solapi_config(timeout, secret), unpaced).expect("an account")
+    }
+
+    fn solapi_config(&self, timeout: Duration, secret: &str) -> solapi::Config {
         let secret = self.file("solapi", secret);
         let mut config = solapi::Config::new(fakes::solapi::API_KEY, secret, fakes::solapi::SENDER);
         config.endpoint = self.endpoint(fakes::solapi::NAME, timeout);
-        solapi::Solapi::new(config).expect("an account")
+        config
     }
 
     fn fcm(&self, timeout: Duration) -> fcm::Fcm {
@@ -139,7 +144,7 @@ impl Outside {
                 fake: fakes::smtp::NAME,
                 to: Address::email("kim@example.com").expect("an address"),
                 inbox: "kim@example.com".into(),
-                never: (Failure::new(550, "5.7.1"), "550"),
+                never: (Failure::new(552, "5.2.2"), "552"),
                 // SMTP has no word for how long.
                 not_now: (Failure::new(451, "4.3.0").retry_after(7), None),
                 gone: Some(Failure::new(550, "5.1.1")),
@@ -430,6 +435,66 @@ async fn a_message_whose_deadline_has_passed_is_not_sent() {
         let arrived = outside.fakes.inbox().at(&case.inbox);
         assert_eq!(arrived.iter().filter(|one| one.channel == case.adapter.channel().as_str()).count(), 1);
     }
+}
+
+#[tokio::test]
+async fn one_invalid_message_does_not_fail_its_batch() {
+    let outside = Outside::start().await;
+    let sms = &outside.cases(PATIENT)[1];
+    // The batch, its first half, its first quarter, and its first message.
+    outside.switch(sms, Mode::Fail(Failure::new(400, "ValidationError")), Reach::Next(4)).await;
+    let messages: Vec<_> = (0..8).map(|number| sms.message(&format!("of-{number}"))).collect();
+    let outcomes = futures::future::join_all(messages.iter().map(|message| sms.adapter.send(message))).await;
+    assert!(matches!(outcomes[0], SendOutcome::Rejected { .. }), "{outcomes:?}");
+    assert_eq!(outside.fakes.inbox().at(&sms.inbox).len(), 7);
+}
+
+#[tokio::test]
+async fn the_default_pace_stays_within_the_limits_of_solapi() {
+    let outside = Outside::start().await;
+    let limits = fakes::solapi::Limits { send_calls: Some(100), read_calls: Some(20), ..Default::default() };
+    outside.fakes.solapi().limit(limits);
+    let sms = solapi::Solapi::new(outside.solapi_config(PATIENT, fakes::solapi::API_SECRET)).expect("an account").sms();
+    let message = outside.cases(PATIENT)[1].message("paced");
+    let sends = async {
+        for _ in 0..102 {
+            assert!(matches!(sms.send(&message).await, SendOutcome::Accepted { .. }));
+        }
+    };
+    let reads = async {
+        for _ in 0..11 {
+            sms.query("other", &Address::phone("010-9999-0000").expect("a number"), SystemTime::now()).await;
+            sms.result("M-missing").await;
+        }
+    };
+    tokio::join!(sends, reads);
+    assert_eq!(outside.fakes.solapi().throttled(), 0);
+}
+
+#[tokio::test]
+async fn calls_over_the_limit_of_solapi_are_repeated_after_the_wait() {
+    let outside = Outside::start().await;
+    post(&outside, "/fake/solapi/limits", r#"{"sendCalls":1,"readCalls":1}"#).await;
+    let sms = &outside.cases(PATIENT)[1];
+    let (first, second, since) = (sms.message("first"), sms.message("second"), SystemTime::now());
+    sms.adapter.send(&first).await;
+    sms.check_query(&first, since, true).await;
+    let (outcome, ()) = tokio::join!(sms.adapter.send(&second), sms.check_query(&first, since, true));
+    assert!(matches!(outcome, SendOutcome::Accepted { .. }), "{outcome:?}");
+    assert!(outside.fakes.solapi().throttled() <= 2, "no call is repeated before its wait is over");
+}
+
+#[tokio::test]
+async fn a_relay_can_reject_the_account_at_any_stage() {
+    let outside = Outside::start().await;
+    let mail = &outside.cases(PATIENT)[4];
+    for stage in ["recipient", "data", "content"] {
+        post(&outside, "/fake/smtp/suspend", &format!(r#"{{"stage":"{stage}"}}"#)).await;
+        let outcome = mail.adapter.send(&mail.message(stage)).await;
+        let is_account = matches!(&outcome, SendOutcome::Rejected { code, .. } if mail.adapter.is_about_account(code));
+        assert!(is_account, "{stage}: {outcome:?}");
+    }
+    assert!(outside.fakes.inbox().at(&mail.inbox).is_empty());
 }
 
 #[tokio::test]

@@ -18,7 +18,9 @@
 //! api_secret_file = "solapi.secret"
 //! sender = "02-123-4567"                  # a number registered there
 //! kakao_pf_id = "KA01PF…"
-//! rate_per_s = 100                        # calls of this process per channel; 1..=100,000. Default: no limit
+//! rate_per_s = 100                        # messages of this process per channel; 1..=100,000. Default: no limit
+//! send_calls_per_5s = 100                 # default; this process's share of the account's limit, 5..=1,000,000
+//! read_calls_per_5s = 20                  # default; 1..=1,000,000
 //!
 //! [fcm]                                   # push
 //! service_account_file = "firebase.json"
@@ -132,6 +134,8 @@ struct SolapiSection {
     api_secret_file: PathBuf,
     sender: String,
     kakao_pf_id: Option<String>,
+    send_calls_per_5s: Option<u32>,
+    read_calls_per_5s: Option<u32>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -257,7 +261,12 @@ impl Config {
             }
             let rate = rate("solapi", section.rate_per_s)?;
             let wrong = |error| Error::of("solapi", error);
-            let account = Solapi::new(config).map_err(wrong)?;
+            let defaults = solapi::Limits::default();
+            let limits = solapi::Limits::new(
+                section.send_calls_per_5s.unwrap_or(defaults.send_calls_per_5s),
+                section.read_calls_per_5s.unwrap_or(defaults.read_calls_per_5s),
+            );
+            let account = Solapi::with_limits(config, limits).map_err(wrong)?;
             if let Some(pf_id) = &section.kakao_pf_id {
                 messengers = messengers.with(account.kakao(pf_id).map_err(wrong)?, rate);
             }

@@ -17,7 +17,7 @@ use super::{person, turns};
 
 /// Attempts in which a provider may fail to answer before a human is asked: with the pauses of the trigger, about two hours.
 const ATTEMPTS_MAX: u32 = 19;
-/// Attempts in which a message may still be on its way before it is left at that: with the pauses of the trigger, about a day.
+/// Attempts in which a message may still be on its way before it goes to manual review: about a day.
 const RESULT_ATTEMPTS_MAX: u32 = 28;
 
 /// Asks the provider for a message that may have been sent, and reports [`SendFound`].
@@ -27,7 +27,7 @@ const RESULT_ATTEMPTS_MAX: u32 = 28;
 /// A message that is not listed is searched for again, once the call of the gift's last turn would be listed.
 ///
 /// Work that names a message is about one that was taken: it is reported as not sent when its provider says that it reached nobody, and
-/// asked about for a day while that is open.
+/// asked about for a day while that is open. After that it is reported as unknown, which starts a manual review.
 #[derive(Clone)]
 pub struct FindGift {
     client: Client,
@@ -59,7 +59,9 @@ impl FindGift {
             FindOutcome::Found { delivered: Some(true), .. } => Kind::Sent,
             _ => Kind::Unspecified,
         };
-        SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id: work.provider_id.clone() }.report()
+        // This provider never reports results. Without the message's id, the report starts no manual review.
+        let provider_id = if said == FindOutcome::NotFound { String::new() } else { work.provider_id.clone() };
+        SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id }.report()
     }
 
     async fn find(self, delivery: Delivery) -> Result<Outcome, Outcome> {

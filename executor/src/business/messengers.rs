@@ -152,6 +152,10 @@ impl Messenger {
         self.provider.is_about_account(code)
     }
 
+    pub(super) fn account_retry_after(&self, code: &str) -> Duration {
+        self.provider.account_retry_after(code)
+    }
+
     /// Whether it has a way to be asked at all, so that no answer is a passing thing.
     pub(super) fn can_be_asked(&self) -> bool {
         // SOLAPI lists what it took; relays, FCM and webhooks have no call for it.

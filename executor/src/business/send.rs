@@ -132,7 +132,8 @@ impl SendGift {
                 let error = rejected.iter().rev().find(|one| one.account).map(|one| one.error.clone());
                 let (gift, round, turn) = (work.gift, work.round, facts.turn);
                 let error = cut(format!("an account has to be mended: {}", error.unwrap_or_default()));
-                return Ok(SendLater { gift, round, error, outage: true, after_ms: 0, turn }.report());
+                let after_ms = self.account_retry_after(&rejected).as_millis().try_into().unwrap_or(u64::MAX);
+                return Ok(SendLater { gift, round, error, outage: true, after_ms, turn }.report());
             }
             let is_renewal = renewing.take() == Some(facts.channel());
             if is_renewal && facts.turn != turn.saturating_add(1) {
@@ -171,6 +172,12 @@ impl SendGift {
             }
         }
         Err(Outcome::retry("the cluster asks for channels that were refused"))
+    }
+
+    /// Returns the shortest wait of the providers that rejected the account.
+    fn account_retry_after(&self, rejected: &[Rejection]) -> Duration {
+        let wait = |one: &Rejection| Some(self.messengers.on(one.channel())?.account_retry_after(&one.error));
+        rejected.iter().filter(|one| one.account).filter_map(wait).min().unwrap_or_default()
     }
 
     async fn on_channel(&self, work: &SendWork, facts: &BeginSendResponse, grant: Grant) -> Step {

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 use reqwest::{Client, RequestBuilder, Response, Url};
 
 use crate::outbound::{self, Roots, cause_of, retry_after};
+use crate::outcome::RETRY_AFTER_MAX;
 use crate::providers::Error;
 
 /// Bytes of an answer that are read; no provider here says more.
@@ -81,11 +82,6 @@ impl Endpoint {
         Ok(Endpoint { client, base, timeout: config.timeout })
     }
 
-    /// The longest a call takes.
-    pub(crate) fn timeout(&self) -> Duration {
-        self.timeout
-    }
-
     pub(crate) fn get(&self, segments: &[&str]) -> RequestBuilder {
         self.client.get(self.url(segments))
     }
@@ -106,7 +102,7 @@ impl Endpoint {
 
     async fn read(&self, mut response: Response) -> Result<Answer, NoAnswer> {
         let status = response.status().as_u16();
-        let retry_after = retry_after(response.headers(), SystemTime::now());
+        let retry_after = retry_after(response.headers(), SystemTime::now()).or_else(|| x_retry_after(&response));
         let mut body = Vec::new();
         loop {
             match response.chunk().await {
@@ -140,6 +136,12 @@ impl Endpoint {
             (false, _) => cause_of(error),
         }
     }
+}
+
+/// Parses the header X-Retry-After, in which SOLAPI gives the seconds to wait.
+fn x_retry_after(response: &Response) -> Option<Duration> {
+    let seconds = response.headers().get("x-retry-after")?.to_str().ok()?.trim().parse().ok()?;
+    Duration::try_from_secs_f64(seconds).ok().filter(|wait| !wait.is_zero()).map(|wait| wait.min(RETRY_AFTER_MAX))
 }
 
 fn base_url(text: &str) -> Result<Url, Error> {

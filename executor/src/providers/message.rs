@@ -26,7 +26,8 @@ pub trait MessageProvider: Send + Sync + 'static {
     /// Whether the same key sent again is recognized by the provider.
     fn idempotency(&self) -> Idempotency;
 
-    /// Sends a message once. Never retries by itself; ends within the adapter's time-out.
+    /// Sends a message once. It may wait for the provider's call limit, but never repeats a call that may have been
+    /// accepted. Each call ends within the adapter's time-out.
     fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome>;
 
     /// Sends a message like [`send`](Self::send), unless the call cannot start by `deadline`. Returns `None` in that
@@ -78,6 +79,13 @@ pub trait MessageProvider: Send + Sync + 'static {
     fn is_about_account(&self, code: &str) -> bool {
         let _ = code;
         false
+    }
+
+    /// Returns how long a gift waits at least after an account-level rejection with this code. Zero leaves the delay
+    /// to the cluster.
+    fn account_retry_after(&self, code: &str) -> Duration {
+        let _ = code;
+        Duration::ZERO
     }
 }
 

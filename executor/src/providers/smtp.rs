@@ -5,6 +5,7 @@
 //! - A message is the relay's from the moment it answers the end of the content with 250. What breaks before that end is sent was not
 //!   taken; what breaks after it may have been, and nobody can be asked.
 //! - 4xx means later, 5xx never; 5xx with 5.1.1, 5.1.6, 5.1.10 or 5.2.1 for the recipient means that nobody has this address.
+//!   Any 5xx that is not clearly about the recipient or the message counts as a rejection of the account.
 //! - `Message-ID` is made of [`tag`](super::message::tag), the same for every attempt: mail boxes of the larger providers show one that comes
 //!   twice once. That is a habit of theirs and no promise, hence [`Idempotency::None`].
 //!

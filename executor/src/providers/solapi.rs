@@ -17,6 +17,10 @@
 //!   [answer](https://github.com/solapi/solapi-nodejs/blob/master/src/models/responses/sendManyDetailResponse.ts)).
 //! - 200 means the message was taken; `statusCode` says how: 2000 and 3000 on the way, 4000 done, others of 1xxx to 3xxx failed.
 //!   Other answers carry `errorCode` and `errorMessage`.
+//! - A call's messages form a [group](https://docs.solapi.com/api-reference/messages/groups/getmessagegroupinfo). Over
+//!   the account's daily quota the group is `FAILED`, while its messages stay at 2000 and are never sent.
+//! - Calls are paced to [`Limits`].
+//! - `messageIds` of the list is a [JSON array](https://solapi.com/developers/api/msg-getList).
 //! - An AlimTalk that fails after it was taken (nobody has KakaoTalk behind this number, or blocked the channel) is replaced by a text
 //!   message, by SOLAPI, unless `disableSms` forbids it
 //!   ([support](https://github.com/solapi/community/discussions/109)). Its text is that of `replacements`
@@ -30,6 +34,7 @@
 
 mod body;
 mod gathered;
+mod limits;
 mod number;
 mod results;
 mod text;
@@ -52,12 +57,15 @@ use super::message::{
 };
 use super::{Error, Secret};
 use crate::handlers::rfc3339;
+use crate::pace::Pace;
 use body::{Body, Button, KakaoOptions};
-use gathered::{Queue, Ready};
+use gathered::{BATCH_MAX, Queue, Ready};
+use limits::Backoff;
 use number::Number;
 use results::Questions;
 use wire::Fallback;
 
+pub use limits::Limits;
 pub use wire::{Report, parse_reports};
 
 /// The name of [`tag`] in `customFields`, of which names may have 30 characters and values 100.
@@ -108,11 +116,19 @@ struct Account {
     sender: String,
     queue: Queue,
     questions: Questions,
+    sends: Pace,
+    reads: Pace,
 }
 
 impl Solapi {
-    /// Reads the secret; calls nobody.
+    /// Reads the secret, and makes no call. Calls are paced to the default [`Limits`].
     pub fn new(config: Config) -> Result<Self, Error> {
+        Solapi::with_limits(config, Limits::default())
+    }
+
+    /// Like [`Solapi::new`], with other limits.
+    pub fn with_limits(config: Config, limits: Limits) -> Result<Self, Error> {
+        let (sends, reads) = limits.paces()?;
         let sender = Address::phone(&config.sender).ok().and_then(|number| number.as_korean_phone());
         let sender = sender.ok_or_else(|| Error::new("sender", "a Korean phone number is expected"))?;
         if config.api_key.is_empty() || !config.api_key.bytes().all(|b| b.is_ascii_alphanumeric()) {
@@ -123,8 +139,10 @@ impl Solapi {
             api_key: config.api_key,
             api_secret: Secret::from_file("api_secret_file", &config.api_secret_file)?,
             sender,
-            queue: Queue::default(),
-            questions: Questions::default(),
+            queue: Queue::paced(sends.clone(), BATCH_MAX),
+            questions: Questions::paced(reads.clone(), PAGE),
+            sends,
+            reads,
         })))
     }
 
@@ -178,7 +196,7 @@ impl Solapi {
                 ("limit", &limit),
             ];
             query.extend(start.as_deref().map(|key| ("startKey", key)));
-            let page = match self.list(&query).await.and_then(|answer| wire::read_page(&answer, to)) {
+            let page = match self.read(&["list"], &query).await.and_then(|answer| wire::read_page(&answer, to)) {
                 Ok(page) => page,
                 Err(reason) => return FindOutcome::CannotTell { reason },
             };
@@ -189,7 +207,7 @@ impl Solapi {
                 break;
             }
         }
-        match wire::fate(listed) {
+        match wire::fate(self.without_account_failures(listed).await) {
             Some((provider_id, progress)) => FindOutcome::Found { provider_id, delivered: progress.delivered() },
             None if is_all => FindOutcome::NotFound,
             None => FindOutcome::CannotTell {
@@ -198,13 +216,39 @@ impl Solapi {
         }
     }
 
-    async fn list(&self, query: &[(&str, &str)]) -> Result<Answer, String> {
-        let endpoint = &self.0.endpoint;
-        let request = endpoint.get(&["messages", "v4", "list"]).query(query);
-        let answer = endpoint.send(request.header("authorization", self.authorization()?)).await;
-        answer.map_err(|error| match error {
-            NoAnswer::NotReached(reason) | NoAnswer::Unknown(reason) => reason,
-        })
+    /// Removes the messages that failed because of the account. They count as never sent, so that a gift waits for the
+    /// account and does not lose the channel.
+    async fn without_account_failures(&self, listed: Vec<wire::Found>) -> Vec<wire::Found> {
+        let mut kept = Vec::new();
+        for found in listed {
+            match &found.queued_in {
+                Some(group) if self.has_group_failed(group).await => {}
+                _ => kept.push(found),
+            }
+        }
+        // A failed replacement must stay beside the AlimTalk that it replaces.
+        if kept.iter().all(|found| found.is_account_failure) { Vec::new() } else { kept }
+    }
+
+    /// Waits for the pace, and reads a path below `/messages/v4`.
+    async fn read(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Answer, String> {
+        self.0.reads.turn().await;
+        self.read_now(path, query).await
+    }
+
+    async fn read_now(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Answer, String> {
+        let (endpoint, mut backoff) = (&self.0.endpoint, Backoff::default());
+        let path = [&["messages", "v4"][..], path].concat();
+        loop {
+            let request = endpoint.get(&path).query(query).header("authorization", self.authorization()?);
+            let answer = endpoint.send(request).await.map_err(|error| match error {
+                NoAnswer::NotReached(reason) | NoAnswer::Unknown(reason) => reason,
+            })?;
+            if !backoff.repeats_after(&answer, &self.0.reads) {
+                return Ok(answer);
+            }
+            self.0.reads.turn().await;
+        }
     }
 
     /// A signature, good once.
@@ -326,6 +370,10 @@ impl MessageProvider for Kakao {
     fn is_about_account(&self, code: &str) -> bool {
         wire::is_about_account(code)
     }
+
+    fn account_retry_after(&self, code: &str) -> Duration {
+        wire::account_retry_after(code)
+    }
 }
 
 /// Text messages: `body` and below it the link, in the letters that carriers take: others become equal ones or are left out. Up to 90 bytes of EUC-KR it is a short one (SMS), which has no title; up to
@@ -435,6 +483,10 @@ impl MessageProvider for Sms {
 
     fn is_about_account(&self, code: &str) -> bool {
         wire::is_about_account(code)
+    }
+
+    fn account_retry_after(&self, code: &str) -> Duration {
+        wire::account_retry_after(code)
     }
 }
 

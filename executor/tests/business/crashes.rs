@@ -87,7 +87,7 @@ async fn a_relay_cannot_be_asked_and_is_not_called_again() {
 async fn a_report_that_was_held_up_changes_nothing() {
     let world = World::open().await;
     world.cluster.add("g", person());
-    let busy = Mode::Fail(Failure::new(429, "TooManyRequests"));
+    let busy = Mode::Fail(Failure::new(429, "TooManyRequests").retry_after(7));
     world.switch(Switch::new(solapi::NAME, busy).call("send").reach(Reach::Next(1))).await;
     let held_up = world.send("g", 1, 1).await;
     let later: SendLater = result(&held_up);

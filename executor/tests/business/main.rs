@@ -1,6 +1,7 @@
 //! The executors of the gift business against providers that are right, slow, wrong or gone, over real sockets, and a cluster that
 //! keeps of a gift what theirs does.
 
+mod accounts;
 mod carrier;
 mod cluster;
 mod crashes;

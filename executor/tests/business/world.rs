@@ -60,6 +60,8 @@ impl World {
             api_secret_file = "solapi.secret"
             sender = "{sender}"
             kakao_pf_id = "{pf_id}"
+            send_calls_per_5s = 1000000
+            read_calls_per_5s = 1000000
             [fcm]
             base_url = "{fcm}"
             timeout_ms = {timeout_ms}

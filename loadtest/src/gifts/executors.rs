@@ -89,7 +89,7 @@ fn money(toss: &str) -> String {
 fn messages(solapi: &str) -> String {
     let mut text = format!(
         "[solapi]\nbase_url = \"http://{solapi}\"\napi_key = \"{}\"\napi_secret_file = \"solapi.secret\"\n\
-         sender = \"{}\"\nkakao_pf_id = \"{}\"\n",
+         sender = \"{}\"\nkakao_pf_id = \"{}\"\nsend_calls_per_5s = 1000000\nread_calls_per_5s = 1000000\n",
         fakes::solapi::API_KEY,
         fakes::solapi::SENDER,
         fakes::solapi::PF_ID

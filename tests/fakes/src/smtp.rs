@@ -3,6 +3,7 @@
 //! | route | |
 //! |---|---|
 //! | `POST /fake/smtp/unregister` | `{address}`: nobody has this box; 550 5.1.1 |
+//! | `POST /fake/smtp/suspend` | `{stage}`: 554 5.7.1 at `recipient`, `data` or `content`; `null` ends that |
 //!
 //! Calls in switches are `send`, decided once per message when its first recipient is named. A failure is answered to that recipient: its
 //! status is the code of three digits, its code the one with dots, such as 450 and `4.2.1`. With `timeout` the content is
@@ -40,6 +41,7 @@ const LINE_BYTES_MAX: u64 = 1_024;
 const CONTENT_BYTES_MAX: usize = 1 << 20;
 const RECIPIENTS_MAX: usize = 100;
 const UNREGISTERED_MAX: usize = 100_000;
+const SUSPENDED: &str = "554 5.7.1 access denied";
 
 /// The relay, in memory. Clones are the same relay.
 #[derive(Clone)]
@@ -49,15 +51,28 @@ struct Inner {
     switches: Switches,
     inbox: Inbox,
     unregistered: Mutex<BTreeSet<String>>,
+    suspended: Mutex<Option<Stage>>,
+}
+
+/// The stage of a session at which a suspended account is rejected.
+#[derive(Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Stage {
+    Recipient,
+    Data,
+    Content,
 }
 
 impl Smtp {
     pub(crate) fn new(switches: Switches, inbox: Inbox) -> Self {
-        Smtp(Arc::new(Inner { switches, inbox, unregistered: Mutex::default() }))
+        Smtp(Arc::new(Inner { switches, inbox, unregistered: Mutex::default(), suspended: Mutex::default() }))
     }
 
     pub(crate) fn control(&self) -> Router {
-        Router::new().route("/fake/smtp/unregister", post(unregister)).with_state(self.clone())
+        Router::new()
+            .route("/fake/smtp/unregister", post(unregister))
+            .route("/fake/smtp/suspend", post(suspend))
+            .with_state(self.clone())
     }
 
     /// Serves one connection to its end.
@@ -69,6 +84,10 @@ impl Smtp {
 
     fn unregistered(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.0.unregistered.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn rejects_at(&self, stage: Stage) -> bool {
+        *self.0.suspended.lock().unwrap_or_else(PoisonError::into_inner) == Some(stage)
     }
 
     fn deliver(&self, recipients: &[String], content: &[u8]) -> String {
@@ -119,6 +138,21 @@ async fn unregister(State(smtp): State<Smtp>, body: Bytes) -> Response {
     StatusCode::NO_CONTENT.into_response()
 }
 
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Suspension {
+    stage: Option<Stage>,
+}
+
+async fn suspend(State(smtp): State<Smtp>, body: Bytes) -> Response {
+    let Suspension { stage } = match parse(&body) {
+        Ok(suspension) => suspension,
+        Err(response) => return *response,
+    };
+    *smtp.0.suspended.lock().unwrap_or_else(PoisonError::into_inner) = stage;
+    StatusCode::NO_CONTENT.into_response()
+}
+
 struct Session {
     relay: Smtp,
     stream: BufReader<TcpStream>,
@@ -155,6 +189,8 @@ impl Session {
                     self.mail = Some(Mail::default());
                     self.say("250 2.1.0 ok").await?;
                 }
+                "RCPT" if self.relay.rejects_at(Stage::Recipient) => self.say(SUSPENDED).await?,
+                "DATA" if self.relay.rejects_at(Stage::Data) => self.say(SUSPENDED).await?,
                 "RCPT" => self.recipient(rest).await?,
                 "DATA" => {
                     if !self.content().await? {
@@ -208,6 +244,7 @@ impl Session {
         };
         let Mail { recipients, mode } = self.mail.take().unwrap_or_default();
         match mode.unwrap_or_default() {
+            _ if self.relay.rejects_at(Stage::Content) => self.say(SUSPENDED).await?,
             Mode::Timeout => {
                 // Until the caller gives up.
                 io::copy(&mut self.stream, &mut io::sink()).await?;

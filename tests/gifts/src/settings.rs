@@ -73,6 +73,9 @@ sender = "{sender}"
 kakao_pf_id = "{channel}"
 base_url = "http://{solapi}"
 timeout_ms = {timeout_ms}
+# The fake has no call limits.
+send_calls_per_5s = 1000000
+read_calls_per_5s = 1000000
 
 [fcm]
 service_account_file = "firebase.json"

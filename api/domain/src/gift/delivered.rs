@@ -2,6 +2,7 @@
 //!
 //! It is asked then. A message that reached nobody is told again by the next channel, as news; when there is none left, the gift waits for
 //! a human like any whose link reached nobody.
+//! So does a gift whose message is still pending or unknown at the last check.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -14,7 +15,7 @@ use crate::notification::{self, Channel, Fate, News, Notification, Told};
 use crate::reply::Reply;
 use crate::triggers::{self, Planned, Purpose};
 
-use super::{Found, Gift, ResolveSend, SendWork, news, note, save, untold};
+use super::{Found, Gift, ResolveSend, SendWork, State, news, note, save, untold};
 
 /// When a provider is asked what became of a message. Most are there or have failed by then.
 const ASK_AFTER: Delay = Delay::from_secs(300);
@@ -84,6 +85,9 @@ pub(super) fn said(
     mut gift: Gift,
     command: &ResolveSend,
 ) -> Result<Reply, DomainError> {
+    if cx.has_control_level() && command.found() == Found::Nothing {
+        return unconfirmed(cx, gift, &command.provider_id);
+    }
     let has_failed = command.found() == Found::NotSent && !command.provider_id.is_empty();
     if !cx.is_corrected() || !has_failed || !gift.state().is_held() {
         return Ok(Reply::replay(gift));
@@ -111,4 +115,22 @@ pub(super) fn said(
         gift = untold::reached_nobody(cx, &gift.id)?;
     }
     Ok(Reply::gift(gift))
+}
+
+/// Puts a gift up for manual review, because the last check found the message with its link neither delivered nor
+/// failed. The message may still arrive, so no other channel is tried.
+fn unconfirmed(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift, provider_id: &str) -> Result<Reply, DomainError> {
+    // A later holder can inherit the state ACCEPTED without ever seeing the link.
+    let has_link = gift.state() == State::Accepted && gift.holder == 1;
+    if provider_id.is_empty() || !gift.state().is_held() || has_link || untold::is_untold(&gift) {
+        return Ok(Reply::replay(gift));
+    }
+    let own = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| gift.holder == 1);
+    let is_own = own.is_some_and(|own| own.provider_id == provider_id && own.error.is_empty());
+    if !is_own && !notification::may_have_brought_link(cx, &gift.id, gift.holder, provider_id)? {
+        return Ok(Reply::replay(gift));
+    }
+    note(cx, &mut gift, "the provider has not confirmed the delivery of its message");
+    save(cx, &mut gift)?;
+    Ok(Reply::gift(untold::reached_nobody(cx, &gift.id)?))
 }

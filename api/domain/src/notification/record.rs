@@ -198,6 +198,18 @@ pub(crate) fn not_delivered(
     Ok((news, failed))
 }
 
+/// Returns whether this message carried the link to this holder, and is not known to have failed.
+pub(crate) fn may_have_brought_link(
+    cx: &Context<'_, '_, '_, '_>,
+    gift: &str,
+    holder: u32,
+    provider_id: &str,
+) -> Result<bool, DomainError> {
+    let found: Notifications = cx.get("notifications", &keys::notifications(cx.namespace(), gift))?.unwrap_or_default();
+    let mut links = found.kept.iter().filter(|one| one.holder == holder && one.news().brings_gift());
+    Ok(links.any(|one| one.provider_id == provider_id && !one.undelivered))
+}
+
 /// Removes the masked names and addresses from the news about a gift.
 pub(crate) fn erase_readers(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result<(), DomainError> {
     let key = keys::notifications(cx.namespace(), gift);

@@ -6,7 +6,7 @@ use domain::payment::Outcome;
 use domain::triggers::Purpose;
 use domain::{Kind, Reason};
 use prost::Message;
-use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 
 use crate::world::*;
 
@@ -74,6 +74,40 @@ fn what_arrived_or_is_over_is_left_alone() {
     // The first release asks nobody.
     let world = taken_for(LEVEL_FIRST, friend());
     assert!(world.live_ids().iter().all(|(id, _)| !id.contains(".find.")), "{:?}", world.live_ids());
+}
+
+#[test]
+fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
+    for (level, accepted, waits) in
+        [(LEVEL_CONTROL, false, true), (LEVEL_CONTROL, true, false), (LEVEL_CORRECTED, false, false)]
+    {
+        let mut world = taken_for(level, friend());
+        let accept = Kind::Accept(Accept { link: world.link("g1"), ..Accept::default() });
+        if accepted {
+            world.ask(accept.clone()).expect("accepted");
+            world.told();
+        }
+        let find = world.wait_for(Purpose::Find);
+        world.done(&find, Some(said(Found::Nothing)));
+        let expected = if waits { vec![News::Attention] } else { vec![] };
+        assert_eq!((world.gift("g1").attention, world.told()), (waits, expected), "{level} {accepted}");
+        assert!(world.ask(said(Found::Nothing)).expect("a repeat").replayed);
+        // The message arrives after all.
+        world.ask(accept).expect("accepted");
+        assert!(!world.gift("g1").attention);
+    }
+}
+
+#[test]
+fn only_the_message_to_the_current_holder_starts_a_review() {
+    let mut world = taken_for(LEVEL_CONTROL, friend());
+    let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
+    world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("transferred");
+    assert!(world.ask(said(Found::Nothing)).expect("about the first holder").replayed);
+    let news = world.notify();
+    world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
+    world.ask(said(Found::Nothing)).expect("about the second holder");
+    assert!(world.gift("g1").attention);
 }
 
 /// Passed on to an address that is nobody's, and the news was given up.

@@ -105,6 +105,17 @@ async fn the_default_settle_time_covers_the_timeout_of_solapi() {
 }
 
 #[tokio::test]
+async fn call_limits_out_of_range_are_rejected() {
+    let files = Files::new();
+    for (setting, expected) in [
+        ("send_calls_per_5s = 4", "solapi.send_calls_per_5s: 4; 5..=1000000 expected"),
+        ("read_calls_per_5s = 0", "solapi.read_calls_per_5s: 0; 1..=1000000 expected"),
+    ] {
+        assert_eq!(files.wrong(&format!("{SOLAPI}{setting}")), expected);
+    }
+}
+
+#[tokio::test]
 async fn topics_are_those_of_what_is_configured() {
     let files = Files::new();
     let toss = "[toss]\nsecret_key_file = \"toss.key\"\nbase_url = \"http://127.0.0.1:9\"\n";

@@ -11,7 +11,10 @@ use crate::providers::message::{SendOutcome, said};
 /// Until a greylisted mail box is asked for again: the time most of them are shut to strangers.
 const GREYLISTED: Duration = Duration::from_secs(300);
 
-/// The code of a relay that refuses us before it has heard for whom: user, password or sender are wrong.
+/// The wait after a temporary rejection of the account. A rejection with a wait uses none of a gift's retries.
+const ACCOUNT_RETRY_AFTER: Duration = Duration::from_secs(30);
+
+/// The code of a rejection that concerns the account, at any stage: its login, its sender address or its quota.
 pub(super) const NOT_ADMITTED: &str = "not_admitted";
 
 /// How far a session has come.
@@ -73,20 +76,51 @@ pub(super) fn judge(broken: Broken, to: &Address) -> SendOutcome {
     let Broken { stage, code, text } = broken;
     let text = said(&text, to);
     match code {
-        Some(500..=599) if stage == Stage::Recipient && nobody_there(&text) => SendOutcome::Unregistered,
-        Some(code @ 500..=599) if matches!(stage, Stage::Connect | Stage::LogIn | Stage::Sender) => {
+        Some(code @ 500..=599) if !is_about_message(stage, code, &text) => {
             SendOutcome::Rejected { code: NOT_ADMITTED.to_owned(), message: format!("{}: {code} {text}", stage.name()) }
         }
+        Some(500..=599) if stage == Stage::Recipient && nobody_there(&text) => SendOutcome::Unregistered,
         Some(code @ 500..=599) => {
             SendOutcome::Rejected { code: code.to_string(), message: format!("{}: {text}", stage.name()) }
         }
         Some(code) => {
             let after = is_greylisted(stage, code, &text).then_some(GREYLISTED);
+            let after = after.or((code == 454 || names_account(&text)).then_some(ACCOUNT_RETRY_AFTER));
             SendOutcome::Later { after, error: format!("{}: {code} {text}", stage.name()) }
         }
         None if stage == Stage::Content => SendOutcome::Unknown { error: format!("{}: {text}", stage.name()) },
         None => SendOutcome::Later { after: None, error: format!("{}: {text}", stage.name()) },
     }
+}
+
+/// Returns whether a permanent rejection clearly concerns this recipient or this message.
+///
+/// Relays report a rejected account at any stage and with many codes, so every other rejection counts as the account's.
+/// A mistake in this direction delays one refund by a day. One in the other direction refunds every gift.
+fn is_about_message(stage: Stage, code: u16, text: &str) -> bool {
+    if matches!(stage, Stage::Connect | Stage::LogIn | Stage::Sender) || text.to_lowercase().contains("sender address")
+    {
+        return false;
+    }
+    if nobody_there(text) {
+        return true;
+    }
+    let has_message_code = match text.split_whitespace().next().and_then(|word| word.strip_prefix("5.")) {
+        // RFC 3463: the recipient's address, mailbox or host; the size; the content.
+        Some(status) => {
+            matches!(status, "1.2" | "1.3" | "1.4" | "2.2" | "2.3" | "3.4" | "4.1" | "4.4") || status.starts_with("6.")
+        }
+        None => code == 552 || stage == Stage::Recipient && matches!(code, 501 | 550 | 551 | 553),
+    };
+    has_message_code && !names_account(text)
+}
+
+/// Returns whether a reply speaks of the sending side.
+fn names_account(text: &str) -> bool {
+    let text = text.to_lowercase();
+    ["sender", "sending", "submission", "from address", "relay", "authenticat", "daily"]
+        .iter()
+        .any(|word| text.contains(word))
 }
 
 /// By the code with dots that begins the text: no such box, moved away, shut.
@@ -112,6 +146,7 @@ mod tests {
         let rejected = |code: &str| SendOutcome::Rejected { code: code.into(), message: String::new() };
         let later = || SendOutcome::Later { after: None, error: String::new() };
         let greylisted = || SendOutcome::Later { after: Some(GREYLISTED), error: String::new() };
+        let throttled = || SendOutcome::Later { after: Some(ACCOUNT_RETRY_AFTER), error: String::new() };
         let unknown = || SendOutcome::Unknown { error: String::new() };
         for (stage, code, text, expected) in [
             (Stage::Connect, None, "refused", later()),
@@ -127,7 +162,19 @@ mod tests {
             (Stage::Recipient, Some(452), "4.2.2 full", later()),
             (Stage::Sender, Some(450), "4.7.1 too many", later()),
             (Stage::Recipient, Some(550), "5.1.1 <kim@example.com> unknown", SendOutcome::Unregistered),
-            (Stage::Recipient, Some(550), "5.7.1 relaying denied", rejected("550")),
+            (Stage::Recipient, Some(550), "5.7.1 relaying denied", rejected(NOT_ADMITTED)),
+            (Stage::Recipient, Some(550), "relay not permitted", rejected(NOT_ADMITTED)),
+            (Stage::Recipient, Some(554), "5.7.1 Recipient address rejected: Access denied", rejected(NOT_ADMITTED)),
+            (Stage::Recipient, Some(550), "5.1.1 Sender address rejected: User unknown", rejected(NOT_ADMITTED)),
+            (Stage::Recipient, Some(530), "log in first", rejected(NOT_ADMITTED)),
+            (Stage::Recipient, Some(550), "5.1.1 unknown in relay recipient table", SendOutcome::Unregistered),
+            (Stage::Recipient, Some(550), "no such user", rejected("550")),
+            (Stage::Recipient, Some(552), "5.2.2 mailbox full", rejected("552")),
+            (Stage::Data, Some(550), "5.4.5 Daily user sending quota exceeded", rejected(NOT_ADMITTED)),
+            (Stage::Content, Some(554), "Message rejected: Email address is not verified", rejected(NOT_ADMITTED)),
+            (Stage::Content, Some(554), "5.2.2 Submission quota exceeded", rejected(NOT_ADMITTED)),
+            (Stage::Content, Some(554), "5.6.0 malformed header", rejected("554")),
+            (Stage::Content, Some(454), "Throttling failure", throttled()),
             (Stage::Recipient, None, "reset", later()),
             (Stage::Data, None, "reset", later()),
             (Stage::Content, Some(552), "5.3.4 too big", rejected("552")),

@@ -1,16 +1,22 @@
-//! Messages that are to be sent at nearly the same time go in one call ([`Gathered`]). An answer is told to each message, as if it had been sent
-//! alone. When SOLAPI refuses a whole call, that says nothing about any one of its messages, and each is sent alone.
+//! Sends messages in paced batches ([`Gathered`]). Each message gets its own outcome.
+//!
+//! A single message also goes to `send-many/detail`, because only that response shows a group that has failed.
 
-use futures::future::join_all;
 use serde::Serialize;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::body::Body;
+use super::limits::Backoff;
 use super::wire::{self, Fallback};
 use super::{Answer, NoAnswer, SendOutcome, Solapi};
-use crate::gathered::{APART, Gathered, Waiting};
+use crate::gathered::{Gathered, Waiting};
 use crate::providers::address::Address;
+
+/// Messages in one call. SOLAPI takes 10,000, but a lost response costs one search for each.
+pub(super) const BATCH_MAX: usize = 500;
+
+/// The outcome of a message is `None` if it expired unsent.
+type Batch = Vec<Waiting<Ready, Option<SendOutcome>>>;
 
 /// Those that wait for the next call.
 pub(super) type Queue = Gathered<Ready, Option<SendOutcome>>;
@@ -33,11 +39,6 @@ impl Ready {
 }
 
 #[derive(Serialize)]
-struct One<'a> {
-    message: &'a Body,
-}
-
-#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Many<'a> {
     messages: Vec<&'a Body>,
@@ -46,65 +47,56 @@ struct Many<'a> {
 }
 
 impl Solapi {
-    /// Sends a message with others that are ready. Ends within the endpoint's time-out once it is its turn.
-    /// Returns `None` if the message expired in the queue.
+    /// Sends a message with others that are ready. Returns `None` if it expired in the queue.
     pub(super) async fn send_gathered(&self, message: Ready) -> Option<SendOutcome> {
         let account = self.clone();
-        let call = move |messages| {
-            let account = account.clone();
-            async move {
-                // Nothing may arrive later than a single message would: those that are left then are told that nobody knows.
-                let limit = account.0.endpoint.timeout().saturating_sub(APART);
-                let _ = timeout(limit, account.call(messages)).await;
-            }
-        };
-        let outcome = self.0.queue.ask(message, call).await;
-        outcome.unwrap_or_else(|| Some(SendOutcome::Unknown { error: "no answer in time".to_owned() }))
+        let outcome = self.0.queue.ask(message, move |batch| account.clone().send_batch(batch)).await;
+        outcome.unwrap_or_else(|| Some(SendOutcome::Unknown { error: "the call was cut off".to_owned() }))
     }
 
-    async fn call(&self, messages: Vec<Waiting<Ready, Option<SendOutcome>>>) {
-        let (expired, messages): (Vec<_>, Vec<_>) = messages.into_iter().partition(|one| one.item.has_expired());
-        for one in expired {
-            let _ = one.answer.send(None);
-        }
-        if messages.len() > 1 {
-            let (ready, outcomes): (Vec<_>, Vec<_>) = messages.into_iter().map(|m| (m.item, m.answer)).unzip();
-            match self.send_many(&ready).await {
-                Some(answers) => outcomes.into_iter().zip(answers).for_each(|(outcome, answer)| tell(outcome, answer)),
-                None => {
-                    let alone = ready.iter().zip(outcomes);
-                    join_all(alone.map(async |(message, outcome)| tell(outcome, self.send_one(message).await))).await;
+    /// Sends a batch that has waited for the pace. If SOLAPI rejects it as a whole, its halves are sent separately,
+    /// until the message at fault is alone.
+    async fn send_batch(self, batch: Batch) {
+        let (mut parts, mut backoff, mut is_first) = (vec![batch], Backoff::default(), true);
+        while let Some(part) = parts.pop() {
+            let mut part = without_expired(part);
+            if !std::mem::take(&mut is_first) && !part.is_empty() {
+                self.0.sends.turn().await;
+                part = without_expired(part);
+            }
+            if part.is_empty() {
+                continue;
+            }
+            let messages: Vec<&Ready> = part.iter().map(|one| &one.item).collect();
+            let outcomes = match self.post(&messages).await {
+                Ok(answer) if backoff.repeats_after(&answer, &self.0.sends) => {
+                    parts.push(part);
+                    continue;
                 }
+                Ok(answer) => wire::judge_many(&answer, &messages),
+                Err(outcome) => Some(vec![outcome; part.len()]),
+            };
+            let Some(outcomes) = outcomes else {
+                let second = part.split_off(part.len() / 2);
+                parts.extend([second, part]);
+                continue;
+            };
+            for (one, outcome) in part.into_iter().zip(outcomes) {
+                // If the handler is gone, its successor searches the list.
+                let _ = one.answer.send(Some(outcome));
             }
-        } else if let Some(Waiting { item, answer }) = messages.into_iter().next() {
-            tell(answer, self.send_one(&item).await);
         }
     }
 
-    async fn send_one(&self, message: &Ready) -> SendOutcome {
-        match self.post(&["messages", "v4", "send"], &One { message: &message.body }).await {
-            Ok(answer) => wire::judge_send(&answer, &message.to, message.fallback),
-            Err(outcome) => outcome,
-        }
-    }
-
-    /// What became of each; `None` when the call was refused as a whole.
-    async fn send_many(&self, messages: &[Ready]) -> Option<Vec<SendOutcome>> {
-        let bodies = messages.iter().map(|message| &message.body).collect();
+    async fn post(&self, messages: &[&Ready]) -> Result<Answer, SendOutcome> {
+        let messages = messages.iter().map(|message| &message.body).collect();
         // Somebody may get two gifts at one midnight.
-        let request = Many { messages: bodies, allow_duplicates: true, show_message_list: true };
-        match self.post(&["messages", "v4", "send-many", "detail"], &request).await {
-            Ok(answer) => wire::judge_many(&answer, messages),
-            Err(outcome) => Some(vec![outcome; messages.len()]),
-        }
-    }
-
-    async fn post(&self, path: &[&str], body: &impl Serialize) -> Result<Answer, SendOutcome> {
+        let body = Many { messages, allow_duplicates: true, show_message_list: true };
         let later = |error| SendOutcome::Later { after: None, error };
         let authorization = self.authorization().map_err(later)?;
-        let body = serde_json::to_vec(body).map_err(|error| later(error.to_string()))?;
+        let body = serde_json::to_vec(&body).map_err(|error| later(error.to_string()))?;
         let endpoint = &self.0.endpoint;
-        let request = endpoint.post(path).header("authorization", authorization);
+        let request = endpoint.post(&["messages", "v4", "send-many", "detail"]).header("authorization", authorization);
         let request = request.header("content-type", "application/json").body(body);
         endpoint.send(request).await.map_err(|error| match error {
             NoAnswer::NotReached(error) => SendOutcome::Later { after: None, error },
@@ -113,7 +105,12 @@ impl Solapi {
     }
 }
 
-fn tell(outcome: oneshot::Sender<Option<SendOutcome>>, answer: SendOutcome) {
-    // Whoever gave up waiting will ask the list.
-    let _ = outcome.send(Some(answer));
+/// Removes the messages that must not be sent any more: their deadline has passed, or their handler is gone.
+fn without_expired(batch: Batch) -> Batch {
+    let (expired, rest): (Batch, Batch) =
+        batch.into_iter().partition(|one| one.item.has_expired() || one.answer.is_closed());
+    for one in expired {
+        let _ = one.answer.send(None);
+    }
+    rest
 }

@@ -1,9 +1,8 @@
 //! What became of messages after SOLAPI took them: a wrong number is found out by the carrier, minutes later. Those that are asked about at
 //! nearly the same time are asked about in one call ([`Gathered`]).
 
+use std::collections::BTreeMap;
 use std::time::SystemTime;
-
-use tokio::time::timeout;
 
 use super::{LISTED_AHEAD, PAGE, Solapi, TAG_FIELD, wire};
 use crate::gathered::{Gathered, Waiting};
@@ -18,46 +17,55 @@ impl Solapi {
     /// What became of the message with this name. Of an AlimTalk that failed, what became of the text message in its place.
     pub(super) async fn result(&self, provider_id: &str) -> FindOutcome {
         let account = self.clone();
-        let call = move |questions| {
-            let account = account.clone();
-            async move {
-                // The list, and for some messages another one.
-                let _ = timeout(2 * account.0.endpoint.timeout(), account.answer(questions)).await;
-            }
-        };
-        let told = self.0.questions.ask(provider_id.to_owned(), call).await;
-        told.unwrap_or_else(|| FindOutcome::CannotTell { reason: "no answer in time".to_owned() })
+        let told = self.0.questions.ask(provider_id.to_owned(), move |batch| account.clone().answer(batch)).await;
+        told.unwrap_or_else(|| FindOutcome::CannotTell { reason: "the call was cut off".to_owned() })
     }
 
-    async fn answer(&self, questions: Vec<Waiting<String, FindOutcome>>) {
-        let names: Vec<String> = (0..questions.len()).map(|number| format!("messageIds[{number}]")).collect();
-        let limit = questions.len().to_string();
-        let ids = questions.iter().map(|question| question.item.as_str());
-        let mut query: Vec<(&str, &str)> = names.iter().map(String::as_str).zip(ids).collect();
-        query.push(("limit", &limit));
-        let page = self.page(&query).await;
-        let mut replaced = Vec::new();
+    /// Answers a batch that has waited for the pace.
+    async fn answer(self, questions: Vec<Waiting<String, FindOutcome>>) {
+        let ids: serde_json::Value = questions.iter().map(|question| question.item.as_str()).collect();
+        let (ids, limit) = (ids.to_string(), questions.len().to_string());
+        let answer = self.read_now(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
+        let page = answer.and_then(|answer| wire::read_page(&answer, &Address::operators()));
+        let (mut replaced, mut queued) = (Vec::new(), BTreeMap::<&str, Vec<_>>::new());
         for Waiting { item, answer } in questions {
             let outcome = match &page {
                 Ok(page) => match page.result_of(&item) {
                     Some(wire::Taken::Is(progress)) => {
                         FindOutcome::Found { provider_id: item, delivered: progress.delivered() }
                     }
+                    Some(wire::Taken::Queued { group }) => {
+                        queued.entry(group).or_default().push((item, answer));
+                        continue;
+                    }
                     Some(wire::Taken::Replaced { to, tag, since }) => {
                         replaced.push((item, answer, (to, tag, since)));
                         continue;
                     }
-                    None => FindOutcome::NotFound,
+                    None => FindOutcome::CannotTell { reason: "SOLAPI does not list the message".to_owned() },
                 },
                 Err(reason) => FindOutcome::CannotTell { reason: reason.clone() },
             };
             // Whoever gave up waiting asks again.
             let _ = answer.send(outcome);
         }
+        for (group, messages) in queued {
+            let delivered = self.has_group_failed(group).await.then_some(false);
+            for (provider_id, answer) in messages {
+                let _ = answer.send(FindOutcome::Found { provider_id, delivered });
+            }
+        }
         // Few, each with a question of its own: nobody else waits for these.
         for (id, answer, (to, tag, since)) in replaced {
-            let _ = answer.send(self.replacement(id, to, tag, since).await);
+            if !answer.is_closed() {
+                let _ = answer.send(self.replacement(id, to, tag, since).await);
+            }
         }
+    }
+
+    /// Returns whether SOLAPI reports that this group failed. Without such a report its messages are still pending.
+    pub(super) async fn has_group_failed(&self, group: &str) -> bool {
+        self.read(&["groups", group], &[]).await.is_ok_and(|answer| wire::is_failed_group(&answer))
     }
 
     /// Where the text message is that SOLAPI sends in the place of an AlimTalk.
@@ -76,6 +84,6 @@ impl Solapi {
 
     async fn page(&self, query: &[(&str, &str)]) -> Result<wire::Page, String> {
         // What is said when there is no list names no number.
-        self.list(query).await.and_then(|answer| wire::read_page(&answer, &Address::operators()))
+        self.read(&["list"], query).await.and_then(|answer| wire::read_page(&answer, &Address::operators()))
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::TAG_FIELD;
 use super::gathered::Ready;
@@ -11,13 +12,17 @@ use crate::providers::address::Address;
 use crate::providers::endpoint::Answer;
 use crate::providers::message::{SendOutcome, first_of, said};
 
-/// The answer to a send, or an error; which fields are there tells them apart.
+/// The status of a message that SOLAPI has accepted and not yet passed to a carrier.
+const QUEUED: &str = "2000";
+/// Our code for a message whose group failed, as every group does over the daily quota.
+const GROUP_FAILED: &str = "group_failed";
+/// The wait after a failed group. A quota does not return soon, and each attempt leaves a group in SOLAPI's console.
+const GROUP_RETRY_AFTER: Duration = Duration::from_secs(300);
+
+/// The body of an error response.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct SendAnswer {
-    message_id: Option<String>,
-    status_code: Option<String>,
-    status_message: Option<String>,
+struct ErrorAnswer {
     error_code: Option<String>,
     error_message: Option<String>,
 }
@@ -30,11 +35,11 @@ pub(super) enum Fallback {
     Text,
 }
 
-pub(super) fn judge_send(answer: &Answer, to: &Address, fallback: Fallback) -> SendOutcome {
+fn judge_error(answer: &Answer, to: &Address) -> SendOutcome {
     let (status, after, body) = (answer.status, answer.retry_after, String::from_utf8_lossy(&answer.body));
     // What cannot be read has no fields; the status alone decides then.
-    let answer: SendAnswer = serde_json::from_str(&body).unwrap_or_default();
-    let text = first_of(&[answer.error_message.as_deref(), answer.status_message.as_deref(), Some(&body)], "no text");
+    let answer: ErrorAnswer = serde_json::from_str(&body).unwrap_or_default();
+    let text = first_of(&[answer.error_message.as_deref(), Some(&body)], "no text");
     let text = said(&text, to);
     let error = format!("HTTP {status}: {text}");
     let code = || match answer.error_code.clone() {
@@ -44,10 +49,6 @@ pub(super) fn judge_send(answer: &Answer, to: &Address, fallback: Fallback) -> S
         None => format!("HTTP {status}"),
     };
     match status {
-        200..=299 => match (&answer.message_id, answer.status_code.as_deref()) {
-            (Some(id), Some(code)) if !id.is_empty() => judge_status(code, id, text, after, fallback),
-            _ => SendOutcome::Unknown { error: format!("an answer that is none: {error}") },
-        },
         // Not even read, or not this time: a request is signed anew.
         408 | 425 | 429 => SendOutcome::Later { after, error },
         403 if matches!(answer.error_code.as_deref(), Some("RequestTimeTooSkewed" | "DuplicatedSignature")) => {
@@ -61,8 +62,9 @@ pub(super) fn judge_send(answer: &Answer, to: &Address, fallback: Fallback) -> S
 
 /// What no message can help: balance, keys and permissions, and the numbers and channels that are registered.
 pub(super) fn is_about_account(code: &str) -> bool {
-    const CODES: [&str; 14] = [
-        NO_BALANCE,
+    const CODES: [&str; 15] = [
+        GROUP_FAILED,
+        "NotEnoughBalance",
         "InvalidAPIKey",
         "SignatureDoesNotMatch",
         // No such account; no balance; no such channel of KakaoTalk; the sender is not registered, or blocked by the authorities.
@@ -82,7 +84,20 @@ pub(super) fn is_about_account(code: &str) -> bool {
     CODES.contains(&code) || ["HTTP 401", "HTTP 402", "HTTP 403"].iter().any(|status| code.starts_with(status))
 }
 
-const NO_BALANCE: &str = "NotEnoughBalance";
+pub(super) fn account_retry_after(code: &str) -> Duration {
+    if code == GROUP_FAILED { GROUP_RETRY_AFTER } else { Duration::ZERO }
+}
+
+/// Returns the last line of a group's log if the group has failed.
+fn group_failure(group: &Value) -> Option<&str> {
+    let last_line = group["log"].as_array().and_then(|log| log.last()?["message"].as_str());
+    (group["status"] == "FAILED").then(|| last_line.unwrap_or("no text"))
+}
+
+/// Returns whether the response to a read of a group reports that it failed.
+pub(super) fn is_failed_group(answer: &Answer) -> bool {
+    answer.status == 200 && serde_json::from_slice::<Value>(&answer.body).is_ok_and(|it| group_failure(&it).is_some())
+}
 
 /// By the status it has in the answer to the call it was sent with.
 fn judge_status(code: &str, id: &str, text: String, after: Option<Duration>, fallback: Fallback) -> SendOutcome {
@@ -105,6 +120,8 @@ struct ManyAnswer {
     failed_message_list: Vec<OneOfMany>,
     #[serde(default)]
     message_list: Vec<OneOfMany>,
+    #[serde(default)]
+    group_info: Value,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -113,7 +130,7 @@ struct OneOfMany {
     message_id: Option<String>,
     status_code: Option<String>,
     status_message: Option<String>,
-    custom_fields: Option<BTreeMap<String, serde_json::Value>>,
+    custom_fields: Option<BTreeMap<String, Value>>,
     to: Option<String>,
 }
 
@@ -135,16 +152,15 @@ impl OneOfMany {
     }
 }
 
-/// What the answer to a call with all these messages says of each, in their order; `None` when the call was refused, which says nothing of
-/// any one of them.
-pub(super) fn judge_many(answer: &Answer, messages: &[Ready]) -> Option<Vec<SendOutcome>> {
+/// Returns the outcome of each message of a call, in order. Returns `None` if SOLAPI rejected a call of several
+/// messages for what may be the fault of one.
+pub(super) fn judge_many(answer: &Answer, messages: &[&Ready]) -> Option<Vec<SendOutcome>> {
     let unknown = |error: String| Some(vec![SendOutcome::Unknown { error }; messages.len()]);
     if !(200..=299).contains(&answer.status) {
-        let outcomes: Vec<_> = messages.iter().map(|m| judge_send(answer, &m.to, m.fallback)).collect();
-        // What refuses the account refuses each of them; but a balance that is too small for all may do for some.
-        let is_of_all = |code: &str| is_about_account(code) && code != NO_BALANCE;
-        let says_nothing = matches!(outcomes.first(), Some(SendOutcome::Rejected { code, .. }) if !is_of_all(code));
-        return if says_nothing { None } else { Some(outcomes) };
+        let outcomes: Vec<_> = messages.iter().map(|message| judge_error(answer, &message.to)).collect();
+        let is_about_one =
+            matches!(&outcomes[..], [SendOutcome::Rejected { code, .. }, _, ..] if !is_about_account(code));
+        return (!is_about_one).then_some(outcomes);
     }
     let many: ManyAnswer = match serde_json::from_slice(&answer.body) {
         Ok(many) => many,
@@ -154,12 +170,17 @@ pub(super) fn judge_many(answer: &Answer, messages: &[Ready]) -> Option<Vec<Send
     let outcome = |message: &Ready| {
         let tag = message.tag.as_str();
         let told = refused.get(tag).or_else(|| taken.get(tag)).copied();
-        match told.or_else(|| many.refused_without_tag(message, messages)) {
-            Some(one) => one.judge(message, answer.retry_after),
-            None => SendOutcome::Unknown { error: "the answer does not speak of it".to_owned() },
+        let told = told.or_else(|| many.refused_without_tag(message, messages));
+        let is_queued = told.is_none_or(|one| one.status_code.as_deref() == Some(QUEUED));
+        match (group_failure(&many.group_info), told) {
+            (Some(reason), _) if is_queued => {
+                SendOutcome::Rejected { code: GROUP_FAILED.to_owned(), message: said(reason, &message.to) }
+            }
+            (_, Some(one)) => one.judge(message, answer.retry_after),
+            (_, None) => SendOutcome::Unknown { error: "the answer does not speak of it".to_owned() },
         }
     };
-    Some(messages.iter().map(outcome).collect())
+    Some(messages.iter().copied().map(outcome).collect())
 }
 
 fn by_tag(told: &[OneOfMany]) -> BTreeMap<&str, &OneOfMany> {
@@ -168,7 +189,7 @@ fn by_tag(told: &[OneOfMany]) -> BTreeMap<&str, &OneOfMany> {
 
 impl ManyAnswer {
     /// A refused message may be told without its `customFields`. It is known by its number, when no other message goes there.
-    fn refused_without_tag(&self, message: &Ready, messages: &[Ready]) -> Option<&OneOfMany> {
+    fn refused_without_tag(&self, message: &Ready, messages: &[&Ready]) -> Option<&OneOfMany> {
         let to = message.body.to.as_str();
         let told = self.failed_message_list.iter().find(|one| one.tag().is_none() && one.to.as_deref() == Some(to))?;
         (messages.iter().filter(|other| other.body.to == to).count() == 1).then_some(told)
@@ -222,10 +243,11 @@ struct StoredMessage {
     #[serde(rename = "type")]
     kind: Option<String>,
     status_code: Option<String>,
-    custom_fields: Option<BTreeMap<String, serde_json::Value>>,
-    kakao_options: Option<serde_json::Value>,
+    custom_fields: Option<BTreeMap<String, Value>>,
+    kakao_options: Option<Value>,
     to: Option<String>,
     date_created: Option<String>,
+    group_id: Option<String>,
 }
 
 impl StoredMessage {
@@ -233,10 +255,15 @@ impl StoredMessage {
         self.status_code.as_deref().map_or(Progress::Open, progress_of)
     }
 
+    /// Returns its group while it has not left SOLAPI. Only the group shows whether it ever will.
+    fn queued_in(&self) -> Option<&str> {
+        self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED))
+    }
+
     /// Whether it is an AlimTalk that failed, for which SOLAPI sends a text message.
     fn is_replaced(&self) -> bool {
         let options = self.kakao_options.as_ref();
-        let is_off = options.and_then(|options| options.get("disableSms")).and_then(serde_json::Value::as_bool);
+        let is_off = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
         let has_failed = self.progress() == Progress::Failed && self.status_code.as_deref().is_some_and(was_taken);
         self.kind.as_deref() == Some("ATA") && has_failed && is_off != Some(true)
     }
@@ -255,6 +282,8 @@ pub(super) struct Page {
 pub(super) enum Taken<'a> {
     /// So far it has come.
     Is(Progress),
+    /// It has not left SOLAPI, and never will if this group has failed.
+    Queued { group: &'a str },
     /// It failed, and SOLAPI sends a text message instead: to this number, with this tag, not before this moment.
     Replaced { to: &'a str, tag: &'a str, since: &'a str },
 }
@@ -266,6 +295,10 @@ pub(super) struct Found {
     pub(super) message_id: String,
     is_replaced: bool,
     is_text: bool,
+    /// Its group, while it has not left SOLAPI.
+    pub(super) queued_in: Option<String>,
+    /// It failed because of the account, and nothing replaces it.
+    pub(super) is_account_failure: bool,
 }
 
 impl Page {
@@ -275,7 +308,7 @@ impl Page {
         let tag = message.custom_fields.as_ref().and_then(|fields| fields.get(TAG_FIELD)?.as_str());
         Some(match (&message.to, tag, &message.date_created) {
             (Some(to), Some(tag), Some(since)) if message.is_replaced() => Taken::Replaced { to, tag, since },
-            _ => Taken::Is(message.progress()),
+            _ => message.queued_in().map_or(Taken::Is(message.progress()), |group| Taken::Queued { group }),
         })
     }
 
@@ -292,6 +325,8 @@ impl Page {
             message_id: message.message_id.clone().unwrap_or_else(|| id.clone()),
             is_replaced: message.is_replaced(),
             is_text: matches!(message.kind.as_deref(), Some("SMS" | "LMS")),
+            queued_in: message.queued_in().map(str::to_owned),
+            is_account_failure: !message.is_replaced() && message.status_code.as_deref().is_some_and(is_about_account),
         })
     }
 }
@@ -370,6 +405,24 @@ mod tests {
         Address::phone("010-1234-5678").expect("a number")
     }
 
+    fn ready(tag: &str, number: &str, fallback: Fallback) -> Ready {
+        let body = Body { to: number.to_owned(), ..Body::default() };
+        Ready { body, tag: tag.to_owned(), to: to(), fallback, deadline: None }
+    }
+
+    /// Judges the response to a call with one message, whose tag is "a".
+    fn judge_one(answer: &Answer, fallback: Fallback) -> SendOutcome {
+        judge_many(answer, &[&ready("a", "1", fallback)]).expect("an outcome").remove(0)
+    }
+
+    /// Returns a response in which the message with the tag "a" has these fields.
+    fn response(fields: &str, group_status: &str) -> String {
+        format!(
+            r#"{{"failedMessageList":[],"groupInfo":{{"status":"{group_status}","log":[{{"message":"한도"}}]}},
+                "messageList":[{{{fields},"customFields":{{"bosingakTag":"a"}}}}]}}"#
+        )
+    }
+
     fn word(outcome: &SendOutcome) -> String {
         match outcome {
             SendOutcome::Accepted { provider_id } => format!("accepted {provider_id}"),
@@ -382,8 +435,8 @@ mod tests {
 
     #[test]
     fn answers_are_told_apart() {
-        let taken =
-            |code: &str| format!(r#"{{"messageId":"M1","groupId":"G1","statusCode":"{code}","statusMessage":"말"}}"#);
+        let status = |code: &str| format!(r#""messageId":"M1","statusCode":"{code}","statusMessage":"말""#);
+        let taken = |code: &str| response(&status(code), "SENDING");
         let error = |code: &str| format!(r#"{{"errorCode":"{code}","errorMessage":"말"}}"#);
         let seven = Some(Duration::from_secs(7));
         for (status, after, body, expected) in [
@@ -394,8 +447,11 @@ mod tests {
             (200, None, taken("2230"), "rejected 2230"),
             (200, None, taken("3104"), "rejected 3104"),
             (200, None, taken("1024"), "later 0"),
-            (200, None, r#"{"messageId":"M1"}"#.into(), "unknown"),
-            (200, None, r#"{"statusCode":"2000"}"#.into(), "unknown"),
+            (200, None, response(&status("2000"), "FAILED"), "rejected group_failed"),
+            (200, None, response(&status("1061"), "FAILED"), "rejected 1061"),
+            (200, None, response(&status("3000"), "FAILED"), "accepted M1"),
+            (200, None, response(r#""messageId":"M1""#, "SENDING"), "unknown"),
+            (200, None, response(r#""statusCode":"2000""#, "SENDING"), "unknown"),
             (200, None, "<html>".into(), "unknown"),
             (200, None, String::new(), "unknown"),
             (302, None, String::new(), "unknown"),
@@ -414,7 +470,7 @@ mod tests {
             (502, None, "<html>".into(), "unknown"),
             (503, seven, String::new(), "unknown"),
         ] {
-            let outcome = judge_send(&answer(status, after, &body), &to(), Fallback::None);
+            let outcome = judge_one(&answer(status, after, &body), Fallback::None);
             assert_eq!(word(&outcome), expected, "{status} {body}");
         }
         // Red when the next channel is tried, or the same one again, although SOLAPI sends a text message.
@@ -426,7 +482,7 @@ mod tests {
             ("2230", "unknown"),
             ("3104", "unknown"),
         ] {
-            let outcome = judge_send(&answer(200, None, &taken(code)), &to(), Fallback::Text);
+            let outcome = judge_one(&answer(200, None, &taken(code)), Fallback::Text);
             assert_eq!(word(&outcome), expected, "{code}");
         }
     }
@@ -434,22 +490,15 @@ mod tests {
     /// Red when one message is told what became of another, or a refused call is held against its messages.
     #[test]
     fn each_of_many_is_told_its_own() {
-        let message = |tag: &str, to: &str, fallback| Ready {
-            body: Body { to: to.to_owned(), ..Body::default() },
-            tag: tag.to_owned(),
-            to: Address::phone("010-1234-5678").expect("a number"),
-            fallback,
-            deadline: None,
-        };
         let none = Fallback::None;
         let messages = [
-            message("a", "1", none),
-            message("b", "2", none),
-            message("c", "3", none),
-            message("d", "4", none),
-            message("e", "5", none),
-            message("f", "5", none),
-            message("g", "6", Fallback::Text),
+            ready("a", "1", none),
+            ready("b", "2", none),
+            ready("c", "3", none),
+            ready("d", "4", none),
+            ready("e", "5", none),
+            ready("f", "5", none),
+            ready("g", "6", Fallback::Text),
         ];
         let body = r#"{
             "failedMessageList": [
@@ -460,7 +509,7 @@ mod tests {
                 {"messageId":"M1","statusCode":"2000","customFields":{"bosingakTag":"a"}}],
             "groupInfo": {"count": {"total": 7}}}"#;
         let words = |status, after, body: &str| {
-            let outcomes = judge_many(&answer(status, after, body), &messages)?;
+            let outcomes = judge_many(&answer(status, after, body), &messages.each_ref())?;
             Some(outcomes.iter().map(word).collect::<Vec<_>>())
         };
         let expected = ["accepted M1", "rejected 1062", "later 0", "unknown", "unknown", "unknown", "unknown"];
@@ -470,7 +519,7 @@ mod tests {
         assert_eq!(words(502, None, "<html>"), all("unknown"));
         assert_eq!(words(429, Some(Duration::from_secs(7)), ""), all("later 7"));
         assert_eq!(words(400, None, r#"{"errorCode":"ValidationError"}"#), None);
-        assert_eq!(words(402, None, r#"{"errorCode":"NotEnoughBalance"}"#), None);
+        assert_eq!(words(402, None, r#"{"errorCode":"NotEnoughBalance"}"#), all("rejected NotEnoughBalance"));
         let key = r#"{"errorCode":"InvalidAPIKey"}"#;
         assert_eq!(words(403, None, key), all("rejected InvalidAPIKey"));
     }
@@ -572,7 +621,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_answer_panics_or_is_taken_without_an_id(status in 0u16..1_000, body in "\\PC{0,80}") {
-            let outcome = judge_send(&answer(status, None, &body), &to(), Fallback::Text);
+            let outcome = judge_one(&answer(status, None, &body), Fallback::Text);
             prop_assert!(!matches!(outcome, SendOutcome::Accepted { .. }), "{:?}", outcome);
             let _ = parse_reports(body.as_bytes());
             let _ = read_page(&answer(status, None, &body), &to());

@@ -5,13 +5,16 @@
 //! |---|---|
 //! | `POST /messages/v4/send` | `{message: {to, country, from, type, text, subject, kakaoOptions, replacements, customFields}}` |
 //! | `POST /messages/v4/send-many/detail` | `{messages: [...], allowDuplicates, showMessageList}`: 1 to 10,000 of them |
-//! | `GET /messages/v4/list?to=&messageId=&messageIds[0]=&startDate=&limit=&startKey=` | newest first |
+//! | `GET /messages/v4/list?to=&messageId=&messageIds=["…"]&startDate=&limit=&startKey=` | newest first |
+//! | `GET /messages/v4/groups/{id}` | the status and the log of the group that a call created |
+//! | `POST /fake/solapi/limits` | `{quota?, failsLater?, sendCalls?, readCalls?}`: see [`Limits`] |
 //! | `POST /fake/solapi/templates` | `{templateId, content, title?}`: an approved text; `#{name}` in it is a gap |
 //! | `POST /fake/solapi/results` | `{to, type?, statusCode, atOnce?}`: how messages to this number end from now on; 4000 unless said |
 //! | `POST /fake/solapi/reports` | `{url, copies}`: where reports are posted, each this many times (1..=10); `{url: null}` ends that |
 //!
 //! A template that was not given is taken too and shown as a list of what goes into it, so that a demo needs no console; of one that
-//! was given, every gap has to be filled (1043). Calls in switches are `send`, of one or many, and `list`. Messages arrive at once, and not at all
+//! was given, every gap has to be filled (1043). Calls in switches are `send`, of one or many, and `list`, for every read.
+//! Messages arrive at once, and not at all
 //! where a result other than 4000 was asked for.
 //!
 //! An AlimTalk that fails after it was taken is replaced by a text message at once, unless `disableSms` forbids it: by the first of
@@ -25,13 +28,15 @@
 //! The list takes both ends of a time or neither: what one end alone means is not published, so nobody may rely on it.
 
 mod check;
+mod limits;
 mod report;
 mod sign;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
-use axum::extract::{Query, Request, State};
+use axum::extract::{Path, Query, Request, State};
 use axum::http::{Method, StatusCode};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
@@ -47,8 +52,11 @@ use crate::inbox::{self, Inbox};
 use crate::provider::Provider;
 use crate::switches::Failure;
 use check::{Accepted, Message, Template};
+use limits::Usage;
 use report::Reporter;
 use sign::Signatures;
+
+pub use limits::Limits;
 
 /// Its name in switches and on the command line.
 pub const NAME: &str = "solapi";
@@ -85,6 +93,8 @@ struct Books {
     signatures: Signatures,
     messages: VecDeque<Arc<Stored>>,
     count: u64,
+    groups: u64,
+    usage: Usage,
     templates: BTreeMap<String, Template>,
     /// By number and type; the empty type is all of them.
     results: BTreeMap<(String, String), Ending>,
@@ -98,10 +108,27 @@ struct Ending {
     at_once: bool,
 }
 
+/// The messages of one call.
+#[derive(Clone)]
+struct Group {
+    id: String,
+    /// The daily quota was too small for it.
+    has_failed: bool,
+}
+
+impl Group {
+    fn json(&self) -> Value {
+        match self.has_failed {
+            true => json!({ "groupId": self.id, "status": "FAILED", "log": [{ "message": "일일 한도 초과" }] }),
+            false => json!({ "groupId": self.id, "status": "SENDING", "log": [] }),
+        }
+    }
+}
+
 /// A message that was taken, as the list and the reports tell of it.
 struct Stored {
     id: String,
-    group: String,
+    group: Group,
     message: Accepted,
     status_code: String,
     is_replacement: bool,
@@ -119,12 +146,15 @@ impl Solapi {
             .route("/messages/v4/send", post(send))
             .route("/messages/v4/send-many/detail", post(send_many))
             .route("/messages/v4/list", get(list))
+            .route("/messages/v4/groups/{id}", get(group))
+            .route_layer(middleware::from_fn_with_state(self.clone(), limited))
             .route_layer(middleware::from_fn_with_state(self.clone(), signed))
             .with_state(self.clone());
         let control = Router::new()
             .route("/fake/solapi/templates", post(template))
             .route("/fake/solapi/results", post(result))
             .route("/fake/solapi/reports", post(reports))
+            .route("/fake/solapi/limits", post(set_limits))
             .with_state(self.clone());
         Provider { name: NAME, api, control, call_of, failure }
     }
@@ -153,6 +183,16 @@ impl Solapi {
             at_once,
         })
         .map_err(|(field, message)| format!("{field}: {message}"))
+    }
+
+    /// Replaces the limits of the account.
+    pub fn limit(&self, limits: Limits) {
+        self.books().usage.limits = limits;
+    }
+
+    /// Returns the number of calls that exceeded the limits.
+    pub fn throttled(&self) -> u64 {
+        self.books().usage.throttled
     }
 
     fn keep_template(&self, template: Template) -> Result<(), String> {
@@ -199,18 +239,19 @@ impl Books {
     }
 
     /// Lists a message and, when it fails, the one that replaces it.
-    fn take(&mut self, mut accepted: Accepted, group: &str, now: Timestamp) -> Vec<Arc<Stored>> {
-        let replacement = accepted.replacement.take().filter(|_| self.ending(&accepted).is_failure());
+    fn take(&mut self, mut accepted: Accepted, group: &Group, now: Timestamp) -> Vec<Arc<Stored>> {
+        let replacement =
+            accepted.replacement.take().filter(|_| !group.has_failed && self.ending(&accepted).is_failure());
         let mut taken = vec![self.take_one(accepted, group, false, now)];
         taken.extend(replacement.map(|replacement| self.take_one(*replacement, group, true, now)));
         taken
     }
 
-    fn take_one(&mut self, message: Accepted, group: &str, is_replacement: bool, created: Timestamp) -> Arc<Stored> {
+    fn take_one(&mut self, message: Accepted, group: &Group, is_replacement: bool, created: Timestamp) -> Arc<Stored> {
         self.count += 1;
         let id = format!("M4V{:029}", self.count);
-        let status_code = self.ending(&message).status_code;
-        let stored = Arc::new(Stored { id, group: group.to_owned(), message, status_code, is_replacement, created });
+        let status_code = if group.has_failed { "2000".to_owned() } else { self.ending(&message).status_code };
+        let stored = Arc::new(Stored { id, group: group.clone(), message, status_code, is_replacement, created });
         if self.messages.len() == LISTED_MAX {
             self.messages.pop_back();
         }
@@ -224,12 +265,25 @@ fn address(accepted: &Accepted) -> String {
     if accepted.country == KOREA { accepted.to.clone() } else { format!("{}{}", accepted.country, accepted.to) }
 }
 
-fn call_of(_: &Method, path: &str) -> &'static str {
-    if path.ends_with("/list") { "list" } else { "send" }
+fn call_of(method: &Method, _: &str) -> &'static str {
+    if method == Method::GET { "list" } else { "send" }
 }
 
+/// The wait is in the header X-Retry-After.
 fn failure(failure: &Failure) -> Response {
-    failure.response(Json(json!({ "errorCode": failure.code, "errorMessage": failure.message })))
+    let mut response = failure.response(Json(json!({ "errorCode": failure.code, "errorMessage": failure.message })));
+    if let Some(wait) = response.headers_mut().remove("retry-after") {
+        response.headers_mut().insert("x-retry-after", wait);
+    }
+    response
+}
+
+async fn limited(State(solapi): State<Solapi>, request: Request, next: Next) -> Response {
+    let admitted = solapi.books().usage.admit(request.method() == Method::GET, Instant::now());
+    match admitted {
+        Ok(()) => next.run(request).await,
+        Err(seconds) => failure(&Failure::new(429, "TooManyRequests").retry_after(seconds)),
+    }
 }
 
 fn error(status: u16, code: &str, message: &str) -> Response {
@@ -271,7 +325,7 @@ async fn send(State(solapi): State<Solapi>, body: Bytes) -> Response {
         Err(response) => return response,
     };
     match solapi.send(&[request.message], true) {
-        Ok(answers) => Json(answers[0].json()).into_response(),
+        Ok((_, answers)) => Json(answers[0].json()).into_response(),
         Err(message) => error(400, "ValidationError", &message),
     }
 }
@@ -284,8 +338,8 @@ async fn send_many(State(solapi): State<Solapi>, body: Bytes) -> Response {
     if !(1..=TOGETHER_MAX).contains(&request.messages.len()) {
         return error(400, "ValidationError", "messages: 1 to 10000 expected");
     }
-    let answers = match solapi.send(&request.messages, request.allow_duplicates) {
-        Ok(answers) => answers,
+    let (group, answers) = match solapi.send(&request.messages, request.allow_duplicates) {
+        Ok(sent) => sent,
         Err(message) => return error(400, "ValidationError", &message),
     };
     let refused: Vec<_> = answers.iter().filter(|answer| answer.taken.is_none()).map(Answer::json).collect();
@@ -295,7 +349,8 @@ async fn send_many(State(solapi): State<Solapi>, body: Bytes) -> Response {
         registered_failed: refused.len(),
     };
     let listed = request.show_message_list.then(|| answers.iter().filter_map(Answer::listed).collect());
-    let answer = ManyAnswer { failed_message_list: refused, group_info: GroupInfo { count }, message_list: listed };
+    let group_info = GroupInfo { count, rest: group.json() };
+    let answer = ManyAnswer { failed_message_list: refused, group_info, message_list: listed };
     Json(answer).into_response()
 }
 
@@ -311,6 +366,8 @@ struct ManyAnswer<'a> {
 #[derive(Serialize)]
 struct GroupInfo {
     count: Count,
+    #[serde(flatten)]
+    rest: Value,
 }
 
 #[derive(Serialize)]
@@ -344,7 +401,7 @@ impl Answer<'_> {
     /// All of it.
     fn json(&self) -> Value {
         let (id, group, country) = match &self.taken {
-            Some(stored) => (stored.id.as_str(), stored.group.as_str(), stored.message.country.as_str()),
+            Some(stored) => (stored.id.as_str(), stored.group.id.as_str(), stored.message.country.as_str()),
             None => ("M4V0", "G4V0", KOREA),
         };
         let message = self.message;
@@ -375,7 +432,8 @@ impl Answer<'_> {
 
 impl Solapi {
     /// Takes the messages of one call, a group, or refuses each by itself; all of them when one is not as published.
-    fn send<'a>(&self, messages: &'a [Message], allow_duplicates: bool) -> Result<Vec<Answer<'a>>, String> {
+    /// Also returns the group as the response shows it.
+    fn send<'a>(&self, messages: &'a [Message], allow_duplicates: bool) -> Result<(Group, Vec<Answer<'a>>), String> {
         let now = self.0.inbox.clock().now();
         let mut books = self.books();
         let checked: Vec<_> = messages
@@ -386,7 +444,10 @@ impl Solapi {
                 Err(check::Refusal::Invalid(error)) => Err(error),
             })
             .collect::<Result<_, _>>()?;
-        let group = format!("G4V{:029}", books.count + 1);
+        books.groups += 1;
+        let has_failed = !books.usage.spend(messages.len());
+        let group = Group { id: format!("G4V{:029}", books.groups), has_failed };
+        let shown = Group { has_failed: has_failed && !books.usage.limits.fails_later, ..group.clone() };
         let mut seen = BTreeSet::new();
         let (mut answers, mut all_taken) = (Vec::with_capacity(checked.len()), Vec::new());
         for (message, accepted) in checked {
@@ -399,7 +460,7 @@ impl Solapi {
                 if ending.at_once && ending.status_code.starts_with('1') {
                     return Err((ending.status_code, "접수 실패"));
                 }
-                let (status_code, text) = if ending.at_once {
+                let (status_code, text) = if ending.at_once && !has_failed {
                     (ending.status_code, "발송 결과")
                 } else {
                     ("2000".to_owned(), "정상 접수(이통사로 접수 예정) ")
@@ -419,7 +480,7 @@ impl Solapi {
                 self.0.inbox.deliver(stored.arrived());
             }
         }
-        Ok(answers)
+        Ok((shown, answers))
     }
 }
 
@@ -430,7 +491,7 @@ impl Stored {
         json!({
             "_id": self.id,
             "messageId": self.id,
-            "groupId": self.group,
+            "groupId": self.group.id,
             "accountId": "12925149",
             "type": message.kind,
             "country": message.country,
@@ -468,30 +529,27 @@ impl Stored {
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ListQuery {
+    #[serde(rename = "dateType")]
+    _date_type: Option<String>,
     to: Option<String>,
     message_id: Option<String>,
+    /// A JSON array.
+    message_ids: Option<String>,
     start_date: Option<Timestamp>,
     end_date: Option<Timestamp>,
     limit: Option<usize>,
     start_key: Option<String>,
 }
 
-/// The names of `messageIds[0]=…&messageIds[1]=…`.
-fn named(all: &[(String, String)]) -> BTreeSet<&str> {
-    all.iter().filter(|(name, _)| name.starts_with("messageIds[")).map(|(_, id)| id.as_str()).collect()
-}
-
-async fn list(
-    State(solapi): State<Solapi>,
-    Query(query): Query<ListQuery>,
-    Query(all): Query<Vec<(String, String)>>,
-) -> Response {
+async fn list(State(solapi): State<Solapi>, Query(query): Query<ListQuery>) -> Response {
     if query.start_date.is_some() != query.end_date.is_some() {
         return error(400, "ValidationError", "startDate and endDate: both or neither expected");
     }
-    let ids = named(&all);
+    let Ok(ids) = serde_json::from_str::<BTreeSet<String>>(query.message_ids.as_deref().unwrap_or("[]")) else {
+        return error(400, "ValidationError", "messageIds: a JSON array of strings expected");
+    };
     let limit = query.limit.unwrap_or(20).clamp(1, LIMIT_MAX);
     let books = solapi.books();
     let fits = |stored: &&Arc<Stored>| {
@@ -508,6 +566,21 @@ async fn list(
         found.by_ref().take(limit).map(|stored| (stored.id.clone(), stored.json())).collect();
     let next = found.next().map(|stored| stored.id.clone());
     Json(json!({ "startKey": query.start_key, "nextKey": next, "limit": limit, "messageList": page })).into_response()
+}
+
+async fn group(State(solapi): State<Solapi>, Path(id): Path<String>) -> Response {
+    match solapi.books().messages.iter().find(|stored| stored.group.id == id) {
+        Some(stored) => Json(stored.group.json()).into_response(),
+        None => error(404, "ResourceNotFound", "no such group"),
+    }
+}
+
+async fn set_limits(State(solapi): State<Solapi>, body: Bytes) -> Response {
+    match parse(&body) {
+        Ok(limits) => solapi.limit(limits),
+        Err(response) => return *response,
+    }
+    StatusCode::NO_CONTENT.into_response()
 }
 
 async fn template(State(solapi): State<Solapi>, body: Bytes) -> Response {
