@@ -84,6 +84,9 @@ pub struct Arguments {
     /// What a unit costs in flash-sale, in won. Orders are paid then, and one payment in ten is declined.
     #[arg(long, default_value_t = 0)]
     pub price: u64,
+    /// flash-sale: every order needs the approval of an executor, which rejects one in ten.
+    #[arg(long)]
+    pub approval: bool,
     /// flash-sale, coupon-rush: all users sign up first, and place their orders with their session tokens.
     #[arg(long)]
     pub user_tokens: bool,
@@ -223,6 +226,9 @@ impl Arguments {
         if self.tls && !matches!(self.scenario, Scenario::Schedule | Scenario::ScheduleStream | Scenario::ScheduleBatch)
         {
             return Err("--tls: expected with schedule, schedule-stream or schedule-batch".into());
+        }
+        if self.approval && self.scenario != Scenario::FlashSale {
+            return Err("--approval: expected with flash-sale".into());
         }
         within("partitions", self.partitions.into(), 1, 256)?;
         within("seconds", self.seconds, 1, 86_400)?;

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use crate::command::{Cancel, Drop, Reschedule, Schedule};
+use crate::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use crate::keys;
 use crate::lane::Generation;
 use crate::machine::{Step, Stop};
@@ -183,6 +183,11 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
     /// Cancels a trigger, by the rules of the command.
     pub fn cancel(&mut self, command: Cancel) -> Result<Result<Reply, Refusal>, DomainError> {
         answer(self.step.cancel(command))
+    }
+
+    /// Aborts a trigger, by the rules of the command.
+    pub fn abort(&mut self, command: Abort) -> Result<Result<Reply, Refusal>, DomainError> {
+        answer(self.step.abort(command))
     }
 
     /// Returns whether a trigger is a dead letter that can still be requeued.

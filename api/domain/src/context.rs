@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use prost::Message;
-use scheduler::command::{Cancel, Drop, Reschedule, Schedule};
+use scheduler::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use scheduler::domain::{DomainContext, DomainError};
 use scheduler::lane::Generation;
 use scheduler::reply::{Receipt, Refusal as Refused, Reply};
@@ -181,6 +181,12 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
         // Fired, ended, or past its retention: all the same.
         let _ = self.cx.cancel(cancel)?;
+        Ok(())
+    }
+
+    /// Stops a trigger that has not ended, even if it has fired. Needs feature level 3.
+    pub(crate) fn abort_trigger(&mut self, id: &str) -> Result<(), DomainError> {
+        let _ = self.cx.abort(Abort { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Abort::default() })?;
         Ok(())
     }
 

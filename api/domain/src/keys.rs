@@ -85,6 +85,18 @@ pub const SERIES_NOT_RUN: u8 = 0xa9;
 pub const DEBOUNCE: u8 = 0xab;
 /// Series that keep skipping occurrences because their work does not end.
 pub const SERIES_SKIPPING: u8 = 0xac;
+/// (namespace, subject, request) → a request that has changed a gift or an order.
+pub const REQUEST: u8 = 0xad;
+/// (namespace, order's subject, voucher, number) → a use that the order's own row no longer holds.
+pub const VOUCHER_USE: u8 = 0xae;
+/// (namespace, order's subject, voucher, request) → the number of such a use, or a return that preceded its use.
+pub const VOUCHER_REQUEST: u8 = 0xaf;
+/// (namespace, user, newest first) → a change of a wallet's balance. From feature level 3 on.
+pub const WALLET_HISTORY: u8 = 0xb0;
+/// (namespace, gift) → nothing: gifts whose payment is UNKNOWN. From feature level 3 on.
+pub const GIFT_UNKNOWN: u8 = 0xb1;
+/// (namespace, sale, queue, block) → the numbers of users who left the line before their turn.
+pub const LEAVERS: u8 = 0xb4;
 
 fn table(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
@@ -333,6 +345,21 @@ pub fn voucher(namespace: &str, hash: &[u8]) -> Vec<u8> {
     named(VOUCHER, namespace, hash)
 }
 
+/// Returns the key of a request that has changed a gift or an order.
+pub fn request(namespace: &str, subject: &str, request: &[u8]) -> Vec<u8> {
+    [&pair(REQUEST, namespace, subject, ""), request].concat()
+}
+
+/// Returns the key of an archived use of an order's voucher.
+pub fn voucher_use(namespace: &str, subject: &str, voucher: u32, number: u32) -> Vec<u8> {
+    [&pair(VOUCHER_USE, namespace, subject, "")[..], &voucher.to_be_bytes(), &number.to_be_bytes()].concat()
+}
+
+/// Returns the key of a request id of an order's voucher.
+pub fn voucher_request(namespace: &str, subject: &str, voucher: u32, request: &[u8]) -> Vec<u8> {
+    [&pair(VOUCHER_REQUEST, namespace, subject, "")[..], &voucher.to_be_bytes(), request].concat()
+}
+
 /// A seat that is held or sold.
 pub fn seat(namespace: &str, sale: &str, item: &str, seat: &str) -> Vec<u8> {
     let mut key = pair(SEAT, namespace, sale, "");
@@ -354,6 +381,11 @@ pub fn line(namespace: &str, sale: &str) -> Vec<u8> {
 /// A user's place in a line.
 pub fn place(namespace: &str, sale: &str, user: &str) -> Vec<u8> {
     pair(PLACE, namespace, sale, user)
+}
+
+/// Returns the key of a block of the numbers that have left one queue of a line.
+pub fn leavers(namespace: &str, sale: &str, priority: bool, block: u64) -> Vec<u8> {
+    [&pair(LEAVERS, namespace, sale, "")[..], &[u8::from(priority)], &block.to_be_bytes()].concat()
 }
 
 /// An order whose payment is UNKNOWN.
@@ -419,6 +451,21 @@ pub fn wallet(namespace: &str, user: &str) -> Vec<u8> {
 /// A movement of a wallet.
 pub fn wallet_movement(namespace: &str, user: &str, id: &str) -> Vec<u8> {
     pair(WALLET_MOVEMENT, namespace, user, id)
+}
+
+/// Returns the key of an entry in a wallet's history. `made` is the number of the command that made it.
+pub fn wallet_history(namespace: &str, user: &str, made: u64) -> Vec<u8> {
+    [&pair(WALLET_HISTORY, namespace, user, "")[..], &(!made).to_be_bytes()].concat()
+}
+
+/// Returns the range of a user's keys in [`WALLET_MOVEMENT`] or [`WALLET_HISTORY`].
+pub fn within_wallet(tag: u8, namespace: &str, user: &str) -> (Vec<u8>, Vec<u8>) {
+    range(pair(tag, namespace, user, ""))
+}
+
+/// Returns the key that marks a gift's payment as UNKNOWN.
+pub fn gift_unknown(namespace: &str, id: &str) -> Vec<u8> {
+    named(GIFT_UNKNOWN, namespace, id.as_bytes())
 }
 
 /// What is in all wallets.

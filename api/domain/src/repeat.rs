@@ -1,8 +1,12 @@
 //! Requests that are repeated: they change nothing more, and get the receipt of the first time, whoever asks and whenever.
 
 use bytes::Bytes;
+use prost::Message;
+use scheduler::domain::DomainError;
+use sha2::{Digest, Sha256};
 
 use crate::context::Context;
+use crate::keys;
 use crate::refusal::Refusal;
 use crate::reply::Reply;
 
@@ -23,6 +27,7 @@ pub(crate) enum Asked {
     ResolveRefund = 26,
     RetryRefund = 27,
     CancelOrder = 28,
+    RefundOrder = 29,
 }
 
 /// The entry that decided something, and its time. Zeros: those of the entry that asks.
@@ -44,8 +49,69 @@ impl Decided {
     }
 }
 
+/// A request with an id. From feature level 3 on it gets a row of its own, which lasts as long as its record. Before,
+/// the record listed only its newest requests.
+pub(crate) struct Request {
+    asked: Asked,
+    id: Bytes,
+    digest: Bytes,
+}
+
+/// The row of a [`Request`].
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+struct Remembered {
+    #[prost(bytes = "bytes", tag = "1")]
+    digest: Bytes,
+    #[prost(uint64, tag = "2")]
+    log_index: u64,
+    #[prost(uint64, tag = "3")]
+    time: u64,
+}
+
+impl Request {
+    /// `content` holds the fields that a repeat must not change.
+    pub fn new(asked: Asked, id: &Bytes, content: &impl Message) -> Request {
+        let digest = Sha256::new().chain_update([asked as u8]).chain_update(content.encode_to_vec()).finalize();
+        Request { asked, id: id.clone(), digest: Bytes::copy_from_slice(&digest[..16]) }
+    }
+
+    /// Returns the entry that applied the request, if one did. Rejects an id that was used with other content.
+    /// `listed` is the record's own list of requests.
+    pub fn decided(
+        &self,
+        cx: &Context<'_, '_, '_, '_>,
+        subject: &str,
+        listed: &[Bytes],
+    ) -> Result<Option<Decided>, DomainError> {
+        match cx.get::<Remembered>("request", &keys::request(cx.namespace(), subject, &self.id))? {
+            Some(first) if first.digest == self.digest => Ok(Some(Decided::by(first.log_index, first.time))),
+            Some(_) => Err(Refusal::invalid("request_id", "a new one: this one was used with other content").into()),
+            None => Ok(decided(listed, self.asked, &self.id)?),
+        }
+    }
+
+    /// Records that the current entry applies the request.
+    pub fn remember(
+        &self,
+        cx: &mut Context<'_, '_, '_, '_>,
+        subject: &str,
+        listed: &mut Vec<Bytes>,
+    ) -> Result<(), DomainError> {
+        if !cx.has_control_level() || self.id.len() != REQUEST_BYTES {
+            return Ok(self.remember_in_record(cx, listed)?);
+        }
+        let row = Remembered { digest: self.digest.clone(), log_index: cx.index(), time: cx.now().as_millis() };
+        cx.put(&keys::request(cx.namespace(), subject, &self.id), &row)
+    }
+
+    /// Records the request only in the record's own list, which keeps the newest ids and no content.
+    pub fn remember_in_record(&self, cx: &Context<'_, '_, '_, '_>, listed: &mut Vec<Bytes>) -> Result<(), Refusal> {
+        remember(cx, listed, self.asked, &self.id)
+    }
+}
+
 /// Where this request has changed a record already, if it has: these are the newest that did.
-pub(crate) fn decided(requests: &[Bytes], asked: Asked, request: &Bytes) -> Result<Option<Decided>, Refusal> {
+fn decided(requests: &[Bytes], asked: Asked, request: &Bytes) -> Result<Option<Decided>, Refusal> {
     match requests.iter().filter_map(read).find(|(_, known, _)| known == request) {
         Some((kind, _, decided)) if kind == asked as u8 => Ok(Some(decided)),
         // The answer to another command would be taken for that to this one.
@@ -55,7 +121,7 @@ pub(crate) fn decided(requests: &[Bytes], asked: Asked, request: &Bytes) -> Resu
 }
 
 /// So that a repetition is known.
-pub(crate) fn remember(
+fn remember(
     cx: &Context<'_, '_, '_, '_>,
     requests: &mut Vec<Bytes>,
     asked: Asked,

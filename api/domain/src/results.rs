@@ -9,6 +9,7 @@ use crate::command::{Command, Kind};
 use crate::notification::Told;
 use crate::payment::Outcome;
 use crate::triggers::{self, Purpose};
+use crate::{Own, sale, subject};
 
 /// The command that a result of a trigger is. It has to be about the gift that the trigger is about.
 ///
@@ -46,6 +47,21 @@ pub fn done(trigger: &str, result: Kind) -> Result<Done, String> {
     let is_nothing = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
     let business = Command { kind: Some(kind) }.encode_to_vec().into();
     Ok(if is_nothing { Done::Nothing { business } } else { Done::Success { business } })
+}
+
+/// Turns the outcome of an order's approval trigger into the decision: success approves the order, and a permanent
+/// failure rejects it. A rejection is an ordinary result, so it leaves no dead letter. Other outcomes stay as they are.
+pub fn with_approval(trigger: &str, done: Done) -> Done {
+    let Some(named) = triggers::parse(trigger).filter(|named| named.purpose == Purpose::Approve) else { return done };
+    let Some((sale, order)) = subject::order_of(&named.subject) else { return done };
+    let (approved, reason) = match done {
+        Done::Success { .. } => (true, String::new()),
+        Done::Fail { error } => (false, error),
+        other => return other,
+    };
+    let decide = sale::DecideOrder { sale: sale.to_owned(), order: order.to_owned(), approved, reason };
+    let own = Own::of::<sale::Sales>(&sale::Command { kind: Some(sale::Kind::DecideOrder(decide)) });
+    Done::Success { business: Command { kind: Some(Kind::Own(own)) }.encode_to_vec().into() }
 }
 
 /// Whether a gift waits for what comes of a trigger: completed without a word it would wait for ever. Sending may turn out to be over.

@@ -90,11 +90,13 @@ pub enum Purpose {
     Offer,
     /// End a place in a line.
     EndPlace,
+    /// Ask the seller to approve an order.
+    Approve,
 }
 
 impl Purpose {
     /// All of them.
-    pub const ALL: [Purpose; 12] = [
+    pub const ALL: [Purpose; 13] = [
         Purpose::Pay,
         Purpose::Query,
         Purpose::Send,
@@ -107,6 +109,7 @@ impl Purpose {
         Purpose::Tend,
         Purpose::Offer,
         Purpose::EndPlace,
+        Purpose::Approve,
     ];
 
     /// As it stands in ids.
@@ -124,15 +127,8 @@ impl Purpose {
             Purpose::Tend => "tend",
             Purpose::Offer => "offer",
             Purpose::EndPlace => "end-place",
+            Purpose::Approve => "approve",
         }
-    }
-
-    /// Whether it does what time does to a gift or an order, which no command of an operator does instead.
-    pub fn is_clock(self) -> bool {
-        matches!(
-            self,
-            Purpose::Remind | Purpose::Expire | Purpose::End | Purpose::Tend | Purpose::Offer | Purpose::EndPlace
-        )
     }
 }
 
@@ -178,6 +174,34 @@ pub fn parse(id: &str) -> Option<Named> {
     let (name, number) = rest.split_once('.')?;
     let purpose = Purpose::ALL.into_iter().find(|purpose| purpose.name() == name)?;
     Some(Named { subject, purpose, number: number.parse().ok()? })
+}
+
+/// Checks that an operator may requeue the dead letter of a business.
+///
+/// # Errors
+///
+/// What to do instead. The gift or the order has moved on, so the same work again could move money or send twice.
+pub fn check_requeue(id: &str) -> Result<(), &'static str> {
+    match parse(id).map(|named| named.purpose) {
+        Some(Purpose::Pay | Purpose::Query) => Err("see `payment get`, and use `payment resolve` if it stays UNKNOWN"),
+        Some(Purpose::Refund) => Err("use `payment retry-refund` or `payment resolve-refund`"),
+        Some(Purpose::Send | Purpose::Find) => Err("see `gift get`, and use `gift resolve` if it is SEND_UNKNOWN"),
+        _ => Ok(()),
+    }
+}
+
+/// Checks that an operator may drop the dead letter of a business.
+///
+/// # Errors
+///
+/// What to do instead. Nothing else would do the work of this trigger.
+pub fn check_drop(id: &str) -> Result<(), &'static str> {
+    match parse(id).map(|named| named.purpose) {
+        Some(Purpose::Remind | Purpose::Expire | Purpose::EndPlace) => {
+            Err("requeue it, or its gift or place never ends")
+        }
+        _ => Ok(()),
+    }
 }
 
 /// A trigger to be scheduled.

@@ -45,5 +45,9 @@ export const TEXTS = {
   NOT_OPEN: { en: 'The sale is not open yet.', ko: '아직 판매 전입니다.' },
   CLOSED: { en: 'The sale is closed.', ko: '판매가 종료되었습니다.' },
   NOT_ADMITTED: { en: 'Join the line again.', ko: '다시 줄을 서 주세요.' },
+  WRONG_ITEM: { en: 'This ticket is for another show or product.', ko: '다른 공연 또는 상품의 티켓입니다.' },
+  USE_RETURNED: { en: 'That use was cancelled. Nothing was spent.', ko: '이미 취소된 사용 건입니다. 차감된 금액은 없습니다.' },
+  NOT_CANCELLABLE: { en: 'Only the seller can cancel this order.', ko: '이 주문은 판매자만 취소할 수 있습니다.' },
+  REFUND_CHANGED: { en: 'The refund amount has changed. Check it and try again.', ko: '환불 금액이 변경되었습니다. 확인 후 다시 시도해 주세요.' },
   TOO_LATE: { en: 'It is too late for that.', ko: '가능한 시간이 지났습니다.' },
 };

@@ -55,6 +55,11 @@ impl Services {
     }
 }
 
+/// Rejects a request until the feature level that it needs is in force in the partition.
+pub(crate) fn require_level(partition: &Partition, level: u32) -> Result<(), Error> {
+    if partition.writes_at() < level { Err(Error::UpgradeUnfinished { partition: partition.number() }) } else { Ok(()) }
+}
+
 fn reply_of(answer: Result<Answer, Error>) -> Result<Reply, Error> {
     match answer.map_err(refused)? {
         Answer::Business(body) => Reply::decode(body).map_err(unreadable),

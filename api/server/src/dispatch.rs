@@ -20,7 +20,7 @@ use leader::rows::Source;
 use scheduler::command::{Abort, Kind};
 use scheduler::dispatcher::{
     Action, Cause, Config, Decision, Delivery, Extended, HeldLease, Hello, Origin, Outcome, OutcomeResult, SessionId,
-    Term, Welcome,
+    Term, Welcome, Withdrawal,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::read;
@@ -445,7 +445,8 @@ impl Runner {
                 self.send(session, Outbound::Deliveries(deliveries));
             }
             // In a later term of this node, another dispatcher may have delivered what this one withheld.
-            Action::Propose { command: Kind::Abort(_), .. } if !self.is_in_term() => {}
+            Action::Propose { command, .. }
+                if (matches!(command, Kind::Abort(_)) || Withdrawal::is_proposal(&command)) && !self.is_in_term() => {}
             Action::Propose { ticket, command } => {
                 let proposal = Proposal::of(ticket, &command);
                 let proposed = self.context.proposer.propose_internal(command);
@@ -555,6 +556,9 @@ impl Runner {
             }
             Event::Seen(name, activity) => self.pollers.see(Instant::now().into_std(), name, activity),
             Event::Report(session, executor, outcomes) => {
+                if *executor == *domain::triggers::INTERNAL {
+                    self.withdraw_payments(&outcomes)?;
+                }
                 self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
             }
             Event::Call { executor, outcomes, reply } => {
@@ -571,6 +575,18 @@ impl Runner {
             Event::Holds { rows, reply } => {
                 let held = rows.into_iter().map(|(lane, position)| self.driver.dispatcher.holds(lane, position));
                 let _ = reply.send(held.collect());
+            }
+        }
+        Ok(())
+    }
+
+    /// Withdraws the undelivered payments of orders whose holds these internal triggers end.
+    fn withdraw_payments(&mut self, outcomes: &[Outcome]) -> Result<(), StoreError> {
+        let snapshot = self.store()?.snapshot();
+        let rows = Rows(&snapshot);
+        for Outcome { lease, .. } in outcomes {
+            if let Some(withdrawal) = domain::sale::withdrawal(&rows, &lease.namespace, &lease.id)? {
+                self.driver.dispatcher.withdraw(withdrawal, &Source(&rows))?;
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use prost::Message;
 use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
 
 use crate::answers::Room;
 use crate::error::Error;
@@ -68,6 +69,19 @@ impl Services {
         token: &str,
         read: impl Fn(&dyn Read, &str, usize) -> Result<Vec<(String, Option<T>)>, StoreError>,
     ) -> Result<(Vec<T>, String), Error> {
+        self.timed_page(only, call, size, token, |rows, _, after, most| read(rows, after, most)).await
+    }
+
+    /// As [`filtered_page`](Self::filtered_page), for items whose state depends on the time. `read` also gets the
+    /// [log time](crate::partition::Partition::log_time) of the partition that it reads.
+    pub(crate) async fn timed_page<T: Message>(
+        &self,
+        only: Option<u32>,
+        call: Call,
+        size: u32,
+        token: &str,
+        read: impl Fn(&dyn Read, Timestamp, &str, usize) -> Result<Vec<(String, Option<T>)>, StoreError>,
+    ) -> Result<(Vec<T>, String), Error> {
         let mut v = Violations::new();
         let mut room = Room::of(v.page_size("page_size", size));
         let mut at = Page::read(&mut v, "page_token", token, self.node.partitions().len());
@@ -83,7 +97,8 @@ impl Services {
         while let Some(partition) = self.node.partitions().get(at.partition as usize) {
             // The fewer match, the more are read at a time.
             let most = room.items.max(skipped.min(1_000));
-            let found = partition.read_local(|rows| read(rows, &at.after, most))?;
+            let now = partition.log_time();
+            let found = partition.read_local(|rows| read(rows, now, &at.after, most))?;
             let is_last = found.len() < most;
             for (place, item) in found {
                 match item {

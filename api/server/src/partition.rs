@@ -296,8 +296,16 @@ impl Partition {
         self.leader_clock().map_or(Timestamp::MIN, |clock| clock.now()).max(self.0.feed.watermark())
     }
 
-    /// The present for reads of this replica. A follower has no log time but that of its newest entry, which may be old.
-    pub fn present_here(&self) -> Timestamp {
+    /// Returns the time by which a read of this replica decides that something has ended. Call it before reading the
+    /// rows, or it may be later than a change that they lack.
+    ///
+    /// It is the time of the newest entry here, unless this node leads and a majority has confirmed that just now.
+    pub fn log_time(&self) -> Timestamp {
+        if self.leads() && self.0.group.lease_valid() { self.present() } else { self.0.feed.watermark() }
+    }
+
+    /// Returns the present for estimates. A follower's clock may be wrong, so no state may depend on it.
+    pub fn estimated_present(&self) -> Timestamp {
         if self.leads() { self.present() } else { self.0.clock.wall().max(self.present()) }
     }
 

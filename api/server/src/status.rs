@@ -38,9 +38,9 @@ macro_rules! reasons {
 reasons! {
     /// A field of the request is wrong; the details say which and what was expected.
     InvalidField = "INVALID_FIELD", InvalidArgument;
-    /// No visible trigger has this id, or no topic this name.
+    /// There is no such trigger, topic or record.
     NotFound = "NOT_FOUND", NotFound;
-    /// The id is taken by a trigger with another content.
+    /// The id is already in use with other content.
     AlreadyExists = "ALREADY_EXISTS", AlreadyExists;
     /// Too late: the trigger has fired. Abort can still stop it.
     AlreadyFired = "ALREADY_FIRED", FailedPrecondition;
@@ -50,7 +50,7 @@ reasons! {
     NotDeadLettered = "NOT_DEAD_LETTERED", FailedPrecondition;
     /// No attempt of the trigger has failed, so there is no retry to bring forward.
     NotRetrying = "NOT_RETRYING", FailedPrecondition;
-    /// The trigger or topic has another version than expected.
+    /// The trigger, topic or record has another version than expected.
     VersionMismatch = "VERSION_MISMATCH", Aborted;
     /// The request id is older than the window in which repeats are known: the outcome is unknown, read it.
     RequestTooOld = "REQUEST_TOO_OLD", FailedPrecondition;
@@ -92,7 +92,7 @@ reasons! {
     TooLate = "TOO_LATE", FailedPrecondition;
     /// The link or page is that of an earlier holder.
     StaleLink = "STALE_LINK", FailedPrecondition;
-    /// The payment provider could not be reached; nothing is left of the reservation.
+    /// The payment provider could not be reached, and no money was taken; repeat the request.
     PaymentNotReached = "PAYMENT_NOT_REACHED", Unavailable;
     /// The node lacks an option that the call needs.
     NotConfigured = "NOT_CONFIGURED", FailedPrecondition;
@@ -124,10 +124,18 @@ reasons! {
     LineFull = "LINE_FULL", FailedPrecondition;
     /// Somebody else has a seat that was asked for; seats says which.
     SeatTaken = "SEAT_TAKEN", FailedPrecondition;
-    /// The gift card has less than was asked for; balanceWon says how much.
+    /// The balance is less than the requested amount; balanceWon has it.
     InsufficientBalance = "INSUFFICIENT_BALANCE", FailedPrecondition;
     /// A quota of the namespace is used up; quota, limit and used say which and how. For the rate, RetryInfo says when there is room.
     QuotaExceeded = "QUOTA_EXCEEDED", ResourceExhausted;
+    /// The voucher is not for the expected sale, item or show; saleId, itemId and show name its own.
+    WrongItem = "WRONG_ITEM", FailedPrecondition;
+    /// The use with this request id was returned, so nothing was spent; returnedAt has the time.
+    UseReturned = "USE_RETURNED", FailedPrecondition;
+    /// The terms of the order allow only the seller to cancel it.
+    NotCancellable = "NOT_CANCELLABLE", FailedPrecondition;
+    /// The cancellation would refund another sum than expected; refundWon has it.
+    RefundChanged = "REFUND_CHANGED", FailedPrecondition;
 }
 
 impl Reason {
@@ -572,6 +580,10 @@ mod tests {
                 "SEAT_TAKEN",
                 "INSUFFICIENT_BALANCE",
                 "QUOTA_EXCEEDED",
+                "WRONG_ITEM",
+                "USE_RETURNED",
+                "NOT_CANCELLABLE",
+                "REFUND_CHANGED",
             ]
         );
         for (reason, text, code, meaning) in REASONS {

@@ -14,12 +14,14 @@ pub struct ApiKey {
     pub namespaces: Vec<String>,
     /// The topics it is limited to; empty for all.
     pub topics: Vec<String>,
+    /// The shop it is bound to, with the role `shop`.
+    pub shop: Option<String>,
 }
 
 impl ApiKey {
     /// A key with a new secret, for all namespaces and topics.
     pub fn new(id: &str, role: &'static str) -> ApiKey {
-        ApiKey { id: id.into(), secret: new_secret(), role, namespaces: Vec::new(), topics: Vec::new() }
+        ApiKey { id: id.into(), secret: new_secret(), role, namespaces: Vec::new(), topics: Vec::new(), shop: None }
     }
 
     /// What the caller shows: `ID.SECRET`.
@@ -40,6 +42,9 @@ impl ApiKey {
             if !list.is_empty() {
                 row += &format!("\n{field} = {}", toml::Value::from(list.clone()));
             }
+        }
+        if let Some(shop) = &self.shop {
+            row += &format!("\nshop = {}", toml::Value::from(shop.as_str()));
         }
         row
     }

@@ -9,7 +9,7 @@ use tls::{ApiKey, new_secret};
 use crate::failure::Failure;
 use crate::output::Output;
 
-/// The longest name of a namespace or topic.
+/// The longest name of a namespace, topic or shop.
 const NAME_CHARS_MAX: usize = 64;
 
 #[derive(Subcommand)]
@@ -27,6 +27,9 @@ pub enum Verb {
         /// Limit an executor's key to these topics, such as 'payment.*', separated by commas.
         #[arg(long, value_delimiter = ',')]
         topics: Vec<String>,
+        /// Bind a shop's key to this shop: it uses vouchers and redeems gifts only under that name.
+        #[arg(long)]
+        shop: Option<String>,
         /// A folder of `bosingak setup`: write ID.access there, and add the key to the file of every node.
         #[arg(long = "in", value_name = "FOLDER")]
         folder: Option<PathBuf>,
@@ -65,7 +68,7 @@ impl Role {
 /// Answers without a server.
 pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
     match verb {
-        Verb::New { id, role, namespaces, topics, folder } => {
+        Verb::New { id, role, namespaces, topics, shop, folder } => {
             let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
             if id.is_empty() || id.len() > 64 || !id.chars().all(plain) || id == "node" {
                 let message = format!("{id:?} is no name: expected 1 to 64 of a-z, 0-9, - and _, and not \"node\"");
@@ -74,7 +77,8 @@ pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
             let [namespaces, topics] =
                 [namespaces, topics].map(|list| list.iter().map(|name| input::text::plain(name)).collect::<Vec<_>>());
             check_scope(role, &namespaces, &topics)?;
-            let key = ApiKey { namespaces, topics, ..ApiKey::new(&id, role.name()) };
+            let shop = shop.map(|shop| checked_shop(role, &shop)).transpose()?;
+            let key = ApiKey { namespaces, topics, shop, ..ApiKey::new(&id, role.name()) };
             if let Some(folder) = folder {
                 return crate::setup::add_key(out, &folder, &key);
             }
@@ -84,6 +88,9 @@ pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
                     if !list.is_empty() {
                         answer[field] = json!(list);
                     }
+                }
+                if let Some(shop) = &key.shop {
+                    answer["shop"] = json!(shop);
                 }
                 return out.json(&answer);
             }
@@ -123,6 +130,21 @@ fn check_scope(role: Role, namespaces: &[String], topics: &[String]) -> Result<(
         return Err(Failure::usage("--topics", message, hint));
     }
     Ok(())
+}
+
+/// Returns the name of a shop in the form that the nodes store.
+fn checked_shop(role: Role, given: &str) -> Result<String, Failure> {
+    let hint = "bosingak api-key new till-1 --role shop --shop jongno";
+    if !matches!(role, Role::Shop) {
+        return Err(Failure::usage("--shop", "expected only with --role shop", hint));
+    }
+    let shop = input::text::line(given);
+    // Code points, which are never fewer than the characters that the nodes count.
+    let length = shop.chars().count();
+    if !(1..=NAME_CHARS_MAX).contains(&length) {
+        return Err(Failure::usage("--shop", format!("expected 1 to {NAME_CHARS_MAX} characters, got {length}"), hint));
+    }
+    Ok(shop)
 }
 
 fn is_name(text: &str, allowed: impl Fn(char) -> bool) -> bool {

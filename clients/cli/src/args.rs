@@ -170,12 +170,16 @@ impl Command {
                 "`bosingak line get SALE --user ID`",
             )),
             Command::User(_) => Some(("a login or a user id", "`bosingak user get LOGIN`")),
-            Command::Wallet(_) => Some(("`bosingak wallet get USER`", "`bosingak wallet get USER`")),
+            Command::Wallet(_) => Some(("`bosingak wallet get USER`", "`bosingak wallet movements USER`")),
+            Command::Voucher(verb) if !verb.reads_code() => {
+                Some(("`bosingak order list --user ID`", "`bosingak order get SALE ID`"))
+            }
             Command::Voucher(_) => Some(("the code as it was printed", "`bosingak voucher get`")),
             // The gift is new: what is not there is the product.
             Command::Gift(verb) if matches!(**verb, gift::Verb::Reserve(_)) => Some(("`bosingak product list`", shows)),
             Command::Gift(verb) if verb.is_of_shop() => Some(("the code as the recipient's page shows it now", shows)),
-            Command::Gift(_) | Command::Payment(_) => Some(("`bosingak gift list --sender ID`", shows)),
+            Command::Payment(_) => Some(("`bosingak payment list`", "`bosingak payment get ID`")),
+            Command::Gift(_) => Some(("`bosingak gift list --sender ID`", shows)),
             _ => None,
         }
     }

@@ -1,6 +1,7 @@
-//! `bosingak payment`: what was paid for gifts, where the money is, and what operators decide about it.
+//! `bosingak payment`: the payments of gifts and orders, the ledger, and the decisions of operators.
 
 mod compare;
+mod list;
 mod statement;
 mod toss;
 mod transactions;
@@ -25,6 +26,8 @@ pub enum Verb {
         /// Id of the gift; of an order, SALE=ORDER.
         id: String,
     },
+    /// Lists the payments of gifts and orders.
+    List(list::Options),
     /// Says where the money is. Exits with 5 when it does not add up.
     Reconcile {
         /// As of this time, or the start of this day (Korean unless it names a zone); of the newest moment that every partition has reached unless said.
@@ -36,7 +39,7 @@ pub enum Verb {
     },
     /// Compares the provider's list of payments with the books, as after a restore. Exits with 5 when they differ.
     Compare(compare::Options),
-    /// Says what became of a payment that the provider was asked about in vain: for a day, and for an order ten minutes.
+    /// Records the result of a payment that has had none for a day (a gift) or for ten minutes (an order).
     Resolve {
         /// Id of the gift; of an order, SALE=ORDER.
         id: String,
@@ -107,10 +110,12 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             }
             Ok(0)
         }
+        Verb::List(options) => list::run(context, options).await,
         Verb::Compare(options) => compare::run(context, &options).await,
         Verb::Reconcile { as_of, days } => reconcile(context, as_of, days).await,
         Verb::Resolve { id, found, captured_won, operator, confirm } => {
-            let what = if found.not_captured { "was not captured, which ends the gift," } else { "was captured" };
+            let what =
+                if found.not_captured { "was not captured, which ends its gift or order," } else { "was captured" };
             confirm.ask(&format!("saying that the payment of {} {what}", clean(&id)))?;
             let request = ResolvePaymentRequest {
                 id,

@@ -1,12 +1,16 @@
 //! `bosingak wallet`: prepaid money of users.
 
-use clap::Subcommand;
-use proto::wallet::v1::{ChargeWalletRequest, GetWalletRequest};
+use clap::{Args, Subcommand};
+use proto::wallet::v1::{
+    ChargeWalletRequest, DebitWalletRequest, GetWalletRequest, ListMovementsRequest, Movement, Wallet,
+};
 
+use crate::confirm::Confirm;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::output::remark;
 use crate::table::{Table, clean};
-use crate::{moment, money};
+use crate::{json, moment, money};
 
 /// What can be done with wallets.
 #[derive(Subcommand)]
@@ -27,6 +31,39 @@ pub enum Verb {
         /// Whose wallet.
         user: String,
     },
+    /// Lists the movements of a wallet, the newest first.
+    Movements {
+        /// The user id.
+        user: String,
+        /// At most this many; 0 is all.
+        #[arg(long, default_value_t = 1_000, value_name = "N")]
+        limit: usize,
+    },
+    /// Takes money out of a wallet to correct a wrong charge.
+    Debit(Debit),
+    /// Takes money out of a wallet that you pay out to the user. You transfer the real money yourself.
+    Payout(Debit),
+}
+
+/// The options of `wallet debit` and `wallet payout`.
+#[derive(Args, Debug)]
+pub struct Debit {
+    /// The user id.
+    user: String,
+    /// The amount in won, at most the balance.
+    #[arg(long, value_name = "WON", value_parser = money::parse)]
+    amount: u64,
+    /// The reason, for the audit log: at most 200 characters without personal data.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Your name, for the audit log.
+    #[arg(long, value_name = "NAME")]
+    operator: Option<String>,
+    /// An id that makes the command safe to repeat (default: a new one). The user sees it in the movement.
+    #[arg(long)]
+    id: Option<String>,
+    #[command(flatten)]
+    confirm: Confirm,
 }
 
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
@@ -41,6 +78,9 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Get { user } => {
             context.client.send(GetWalletRequest { user_id: user, ..Default::default() }).await?.wallet
         }
+        Verb::Movements { user, limit } => return movements(context, user, limit).await,
+        Verb::Debit(options) => debit(context, options, false).await?,
+        Verb::Payout(options) => debit(context, options, true).await?,
     };
     let wallet = wallet.unwrap_or_default();
     if context.out.is_json() {
@@ -48,19 +88,63 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     }
     context.out.line(&format!("{} has {}", clean(&wallet.user_id), money::price(wallet.balance_won)))?;
     if !wallet.movements.is_empty() {
-        let mut table = Table::new(&["AT", "WHAT", "FOR", "AMOUNT", "BALANCE"]);
-        for one in &wallet.movements {
-            let what = one.kind().as_str_name().trim_start_matches("MOVEMENT_KIND_").to_lowercase();
-            table.row([
-                moment::show(one.at),
-                what,
-                one.reference.clone(),
-                money::price(one.amount_won),
-                money::price(one.balance_won),
-            ]);
-        }
         context.out.line("")?;
-        context.out.table(&table)?;
+        context.out.table(&table(&wallet.movements))?;
     }
     Ok(0)
+}
+
+async fn debit(context: &mut Context, options: Debit, payout: bool) -> Result<Option<Wallet>, Failure> {
+    let Debit { user: user_id, amount: amount_won, reason, operator, id, confirm } = options;
+    confirm.ask(&format!("debiting {} from the wallet of {}", money::price(amount_won), clean(&user_id)))?;
+    let (request_id, operator) = (id.unwrap_or_else(client::new_id), operator.unwrap_or_default());
+    // After a timeout the operator needs the id to repeat the command safely.
+    let about = format!("--id {}", clean(&request_id));
+    let request =
+        DebitWalletRequest { user_id, amount_won, payout, reason, operator, request_id, ..Default::default() };
+    let answer = context.client.send(request).await.map_err(|error| Failure::from(error).about(&about))?;
+    if answer.replayed {
+        remark(context.out.format, "this id was applied before: nothing more was debited");
+    }
+    Ok(answer.wallet)
+}
+
+async fn movements(context: &mut Context, user_id: String, limit: usize) -> Result<u8, Failure> {
+    let limit = if limit == 0 { usize::MAX } else { limit };
+    let mut request = ListMovementsRequest { user_id, page_size: 1_000, ..Default::default() };
+    let mut movements = Vec::new();
+    loop {
+        let page = context.client.send(request.clone()).await?;
+        movements.extend(page.movements);
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() || movements.len() >= limit {
+            break;
+        }
+    }
+    let is_cut_off = movements.len() > limit || !request.page_token.is_empty();
+    movements.truncate(limit);
+    if context.out.is_json() {
+        context.out.list("movements", movements.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
+    } else {
+        context.out.table(&table(&movements))?;
+    }
+    if is_cut_off {
+        remark(context.out.format, "there are more: --limit 0 for all");
+    }
+    Ok(0)
+}
+
+fn table(movements: &[Movement]) -> Table {
+    let mut table = Table::new(&["AT", "WHAT", "FOR", "AMOUNT", "BALANCE"]);
+    for one in movements {
+        let what = one.kind().as_str_name().trim_start_matches("MOVEMENT_KIND_").to_lowercase();
+        table.row([
+            moment::show(one.at),
+            what,
+            one.reference.clone(),
+            money::price(one.amount_won),
+            money::price(one.balance_won),
+        ]);
+    }
+    table
 }

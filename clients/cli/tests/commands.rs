@@ -35,7 +35,7 @@ fn bosingak(args: &[&str]) -> Command {
 
 fn run(args: &[&str]) -> Output {
     // Codes of vouchers are typed, not arguments.
-    if args.first() == Some(&"voucher") && !args.contains(&"--help") {
+    if matches!(args, ["voucher", "get" | "use" | "return" | "uses", ..]) && !args.contains(&"--help") {
         return fed(args, "g1gt ky5t wjdm j51c\n");
     }
     bosingak(args).output().expect("it starts")
@@ -68,6 +68,11 @@ const SALE: &[&str] = &[
     "--closes",
     "2027-03-01T13:00 Asia/Seoul",
 ];
+
+const REFUND: &[&str] = &["noon", "order-1", "--amount", "500", "--reason", "late", "--operator", "lee", "--yes"];
+
+const EXTEND: &[&str] =
+    &["noon", "order-1", "--until", "2028-01-01T00:00 Asia/Seoul", "--reason", "ill", "--operator", "lee", "--yes"];
 
 const RESERVE: &[&str] = &[
     "gift-1",
@@ -157,6 +162,8 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("shop revoke-terminal", &["jongno", "till-1", "--yes"], 0, "/terminal/revoked"),
     ("shop unlock-terminal", &["jongno", "till-1"], 0, "/terminal/failures"),
     ("sale put", SALE, 0, "/version"),
+    ("sale update", &["noon", "--item", "tea", "--stock", "5"], 0, "/items/1/stock"),
+    ("sale shows", &["noon", "--available"], 0, "/shows/0/classes/0/free"),
     ("sale get", &["noon"], 0, "/items/0/results/refused/SOLD_OUT"),
     ("sale list", &[], 0, "/sales/1/id"),
     ("sale open", &["noon", "--closes", "2027-03-01T13:00 Asia/Seoul"], 0, "/state"),
@@ -165,6 +172,8 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("order pay", &["noon", "order-1", "--payment-key", "key", "--amount", "4500"], 0, "/order/state"),
     ("order pay", &["noon", "order-1", "--payment-key", "key", "--amount", "4400"], 1, "/order/events/0/what"),
     ("order cancel", &["noon", "order-1"], 0, "/state"),
+    ("order quote", &["noon", "order-1", "--units", "1"], 0, "/feeWon"),
+    ("order refund", REFUND, 0, "/refundWon"),
     ("order get", &["noon", "order-1"], 0, "/vouchers/0/expiresAt"),
     ("order list", &["--user", "kim"], 0, "/orders/1/id"),
     ("order watch", &["noon", "order-1"], 0, "/state"),
@@ -198,10 +207,17 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("series run-now", &["busy"], 4, "/result"),
     ("wallet charge", &["kim", "--amount", "50,000"], 0, "/balanceWon"),
     ("wallet get", &["kim"], 0, "/movements/0/reference"),
+    ("wallet movements", &["kim"], 0, "/movements/1/reference"),
+    ("wallet debit", &["kim", "--amount", "100", "--reason", "charged twice", "--yes"], 0, "/movements/0"),
+    ("wallet payout", &["kim", "--amount", "100", "--reason", "account closed", "--yes"], 0, "/movements/0"),
     ("voucher get", &[], 0, "/itemId"),
     ("voucher use", &["--shop", "종로점"], 0, "/voucher/state"),
+    ("voucher uses", &[], 0, "/uses/1/number"),
+    ("voucher list", &["--user", "kim"], 0, "/vouchers/0/voucher/code"),
+    ("voucher extend", EXTEND, 0, "/vouchers/0/expiresAt"),
     ("voucher return", &[], 0, "/voucher/state"),
     ("payment get", &["gift-1"], 0, "/refund"),
+    ("payment list", &["--unknown", "--sale", "noon"], 0, "/payments/0/state"),
     ("payment compare", &["tests/payments.csv"], 5, "/differences/0/orderId"),
     ("payment reconcile", &["--days"], 0, "/days/0/change/capturedWon"),
     ("payment resolve", &["gift-1", "--captured", "key", "--operator", "lee", "--yes"], 0, "/state"),
@@ -396,6 +412,14 @@ fn decisions_about_money_are_told_as_they_are() {
     assert!(text(&output.stdout).ends_with("its refund is REQUESTED\n"), "{}", text(&output.stdout));
 }
 
+/// Fails if an update overwrites a change that another caller made after the sale was read.
+#[test]
+fn a_sale_update_starts_again_after_a_conflict() {
+    let output = run(&["sale", "update", "contested", "--item", "tea", "--stock", "5", "-o", "json"]);
+    let sale: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
+    assert_eq!((sale["title"].as_str(), sale["items"][1]["stock"].as_u64()), (Some("theirs"), Some(5)));
+}
+
 #[test]
 fn exit_codes_tell_what_kind_of_failure_it_was() {
     for (args, code, said) in [
@@ -445,7 +469,14 @@ fn exit_codes_tell_what_kind_of_failure_it_was() {
         ),
         (&["payment", "resolve-refund", "gift-1", "--operator", "lee", "--yes"], 2, "--note"),
         (&["payment", "resolve-refund", "gift-1", "--note", "x", "--operator", "lee"], 2, "try: the same with --yes"),
-        (&["payment", "retry-refund", "missing", "--operator", "lee"], 3, "try: `bosingak gift list --sender ID`"),
+        (&["payment", "retry-refund", "missing", "--operator", "lee"], 3, "try: `bosingak payment list`"),
+        (&["wallet", "debit", "kim", "--amount", "1", "--reason", "x"], 2, "try: the same with --yes"),
+        (&["wallet", "payout", "kim", "--amount", "1", "--yes"], 2, "--reason"),
+        (&["sale", "update", "noon"], 2, "no setting to change"),
+        (&["sale", "update", "busy", "--title", "x"], 4, "VERSION_MISMATCH"),
+        (&["sale", "put", "noon", "--item", "a", "--stock", "1"], 2, "--opens <TIME>"),
+        (&["sale", "put", "noon", "--file", "f", "--refund", "7=90"], 2, "cannot be used with"),
+        (&["order", "refund", "s", "o", "--amount", "1", "--reason", "r", "--operator", "lee"], 2, "with --yes"),
         (&["notification", "get", "missing"], 3, "try: `bosingak notification list GIFT`"),
         (&["notification", "retry", "told"], 4, "try: `bosingak notification get ID`"),
         (&["executor", "run", "--topic", "t"], 2, "say what to do"),
@@ -557,6 +588,15 @@ fn a_batch_is_read_as_it_was_saved() {
     for saved in [utf16(line), format!("\u{feff}{line}\u{200b}\n").into(), line.replace(' ', "\u{a0}").into(), cp949] {
         let output = fed(&["trigger", "schedule", "--batch", "-"], saved);
         assert!(text(&output.stdout).starts_with("a is due"), "{}", text(&output.stderr));
+    }
+}
+
+#[test]
+fn only_a_shop_key_is_bound_to_a_shop() {
+    let new = |role, shop| run(&["api-key", "new", "till-1", "--role", role, "--shop", shop]);
+    assert!(text(&new("shop", " 종로점 ").stdout).ends_with("role = \"shop\"\nshop = \"종로점\"\n"));
+    for (role, shop) in [("service", "jongno"), ("shop", " ")] {
+        assert_eq!(new(role, shop).status.code(), Some(2), "{role} {shop:?}");
     }
 }
 

@@ -143,7 +143,7 @@ reasons! {
     WrongState "WRONG_STATE" "There is no way from the state it is in to the one wanted."
     TooLate "TOO_LATE" "It was possible, until a moment that has passed."
     StaleLink "STALE_LINK" "The link or page is that of an earlier holder."
-    PaymentNotReached "PAYMENT_NOT_REACHED" "The payment provider cannot be reached; nothing is left."
+    PaymentNotReached "PAYMENT_NOT_REACHED" "The payment provider cannot be reached; no money was taken."
     NotConfigured "NOT_CONFIGURED" "The node lacks an option that the call needs."
     TerminalNotAuthenticated "TERMINAL_NOT_AUTHENTICATED" "The code needs a terminal that proves who it is."
     TerminalLocked "TERMINAL_LOCKED" "The terminal was wrong ten times within an hour; the answer says when that ends."

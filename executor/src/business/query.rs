@@ -19,8 +19,7 @@ const NOT_FOUND_ATTEMPTS: u32 = 4;
 /// Between them.
 const NOT_FOUND_PAUSE: Duration = Duration::from_secs(60);
 /// For whoever wanted to pay into one.
-const NO_ACCOUNTS: &str =
-    "WAITING_FOR_DEPOSIT: 가상계좌로는 결제할 수 없습니다. 다른 결제 수단을 골라 주세요.";
+const NO_ACCOUNTS: &str = "WAITING_FOR_DEPOSIT: 가상계좌로는 결제할 수 없습니다. 다른 결제 수단을 골라 주세요.";
 
 /// Asks the provider what became of a payment, and reports what it says as a [`PaymentOutcome`]. Moves nothing.
 ///

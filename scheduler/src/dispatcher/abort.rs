@@ -35,7 +35,7 @@ impl Dispatcher {
         Ok(())
     }
 
-    fn is_undelivered(&self, row: &Located) -> bool {
+    pub(super) fn is_undelivered(&self, row: &Located) -> bool {
         // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
         let is_restored = self.term.epoch > Meta::first().epoch;
         let since = if is_restored { row.position.generation.index() } else { row.fired.index };
@@ -44,7 +44,7 @@ impl Dispatcher {
             && self.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
     }
 
-    fn withhold(&mut self, id: &str, Located { lane, position, shard, attempt, fired }: Located) {
+    pub(super) fn withhold(&mut self, id: &str, Located { lane, position, shard, attempt, fired }: Located) {
         self.hold_row(lane, position);
         self.leases.insert(Held {
             lane,

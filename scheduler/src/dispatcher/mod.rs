@@ -31,6 +31,7 @@ mod sessions;
 mod status;
 mod take_back;
 mod types;
+mod withdraw;
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -43,6 +44,7 @@ pub use types::{
     Action, Cause, Config, Decision, Delivery, Done, Extended, HeldLease, Hello, Located, Marks, Origin, Outcome,
     OutcomeResult, Row, RowSource, Scanned, SessionId, Term, Ticket, Topic, Verdict, Welcome,
 };
+pub use withdraw::Withdrawal;
 
 use crate::lane::{Class, LaneId, TopicId};
 use crate::reply::Effect;

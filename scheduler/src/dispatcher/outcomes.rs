@@ -8,6 +8,7 @@ use super::floors::Removal;
 use super::late::About;
 use super::leases::{Held, Phase};
 use super::types::{Action, Decision, Done, Origin, Outcome, OutcomeResult, Ticket, Verdict};
+use super::withdraw::Withdrawal;
 use crate::command::{Complete, Fail, Kind, Report, Retry, Token};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::reply::{self, Fired, Receipt, Refusal, Reply};
@@ -139,7 +140,8 @@ impl Dispatcher {
                 let ended = matches!(reply, Reply::Decided(_) | Reply::Ended(_));
                 // A success whose business command was refused: nothing happened, and what now is the executor's to say.
                 let refused = matches!(&reply, Reply::Refused(refusal) if *refusal != Refusal::NotFound);
-                let open = refused && matches!(*command, Kind::Complete(_));
+                // A refused withdrawal has no executor, so its work goes back into the lane.
+                let open = refused && matches!(*command, Kind::Complete(_)) && !Withdrawal::is_proposal(&command);
                 // What was decided without our hearing of it is proposed again. By then the row may be held for its next attempt.
                 let awaits = |held: &Held, token| held.phase == Phase::Deciding && held.token == token;
                 if let Some((generation, token)) = held

@@ -9,4 +9,5 @@ mod leases;
 mod random;
 mod run_limits;
 mod take_back;
+mod withdraw;
 mod world;

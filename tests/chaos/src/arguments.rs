@@ -41,7 +41,7 @@ pub struct Arguments {
     #[arg(long, value_name = "NAME", num_args = 0.., value_delimiter = ',', ignore_case = true)]
     #[arg(conflicts_with_all = ["minutes", "seed", "only", "allow_skip", "crash_points", "lie_about_syncs", "report", "is_permitted"])]
     pub drill: Option<Vec<Runbook>>,
-    /// Syncs of the nodes do nothing: a power cut must then break a promise. Shows that a run can fail. No gifts are sent then.
+    /// Syncs of the nodes do nothing: a power cut must then break a promise. Shows that a run can fail. There are no gifts or sales then.
     #[arg(long)]
     pub lie_about_syncs: bool,
     /// Where disks and logs are kept meanwhile; needs some 2 GiB. What failed stays there.

@@ -9,6 +9,7 @@ use crate::faults::Fault;
 use crate::gifts::Seen;
 use crate::nemesis::Attempt;
 use crate::overlap::Beside;
+use crate::sales;
 use crate::switch::Counts;
 
 /// Of each kind of fault.
@@ -56,6 +57,8 @@ pub struct Outcome {
     pub packets: Counts,
     /// Gifts that were sent meanwhile; none when there was no gift business.
     pub gifts: Option<Seen>,
+    /// The orders, uses and refunds that were checked; none when there were no sales.
+    pub sales: Option<sales::Checked>,
 }
 
 /// The last word.
@@ -93,6 +96,7 @@ impl Outcome {
         let enough = checked.answered >= ENOUGH && checked.deliveries >= ENOUGH && checked.completions >= ENOUGH;
         // Gifts that were sent when all was well again say nothing.
         let enough = enough && self.gifts.is_none_or(|seen| seen.meanwhile >= seen.gifts / 4);
+        let enough = enough && self.sales.is_none_or(sales::Checked::is_enough);
         if enough && self.missing().is_empty() { LastWord::Proven } else { LastWord::NotProven }
     }
 
@@ -127,6 +131,9 @@ impl Outcome {
             "searched": checked.map(|checked| checked.searched),
             "gifts": self.gifts.map(|seen| serde_json::json!({
                 "reserved": seen.gifts, "sent_meanwhile": seen.meanwhile, "executors_killed": seen.executors_killed,
+            })),
+            "sales": self.sales.map(|checked| serde_json::json!({
+                "orders": checked.orders, "uses": checked.uses, "refunds": checked.refunds,
             })),
             "packets": {"passed": self.packets.passed, "delayed": self.packets.delayed,
                         "lost": self.packets.lost, "cut": self.packets.cut},
@@ -168,12 +175,16 @@ impl fmt::Display for Outcome {
                 "gifts: {gifts} reserved, {meanwhile} sent meanwhile by executors of which {executors_killed} died"
             )?;
         }
+        if let Some(sales::Checked { orders, uses, refunds }) = self.sales {
+            writeln!(f, "sales: {orders} orders, {uses} uses of gift cards and {refunds} refunded orders checked")?;
+        }
         if let Some(stuck) = &self.stuck {
             writeln!(f, "stuck: {stuck}")?;
         }
         if let Some(verdict) = &self.verdict {
             let about_gifts = self.gifts.map_or(&[][..], |_| &checkers::gifts::PROMISES[..]);
-            for &promise in PROMISES.iter().chain(about_gifts) {
+            let about_sales = self.sales.map_or(&[][..], |_| &sales::PROMISES[..]);
+            for &promise in PROMISES.iter().chain(about_gifts).chain(about_sales) {
                 let broken = verdict.violations.iter().filter(|violation| violation.promise == promise).count();
                 let word = if broken == 0 { "held".to_owned() } else { format!("BROKEN {broken} times") };
                 writeln!(f, "{promise:<40} {word}")?;
@@ -214,6 +225,7 @@ mod tests {
             verdict: Some(verdict),
             packets: Counts::default(),
             gifts: None,
+            sales: None,
         }
     }
 
@@ -223,6 +235,19 @@ mod tests {
         let sent = |meanwhile| Some(Seen { gifts: 100, meanwhile, executors_killed: 5 });
         assert_eq!(Outcome { gifts: sent(90), ..outcome(1) }.last_word(), LastWord::Proven);
         assert_eq!(Outcome { gifts: sent(3), ..outcome(1) }.last_word(), LastWord::NotProven);
+    }
+
+    #[test]
+    fn sales_without_orders_uses_or_refunds_prove_nothing() {
+        let with = |[orders, uses, refunds]: [usize; 3]| Outcome {
+            sales: Some(sales::Checked { orders, uses, refunds }),
+            ..outcome(1)
+        };
+        assert_eq!(with([1, 1, 1]).last_word(), LastWord::Proven);
+        assert!(with([1, 1, 1]).to_string().contains(checkers::sales::CARD));
+        for counts in [[0, 1, 1], [1, 0, 1], [1, 1, 0]] {
+            assert_eq!(with(counts).last_word(), LastWord::NotProven, "{counts:?}");
+        }
     }
 
     /// Red when a listed fault that never happened counts as survived.

@@ -22,6 +22,7 @@ use crate::nemesis::{Attempt, MEMBERS, World};
 use crate::network::{self, Network};
 use crate::outcome::{Outcome, Tally};
 use crate::overlap::Beside;
+use crate::sales::{self, Sales, Selling};
 use crate::workload::Workload;
 
 /// Hosts for nodes that come and go, beside those of the first members.
@@ -71,6 +72,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     let server = if arguments.crash_points { crashes::SERVER } else { "bosingakd" };
     let mut settings = settings(arguments.crash_points);
     settings.extend(gifts::settings(directory.path())?);
+    settings.push(sales::setting());
     let cluster = Cluster::prepare(Options {
         settings,
         server: server.into(),
@@ -78,7 +80,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         hosts: hosts(&network, &disks, &clocks, directory.path()),
         ..Options::default()
     })?;
-    let (cluster, falling) = open(cluster, arguments, directory.path()).await?;
+    let (cluster, falling, selling) = open(cluster, arguments, directory.path()).await?;
     let endpoints = MEMBERS.map(|node| cluster.node(node.into()).endpoint()).into();
     let workload = Workload::start(endpoints, arguments.seed).await?;
     let dice = StdRng::seed_from_u64(arguments.seed);
@@ -96,6 +98,7 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         verdict: None,
         packets: world.network.switch().counts(),
         gifts: None,
+        sales: None,
     };
     let injected = if arguments.crash_points {
         crash_everywhere(&mut world, arguments, &mut outcome.crashes).await
@@ -103,13 +106,22 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
         inject_all(&mut world, arguments, &mut outcome).await
     };
     outcome.packets = world.network.switch().counts();
+    selling.iter().for_each(Selling::stop);
     match settled(&mut world, injected, falling).await {
         Ok(healed) => {
             let stepped = outcome.faults.contains_key(&Fault::ClockStep) || !outcome.beside.is_empty();
             let clock_error_us = if stepped { CLOCK_ERROR_US } else { 0 };
             let mut verdict = judge(&world, clock_error_us);
-            if let Some(healed) = healed {
-                match healed.end(clock_error_us).await {
+            if let Some((healed, selling)) = healed.zip(selling) {
+                let (gifts, sales) = tokio::join!(healed.end(clock_error_us), selling.end());
+                match sales {
+                    Ok((checked, violations)) => {
+                        outcome.sales = Some(checked);
+                        verdict.violations.extend(violations);
+                    }
+                    Err(error) => outcome.stuck = Some(error.to_string()),
+                }
+                match gifts {
                     Ok((seen, violations)) => {
                         outcome.gifts = Some(seen);
                         verdict.violations.extend(violations);
@@ -140,8 +152,12 @@ pub async fn run(arguments: &Arguments, ground: Ground) -> Result<Outcome> {
     Ok(outcome)
 }
 
-/// Starts the nodes, and has gifts reserved that fall due from now on.
-async fn open(mut cluster: Cluster, arguments: &Arguments, directory: &Path) -> Result<(Cluster, Option<Falling>)> {
+/// Starts the nodes, has gifts reserved that fall due from now on, and opens the sales.
+async fn open(
+    mut cluster: Cluster,
+    arguments: &Arguments,
+    directory: &Path,
+) -> Result<(Cluster, Option<Falling>, Option<Selling>)> {
     let (key, behind) = gifts::behind();
     for node in cluster.ids() {
         if arguments.lie_about_syncs {
@@ -152,12 +168,13 @@ async fn open(mut cluster: Cluster, arguments: &Arguments, directory: &Path) -> 
     }
     cluster.ready().await?;
     if arguments.lie_about_syncs {
-        return Ok((cluster, None));
+        return Ok((cluster, None, None));
     }
-    let addresses = cluster.nodes().iter().map(|node| node.client).collect();
+    let addresses: Vec<_> = cluster.nodes().iter().map(|node| node.client).collect();
+    let sales = Sales::announce(addresses.clone()).await?;
     let reserved = Gifts::reserve(addresses, arguments.length(), directory).await?;
     let falling = reserved.fall_due(arguments.seed).await?;
-    Ok((cluster, Some(falling)))
+    Ok((cluster, Some(falling), Some(sales.open(arguments.seed, arguments.length()))))
 }
 
 /// One deck after the other, each with every fault once, in an order the seed decides. From the second on something else

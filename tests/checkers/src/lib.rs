@@ -21,7 +21,7 @@
 //! | [`replicas`] | replicas at one index are identical when read (for runs that see replicas) |
 //! | [`linearizable`], [`search`] | the calls about triggers are linearizable per id |
 //! | [`gifts`] | what is promised about gifts: nothing lost, nothing twice, the books are the provider's (for runs with gifts) |
-//! | [`sales`] | what is promised about sales: no unit twice, a fair line, no money without a voucher (for runs with sales) |
+//! | [`sales`] | what is promised about sales: no unit twice, a fair line, no money without a voucher, cards that add up |
 
 pub mod aborted;
 pub mod accounted;

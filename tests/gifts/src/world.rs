@@ -49,6 +49,8 @@ pub struct Options {
     pub settings: Vec<(String, String)>,
     /// The access file of a cluster with TLS and keys, for [`World::around`].
     pub access: Option<PathBuf>,
+    /// The namespace of the client and the executors, if it is not `default`.
+    pub namespace: Option<String>,
     /// The timeout of calls to SOLAPI, with a `settle_ms` that covers it. By default `settle_ms` is only 100: that is
     /// fast, but a call that is slow to arrive can send a gift twice.
     pub solapi_timeout: Option<Duration>,
@@ -66,6 +68,7 @@ impl Default for Options {
             time: Time::Virtual,
             settings: Vec::new(),
             access: None,
+            namespace: None,
             solapi_timeout: None,
             logs: None,
         }
@@ -87,6 +90,7 @@ pub struct World {
     fakes: Fakes,
     concurrency: usize,
     gift_file: PathBuf,
+    namespace: String,
     access: Option<PathBuf>,
     logs: PathBuf,
     _directory: tempfile::TempDir,
@@ -124,7 +128,8 @@ impl World {
         }
         let gift_file = Providers::of(&fakes).write(directory.path(), options.solapi_timeout)?;
         let access = options.access.clone();
-        let client = connect(endpoints(&nodes, &access), &access).await?;
+        let namespace = options.namespace.clone().unwrap_or_else(|| "default".to_owned());
+        let client = connect(endpoints(&nodes, &access), &access, &namespace).await?;
         let clock = ClusterClock::new(&client, fakes.clock().clone(), options.time == Time::Virtual);
         let concurrency = options.concurrency;
         let logs = options.logs.clone().unwrap_or_else(|| directory.path().to_owned());
@@ -136,6 +141,7 @@ impl World {
             fakes,
             concurrency,
             gift_file,
+            namespace,
             access,
             logs,
             _directory: directory,
@@ -170,7 +176,8 @@ impl World {
     pub async fn move_clocks(&self, by: Duration) -> Result<()> {
         let moved = endpoints(&self.nodes, &self.access).into_iter().map(async |endpoint| {
             let request = AdvanceClockRequest { target: Some(Target::By(harness::clock::duration(by))) };
-            connect(vec![endpoint], &self.access).await?.advance_clock(request).await.context("move a node's clock")
+            let client = connect(vec![endpoint], &self.access, &self.namespace).await?;
+            client.advance_clock(request).await.context("move a node's clock")
         });
         futures::future::try_join_all(moved).await.map(drop)
     }
@@ -213,6 +220,7 @@ impl World {
                 .access
                 .iter()
                 .map(|file| ("BOSINGAK_ACCESS".into(), file.display().to_string()))
+                .chain([("BOSINGAK_NAMESPACE".into(), self.namespace.clone())])
                 .collect(),
             log: self.logs.join(format!("{name}.log")),
             piped: false,
@@ -330,10 +338,10 @@ fn endpoints(nodes: &Nodes, access: &Option<PathBuf>) -> Vec<String> {
     nodes.addresses().iter().map(|address| format!("{scheme}://{address}")).collect()
 }
 
-async fn connect(endpoints: Vec<String>, access: &Option<PathBuf>) -> Result<Client> {
+async fn connect(endpoints: Vec<String>, access: &Option<PathBuf>, namespace: &str) -> Result<Client> {
     let builder = match access {
         Some(file) => Client::builder().access(client::Access::read(file)?),
         None => Client::builder(),
     };
-    Ok(builder.endpoints(endpoints).connect().await?)
+    Ok(builder.endpoints(endpoints).namespace(namespace).connect().await?)
 }

@@ -71,7 +71,7 @@ pub const PLANTED: [Planted; 47] = [
     ideal(Bug::FreesSeatBeingPaid, "frees-seat-being-paid", &[sales::SEAT], 95),
     ideal(Bug::ForgetsOffers, "forgets-offers", &[sales::ADMITTED], 15),
     ideal(Bug::PriorityPushesBack, "priority-pushes-back", &[sales::POSITION], 31),
-    ideal(Bug::MovesMoneyEveryTime, "moves-money-every-time", &[sales::MONEY], 31),
+    ideal(Bug::MovesMoneyEveryTime, "moves-money-every-time", &[sales::MONEY, sales::LEDGER], 31),
     ideal(Bug::OffersNeverEnd, "offers-never-end", &[sales::SETTLED], 15),
     ideal(Bug::ReleaseUsesAttempt, "release-uses-attempt", &[graceful::PROMISE], 11),
     ideal(Bug::SnoozeUsesAttempt, "snooze-uses-attempt", &[ATTEMPTS], 1),

@@ -288,8 +288,8 @@ impl World {
         if let About::Work(asker) = current.about {
             return self.cluster_answered(asker, answer);
         }
-        if matches!(current.about, About::Sale) {
-            self.sale_answered(&answer);
+        if let About::Sale(asked) = current.about {
+            self.sale_answered(asked, current.invoked_us, &answer);
         }
         let info = matches!(outcome, Outcome::Info { .. });
         if let About::Gift(gift, request) = current.about {

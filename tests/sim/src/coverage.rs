@@ -161,6 +161,8 @@ counters! {
     limited_deliveries: "required",
     /// Aborts with the receipt "never delivered".
     aborts_undelivered: "required",
+    /// Payments that a leader withdrew at the end of a hold, because it had never delivered them.
+    payments_withdrawn: "required",
     /// Aborts with the receipt "may have run".
     aborts_may_have_run: "required",
     /// Notices to an executor that its work was aborted.
@@ -211,6 +213,36 @@ counters! {
     orders_failed: "required",
     /// Orders for which money went back.
     orders_refunded: "required",
+    /// Orders that got vouchers after an approval.
+    orders_approved: "required",
+    /// Orders that an executor rejected.
+    orders_rejected: "required",
+    /// Orders whose hold ended before a decision.
+    orders_undecided: "required",
+    /// Of these, orders that an executor approved too late.
+    orders_approved_too_late: "ideal",
+    /// Orders that were rejected for a seat that the other price class of its show had.
+    seats_taken_in_other_class: "required",
+    /// Vouchers that were revoked after a use.
+    used_units_cancelled: "required",
+    /// Gift cards that were checked.
+    cards: "required",
+    /// Uses of gift cards.
+    card_uses: "required",
+    /// Repeats of such uses.
+    card_uses_repeated: "required",
+    /// Uses that were rejected because they had been returned.
+    card_uses_after_return: "required",
+    /// Returns of uses.
+    card_returns: "required",
+    /// Returns that arrived before their use.
+    card_returns_before_use: "required",
+    /// Refunds of a chosen amount of a gift card.
+    card_refunds_by_operators: "required",
+    /// Cancellations of gift cards that ignored their terms.
+    cards_refunded_in_full: "required",
+    /// Gift cards that lost a part of their balance, because they were cancelled after their expiry.
+    cards_with_forfeit: "ideal",
     /// Turns to send that went on with one that had begun before.
     turns_resumed: "required",
     /// Providers that were not there.

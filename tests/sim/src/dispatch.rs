@@ -279,6 +279,7 @@ impl World {
             Heard::Internal(outcomes) => {
                 if let Some(session) = desk.internal {
                     let count = outcomes.len() as u32;
+                    outcomes.iter().for_each(|outcome| self.withdraw_payment(number, desk, &outcome.lease));
                     desk.driver.dispatcher.report(now, Origin::Session(session), &triggers::INTERNAL.into(), outcomes);
                     desk.driver.dispatcher.credit(now, session, count);
                 }
@@ -288,6 +289,17 @@ impl World {
                     desk.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
                 }
             }
+        }
+    }
+
+    /// Withdraws an undelivered payment at the end of its order's hold, as the server's `dispatch.rs` does.
+    fn withdraw_payment(&mut self, number: usize, desk: &mut Desk, lease: &HeldLease) {
+        let rows = &self.nodes[number].store;
+        let withdrawn = domain::sale::withdrawal(rows, &lease.namespace, &lease.id)
+            .and_then(|found| found.map_or(Ok(false), |found| desk.driver.dispatcher.withdraw(found, &Source(rows))));
+        match withdrawn {
+            Ok(withdrawn) => self.coverage.payments_withdrawn += u64::from(withdrawn),
+            Err(error) => self.broke(format!("the dispatcher of node {number} cannot withdraw: {error}")),
         }
     }
 

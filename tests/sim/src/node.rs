@@ -294,14 +294,15 @@ impl World {
             self.trace.add(digest);
             self.applied.push(replicas::Applied { replica: number as u64, index: *index, digest });
         }
-        node.store.write(writes);
+        let changed_sales = self.changed_sales(&writes);
+        self.nodes[number].store.write(writes);
         for (index, payload, applied) in all {
             self.met(number, index, payload, &applied);
             self.publish(number, index, applied);
         }
         if let Some((last, ..)) = part.last() {
             self.watch_pace(number, *last);
-            self.watch_sale(number, *last);
+            self.watch_sales(number, *last, &changed_sales);
         }
         Ok(())
     }

@@ -31,7 +31,7 @@ use crate::openraft::setting::Setting;
 use crate::openraft::trouble::Trouble;
 use crate::openraft::types::node_of;
 use crate::rng::Rng;
-use crate::sales::Sales;
+use crate::sales::{self, Sales};
 use crate::swarm::{NODES, Swarm};
 use crate::topics::Topics;
 use crate::upgrade;
@@ -147,8 +147,8 @@ pub enum About {
     Trigger(Key, Request),
     /// A gift, and what its record calls it.
     Gift(Key, checkers::gifts::history::Request),
-    /// The sale.
-    Sale,
+    /// A sale.
+    Sale(sales::Asked),
     /// A step of an executor's work.
     Work(Asker),
 }
@@ -289,6 +289,7 @@ impl World {
     pub fn new(seed: u64, swarm: Swarm, setting: Option<Setting>, mut rng: Rng) -> Self {
         let mut swarm = swarm;
         gifts::adapt(seed, &mut swarm);
+        sales::adapt(seed, &mut swarm);
         let weather = swarm.weather;
         // Executors that work for gifts call the cluster too: theirs are the callers after the others.
         let clerks = if gifts::has_gifts(seed) { swarm.workers * swarm.concurrency } else { 0 };

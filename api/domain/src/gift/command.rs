@@ -71,6 +71,10 @@ pub struct Edit {
     /// With a recipient for a gift whose link reached nobody: the new link and code.
     #[prost(message, optional, tag = "9")]
     pub draw: Option<Draw>,
+    /// A checksum of the changes as the caller sent them, which a repeat must match. The other fields cannot serve for
+    /// that: the server completes them from the gift, the directory and the clock.
+    #[prost(uint32, tag = "10")]
+    pub checksum: u32,
 }
 
 /// Takes a gift back; until the moment it is sent.

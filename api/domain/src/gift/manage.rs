@@ -10,7 +10,7 @@ use crate::ledger::Account;
 use crate::notification::News;
 use crate::payment::Payment;
 use crate::refusal::Refusal;
-use crate::repeat::{self, Asked, remember};
+use crate::repeat::{Asked, Request};
 use crate::reply::Reply;
 
 use super::{
@@ -20,12 +20,13 @@ use super::{
 
 pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Reply, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
-    if let Some(first) = repeat::decided(&gift.requests, Asked::Edit, &command.request)? {
+    let request = Request::new(Asked::Edit, &command.request, &command.checksum);
+    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(Reply::gift(gift)));
     }
     expect_version(&gift, command.expected_version)?;
     if cx.is_corrected() && gift.state().is_held() && untold::is_untold(&gift) {
-        return redirect(cx, gift, command);
+        return redirect(cx, gift, command, &request);
     }
     if gift.state() != State::Reserved {
         return Err(Refusal::wrong_state(gift.state(), State::Reserved).into());
@@ -33,7 +34,7 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Re
     if cx.now().after(EDIT_BEFORE) > Timestamp::from_millis(gift.send_at) {
         return Err(Refusal::too_late(State::Reserved, State::Reserved, "until an hour before it is sent").into());
     }
-    remember(cx, &mut gift.requests, Asked::Edit, &command.request)?;
+    request.remember(cx, &gift.id, &mut gift.requests)?;
     if let Some(recipient) = command.recipient {
         check::check_party("recipient", &recipient)?;
         gift.recipient = Some(recipient);
@@ -66,7 +67,12 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Re
 }
 
 /// Nobody has the link: it was mistyped where it was to go. The one there was is void, in case it was not quite nobody.
-fn redirect(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift, command: Edit) -> Result<Reply, DomainError> {
+fn redirect(
+    cx: &mut Context<'_, '_, '_, '_>,
+    mut gift: Gift,
+    command: Edit,
+    request: &Request,
+) -> Result<Reply, DomainError> {
     let state = gift.state();
     receive::in_time(cx, &gift, state)?;
     if command.message.is_some() || command.send_at != 0 {
@@ -86,7 +92,7 @@ fn redirect(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift, command: Edit) -> 
         let link = keys::link(cx.namespace(), &void);
         cx.delete(&link)?;
     }
-    remember(cx, &mut gift.requests, Asked::Edit, &command.request)?;
+    request.remember(cx, &gift.id, &mut gift.requests)?;
     note(cx, &mut gift, "its link reached nobody, it goes to another address");
     news::tell(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
@@ -95,13 +101,15 @@ fn redirect(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift, command: Edit) -> 
 
 pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Result<Reply, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
-    if let Some(first) = repeat::decided(&gift.requests, Asked::Cancel, &command.request)? {
+    let request = Request::new(Asked::Cancel, &command.request, &());
+    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(Reply::gift(gift)));
     }
     expect_version(&gift, command.expected_version)?;
     if gift.state() == State::PendingPayment {
         // Whether there is money to give back is not known yet, and may not be for a day.
-        remember(cx, &mut gift.requests, Asked::Cancel, &command.request)?;
+        // The gift may still be withdrawn and its id used again, so the request must not outlive the record.
+        request.remember_in_record(cx, &mut gift.requests)?;
         if !gift.taken_back {
             gift.taken_back = true;
             note(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");
@@ -117,7 +125,7 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
         let refusal = Refusal::too_late(State::Reserved, State::Cancelled, "until the moment it is sent");
         return Err(refusal.decided_by(&receipt).into());
     }
-    remember(cx, &mut gift.requests, Asked::Cancel, &command.request)?;
+    request.remember(cx, &gift.id, &mut gift.requests)?;
     take_back(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(Reply::gift(gift))

@@ -1,13 +1,21 @@
 //! What operators decide about the money of a gift that waits for them: the gift keeps who decided what, and knows a repetition.
 
-use bytes::Bytes;
 use scheduler::domain::DomainError;
+use scheduler::time::{Delay, Timestamp};
 
 use crate::context::Context;
-use crate::repeat::{self, Asked, remember};
+use crate::repeat::Request;
 use crate::reply::Reply;
 
 use super::{Gift, find, note, save, settle_attention};
+
+/// The time in which a payment's queries run out if an executor runs them.
+const STALLED_AFTER: Delay = Delay::from_secs(86_400);
+
+/// Returns whether the gift was reserved so long ago that its payment should have a result.
+pub(crate) fn is_stalled(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
+    Ok(cx.now() >= Timestamp::from_millis(find(cx, id)?.created).after(STALLED_AFTER))
+}
 
 /// Whether the gift is on the list of those that wait for a human.
 pub(crate) fn waits_for_human(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
@@ -18,23 +26,21 @@ pub(crate) fn waits_for_human(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<
 pub(crate) fn decided_before(
     cx: &Context<'_, '_, '_, '_>,
     id: &str,
-    asked: Asked,
-    request: &Bytes,
+    request: &Request,
 ) -> Result<Option<Reply>, DomainError> {
     let gift = find(cx, id)?;
-    Ok(repeat::decided(&gift.requests, asked, request)?.map(|first| first.again(Reply::gift(gift))))
+    Ok(request.decided(cx, id, &gift.requests)?.map(|first| first.again(Reply::gift(gift))))
 }
 
 /// Somebody has seen to it: the gift leaves the list. What comes of it is the caller's to apply.
 pub(crate) fn decided_by(
     cx: &mut Context<'_, '_, '_, '_>,
     id: &str,
-    asked: Asked,
-    request: &Bytes,
+    request: &Request,
     what: &str,
 ) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
-    remember(cx, &mut gift.requests, asked, request)?;
+    request.remember(cx, id, &mut gift.requests)?;
     note(cx, &mut gift, what);
     settle_attention(cx, &mut gift)?;
     save(cx, &mut gift)?;

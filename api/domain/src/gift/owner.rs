@@ -1,11 +1,10 @@
 //! Gifts as those for whom payments are made.
 
-use bytes::Bytes;
 use scheduler::domain::DomainError;
 
 use crate::context::Context;
 use crate::payment::{self, Payment};
-use crate::repeat::Asked;
+use crate::repeat::Request;
 use crate::reply::Reply;
 
 use super::{needs_attention, operator, reserve};
@@ -48,24 +47,26 @@ impl payment::Owner for Gifts {
         operator::waits_for_human(cx, &payment.id)
     }
 
+    fn is_stalled(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
+        operator::is_stalled(cx, &payment.id)
+    }
+
     fn decided_before(
         &self,
         cx: &Context<'_, '_, '_, '_>,
         id: &str,
-        asked: Asked,
-        request: &Bytes,
+        request: &Request,
     ) -> Result<Option<Reply>, DomainError> {
-        operator::decided_before(cx, id, asked, request)
+        operator::decided_before(cx, id, request)
     }
 
     fn decided_by(
         &self,
         cx: &mut Context<'_, '_, '_, '_>,
         id: &str,
-        asked: Asked,
-        request: &Bytes,
+        request: &Request,
         what: &str,
     ) -> Result<Reply, DomainError> {
-        operator::decided_by(cx, id, asked, request, what).map(Reply::gift)
+        operator::decided_by(cx, id, request, what).map(Reply::gift)
     }
 }

@@ -8,7 +8,7 @@ use crate::keys;
 use crate::notification::News;
 use crate::product::CodeForm;
 use crate::refusal::Refusal;
-use crate::repeat::{self, Asked, remember};
+use crate::repeat::{Asked, Request};
 use crate::reply::Reply;
 use crate::triggers;
 
@@ -18,7 +18,8 @@ use super::{
 
 pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Result<Reply, DomainError> {
     let mut gift = held(cx, &command.link, State::Accepted)?;
-    if let Some(first) = repeat::decided(&gift.requests, Asked::Accept, &command.request)? {
+    let request = Request::new(Asked::Accept, &command.request, &command.link);
+    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(Reply::gift(gift)));
     }
     if gift.state() == State::Accepted {
@@ -26,7 +27,7 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
     }
     in_time(cx, &gift, State::Accepted)?;
     go(cx, &mut gift, State::Accepted, "accepted by the recipient")?;
-    remember(cx, &mut gift.requests, Asked::Accept, &command.request)?;
+    request.remember(cx, &gift.id, &mut gift.requests)?;
     untold::settle(cx, &mut gift)?;
     news::tell(cx, &gift, News::Received)?;
     save(cx, &mut gift)?;
@@ -35,7 +36,9 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
 
 pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> Result<Reply, DomainError> {
     let mut gift = held(cx, &command.link, State::Sent)?;
-    if let Some(first) = repeat::decided(&gift.requests, Asked::Transfer, &command.request)? {
+    // The digest outlives an erasure, so it leaves out the new recipient.
+    let request = Request::new(Asked::Transfer, &command.request, &command.link);
+    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(Reply::gift(gift)));
     }
     if !gift.state().is_held() {
@@ -53,7 +56,7 @@ pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> R
     }
     hand_over(cx, &mut gift, to, command.draw)?;
     gift.transferred = true;
-    remember(cx, &mut gift.requests, Asked::Transfer, &command.request)?;
+    request.remember(cx, &gift.id, &mut gift.requests)?;
     note(cx, &mut gift, "passed on to somebody else");
     news::tell(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
@@ -96,12 +99,13 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
         return Err(Refusal::not_authenticated().into());
     }
-    if let Some(first) = repeat::decided(&gift.requests, Asked::Redeem, &command.request)? {
+    let request = Request::new(Asked::Redeem, &command.request, &command);
+    if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(Reply::gift(gift)));
     }
     in_time(cx, &gift, State::Used)?;
     go(cx, &mut gift, State::Used, "used")?;
-    remember(cx, &mut gift.requests, Asked::Redeem, &command.request)?;
+    request.remember(cx, &gift.id, &mut gift.requests)?;
     gift.shop = cx.kept(command.shop, 64);
     // Nobody has to be reminded, and it does not expire.
     let clock = std::mem::take(&mut gift.clock_trigger);

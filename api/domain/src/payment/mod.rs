@@ -5,6 +5,7 @@
 //! decides.
 
 mod given_up;
+mod list;
 mod owner;
 mod record;
 mod refund;
@@ -12,14 +13,15 @@ mod resolve;
 mod settle;
 
 pub(crate) use given_up::given_up;
+pub use list::{list, list_possibly_unknown};
 pub(crate) use owner::Owner;
 pub use record::{Ask, PayWork, Payment, PaymentState, RefundState, RefundWork, WALLET};
 pub use refund::{RefundOutcome, SettleRefund};
 pub(crate) use refund::{refund, refund_part, settle_refund};
 pub use resolve::{NAME_CHARS_MAX, NOTE_CHARS_MAX, Resolve, ResolveRefund, RetryRefund};
 pub(crate) use resolve::{resolve, resolve_refund, retry_refund};
-pub(crate) use settle::settle;
 pub use settle::{Outcome, Settle};
+pub(crate) use settle::{mark_overdue, settle};
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -29,7 +31,7 @@ use scheduler::store::{Read, StoreError};
 use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::triggers::{self, Planned, Purpose};
-use crate::{keys, stored};
+use crate::{keys, stored, subject};
 
 /// The largest amount of one payment, in won.
 pub const WON_MAX: u64 = 100_000_000;
@@ -106,6 +108,11 @@ pub(crate) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Payment, Do
 }
 
 pub(crate) fn save(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<(), DomainError> {
+    // Only a payment with queries has ever been UNKNOWN. Orders keep an index of their own.
+    if payment.queries > 0 && cx.has_control_level() && subject::order_of(&payment.id).is_none() {
+        let key = keys::gift_unknown(cx.namespace(), &payment.id);
+        if payment.state() == PaymentState::Unknown { cx.put_raw(&key, &[]) } else { cx.delete(&key) }?;
+    }
     let key = keys::payment(cx.namespace(), &payment.id);
     cx.put(&key, payment)
 }

@@ -1,10 +1,9 @@
 //! Whose a payment is.
 
-use bytes::Bytes;
 use scheduler::domain::DomainError;
 
 use crate::context::Context;
-use crate::repeat::Asked;
+use crate::repeat::Request;
 use crate::reply::Reply;
 
 use super::record::Payment;
@@ -41,13 +40,16 @@ pub(crate) trait Owner {
     /// Whether a human has to, or may.
     fn waits_for_human(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError>;
 
+    /// Returns whether an open payment has had no result for so long that an operator may resolve it, even if no
+    /// executor ever worked on it.
+    fn is_stalled(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError>;
+
     /// The answer to a request of an operator that has decided already.
     fn decided_before(
         &self,
         cx: &Context<'_, '_, '_, '_>,
         id: &str,
-        asked: Asked,
-        request: &Bytes,
+        request: &Request,
     ) -> Result<Option<Reply>, DomainError>;
 
     /// An operator has seen to it.
@@ -55,8 +57,7 @@ pub(crate) trait Owner {
         &self,
         cx: &mut Context<'_, '_, '_, '_>,
         id: &str,
-        asked: Asked,
-        request: &Bytes,
+        request: &Request,
         what: &str,
     ) -> Result<Reply, DomainError>;
 }

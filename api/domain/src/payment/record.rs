@@ -100,7 +100,7 @@ pub struct Payment {
     /// The newest error, for a human.
     #[prost(string, tag = "12")]
     pub error: String,
-    /// How often the provider was asked what became of it.
+    /// How often the provider was asked what became of it. At least 1 if it has ever been UNKNOWN.
     #[prost(uint32, tag = "13")]
     pub queries: u32,
     /// Number of the command that made it.
@@ -158,6 +158,13 @@ impl Payment {
     /// The payer's side in the ledger.
     pub(super) fn account(&self, at_provider: Account) -> Account {
         if self.is_from_wallet() { Account::Wallet } else { at_provider }
+    }
+
+    /// Returns whether it waits for the result of its confirmation. That includes one that is UNKNOWN only because
+    /// the result is overdue.
+    pub(crate) fn is_confirming(&self) -> bool {
+        let is_pay = || triggers::parse(&self.trigger).is_some_and(|named| named.purpose == triggers::Purpose::Pay);
+        self.state() == PaymentState::InProgress || self.state() == PaymentState::Unknown && is_pay()
     }
 
     /// Whether it is not known yet if it was captured.

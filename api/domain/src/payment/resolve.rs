@@ -11,7 +11,7 @@ use super::{
 };
 use crate::context::Context;
 use crate::refusal::Refusal;
-use crate::repeat::Asked;
+use crate::repeat::{Asked, Request};
 use crate::reply::Reply;
 
 /// Characters of an operator's name that are kept.
@@ -78,13 +78,16 @@ pub(crate) fn resolve(
     owner: &dyn Owner,
     command: Resolve,
 ) -> Result<Reply, DomainError> {
-    let Resolve { payment: id, captured, payment_key, captured_won, by, request } = command;
+    let request = Request::new(Asked::ResolvePayment, &command.request, &command);
+    let Resolve { payment: id, captured, payment_key, captured_won, by, .. } = command;
     let payment = find(cx, &id)?;
-    if let Some(reply) = owner.decided_before(cx, &id, Asked::ResolvePayment, &request)? {
+    if let Some(reply) = owner.decided_before(cx, &id, &request)? {
         return Ok(Reply { payment: Some(payment), ..reply });
     }
     // While programs still ask, what a human saw a moment ago may be out of date.
-    if payment.state() != PaymentState::Unknown || !owner.waits_for_human(cx, &payment)? {
+    let is_waiting = payment.state() == PaymentState::Unknown && owner.waits_for_human(cx, &payment)?;
+    let is_stalled = cx.has_control_level() && payment.is_open() && owner.is_stalled(cx, &payment)?;
+    if !is_waiting && !is_stalled {
         let wanted = if captured { PaymentState::Done } else { PaymentState::Fail };
         return Err(Refusal::no_human_needed("payment", payment.state().name(), wanted.name()).into());
     }
@@ -98,7 +101,7 @@ pub(crate) fn resolve(
     }
     let was = if captured { "was captured" } else { "was not captured" };
     let what = format!("{} says that the payment {was}", cx.kept(by, NAME_CHARS_MAX));
-    owner.decided_by(cx, &id, Asked::ResolvePayment, &request, &what)?;
+    owner.decided_by(cx, &id, &request, &what)?;
     let said = match (captured, captured_won) {
         (true, 0) => Settle { captured_won: payment.amount_won, ..of(&id, Outcome::Captured) },
         (true, captured_won) => Settle { captured_won, ..of(&id, Outcome::Captured) },
@@ -125,15 +128,16 @@ pub(crate) fn resolve_refund(
     owner: &dyn Owner,
     command: ResolveRefund,
 ) -> Result<Reply, DomainError> {
-    let ResolveRefund { payment: id, note, by, request } = command;
+    let request = Request::new(Asked::ResolveRefund, &command.request, &command);
+    let ResolveRefund { payment: id, note, by, .. } = command;
     let payment = find(cx, &id)?;
-    if let Some(reply) = owner.decided_before(cx, &id, Asked::ResolveRefund, &request)? {
+    if let Some(reply) = owner.decided_before(cx, &id, &request)? {
         return Ok(Reply { payment: Some(payment), ..reply });
     }
     must_have_failed(&payment, RefundState::Done)?;
     must_be_outside(&payment)?;
     let (by, note) = (cx.kept(by, NAME_CHARS_MAX), cx.kept(note, NOTE_CHARS_MAX));
-    owner.decided_by(cx, &id, Asked::ResolveRefund, &request, &format!("{by} gave the money back: {note}"))?;
+    owner.decided_by(cx, &id, &request, &format!("{by} gave the money back: {note}"))?;
     settle_refund(
         cx,
         owner,
@@ -146,14 +150,15 @@ pub(crate) fn retry_refund(
     owner: &dyn Owner,
     command: RetryRefund,
 ) -> Result<Reply, DomainError> {
-    let RetryRefund { payment: id, by, request } = command;
+    let request = Request::new(Asked::RetryRefund, &command.request, &command);
+    let RetryRefund { payment: id, by, .. } = command;
     let mut payment = find(cx, &id)?;
-    if let Some(reply) = owner.decided_before(cx, &id, Asked::RetryRefund, &request)? {
+    if let Some(reply) = owner.decided_before(cx, &id, &request)? {
         return Ok(Reply { payment: Some(payment), ..reply });
     }
     must_have_failed(&payment, RefundState::Requested)?;
     let what = format!("{} has the provider asked for the money again", cx.kept(by, NAME_CHARS_MAX));
-    let reply = owner.decided_by(cx, &id, Asked::RetryRefund, &request, &what)?;
+    let reply = owner.decided_by(cx, &id, &request, &what)?;
     refund_again(cx, &mut payment)?;
     Ok(Reply { payment: Some(payment), ..reply })
 }

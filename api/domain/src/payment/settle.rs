@@ -110,7 +110,7 @@ pub(crate) fn settle(
             owner.unpaid(cx, &payment, false)?
         }
         // Nothing was asked of the provider before: as if nothing had ever been ordered.
-        (true, Outcome::NotReached) if payment.state() == PaymentState::InProgress => {
+        (true, Outcome::NotReached) if payment.is_confirming() => {
             let reply = owner.withdraw(cx, &payment.id)?;
             return Ok(Reply { payment: Some(payment), ..reply });
         }
@@ -134,6 +134,20 @@ pub(super) fn fate_unknown(
 ) -> Result<(), DomainError> {
     payment.error = error.to_owned();
     ask_again(cx, owner, &mut payment).map(drop)
+}
+
+/// Makes a payment UNKNOWN whose confirmation is overdue. It keeps its trigger, and no query starts: a query that
+/// overtook the confirmation could fail a payment that is about to succeed.
+pub(crate) fn mark_overdue(
+    cx: &mut Context<'_, '_, '_, '_>,
+    owner: &dyn Owner,
+    mut payment: Payment,
+) -> Result<(), DomainError> {
+    owner.unknown(cx, &payment)?;
+    payment.state = PaymentState::Unknown.into();
+    payment.queries = 1;
+    payment.error = "no executor reported a result in time".to_owned();
+    save(cx, &payment)
 }
 
 fn capture(

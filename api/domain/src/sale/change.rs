@@ -65,6 +65,7 @@ pub(super) fn go(
         }
     })?;
     order.state = to.into();
+    order.awaits_approval = false;
     if to == OrderState::Completed {
         seats::occupy(cx, order)?;
         line::complete(cx, &order.sale, &order.user)?;
@@ -107,7 +108,7 @@ pub(super) fn release(
         OrderState::Pending => counts.held -= freed,
         _ => counts.sold -= freed,
     })?;
-    let key = keys::buyer(cx.namespace(), &order.sale, &order.item, &order.user);
+    let key = keys::buyer(cx.namespace(), &order.sale, &order.pool(), &order.user);
     let buyer: Buyer = cx.get("buyer", &key)?.unwrap_or_default();
     match buyer.units.saturating_sub(given_up) {
         0 => cx.delete(&key),

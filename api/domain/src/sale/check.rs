@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 use super::command::PlaceOrder;
 use super::queue::LineTerms;
 use super::record::{Item, Sale};
+use super::show;
 use crate::refusal::Refusal;
 use crate::user::check_user;
 
@@ -48,6 +49,7 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     require(sale.closes_at > sale.opens_at, "sale.closes_at", || "a moment after opens_at".into())?;
     let keep = sale.keep_days;
     require(keep == 0 || (30..=36_500).contains(&keep), "sale.keep_days", || format!("30 to 36,500, got {keep}"))?;
+    require(crate::text::fits(&sale.title, 100), "sale.title", || "at most 100 characters".into())?;
     sale.line.iter().try_for_each(check_line)?;
     let count = items.len();
     require((1..=ITEMS_MAX).contains(&count), "sale.items", || format!("1 to {ITEMS_MAX} items, got {count}"))?;
@@ -71,15 +73,33 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
         require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))?;
         let fits = if won == 0 { within == 0 } else { PAY_WITHIN.contains(&within) };
         require(fits, &field("pay_within"), || "10 seconds to a day, and nothing without a price".into())?;
-        if !item.topic.is_empty() {
-            text(&field("topic"), &item.topic, 1, 64, b"_.-", "1 to 64 characters of [A-Za-z0-9_.-]")?;
-            let is_ours = ["bosingak.", "payment.", "gift.", "notify."].iter().any(|ours| item.topic.starts_with(ours));
-            require(!is_ours, &field("topic"), || {
-                "one that does not begin with bosingak., payment., gift. or notify.".into()
-            })?;
+        check_topic(&field("topic"), &item.topic)?;
+        check_approval(item, &field(""))?;
+        if !item.show.is_empty() {
+            text(&field("show"), &item.show, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
         }
     }
-    Ok(())
+    show::check(items, SEATS_MAX)
+}
+
+fn check_topic(field: &str, topic: &str) -> Result<(), Refusal> {
+    text(field, topic, 0, 64, b"_.-", "1 to 64 characters of [A-Za-z0-9_.-]")?;
+    let is_ours = ["bosingak.", "payment.", "gift.", "notify."].iter().any(|ours| topic.starts_with(ours));
+    require(!is_ours, field, || "one that does not begin with bosingak., payment., gift. or notify.".into())
+}
+
+/// `prefix` is the path of the item in the request.
+fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
+    let (field, topic) = (|name: &str| format!("{prefix}{name}"), &item.approval_topic);
+    check_topic(&field("approval_topic"), topic)?;
+    require(topic.is_empty() || *topic != item.topic, &field("approval_topic"), || {
+        "another one than topic: accepting a notification would approve the order".into()
+    })?;
+    let has_own_hold = !topic.is_empty() && item.price_won == 0;
+    let fits = if has_own_hold { PAY_WITHIN.contains(&item.approve_within) } else { item.approve_within == 0 };
+    require(fits, &field("approve_within"), || {
+        "10 seconds to a day, and only with approval_topic and without a price".into()
+    })
 }
 
 fn check_line(line: &LineTerms) -> Result<(), Refusal> {
@@ -129,7 +149,15 @@ fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     for step in steps {
         require(step.percent <= 100, &field("refund_steps"), || format!("0 to 100 percent, got {}", step.percent))?;
     }
+    if let Some(cancel) = &item.cancel {
+        require(item.card.is_none(), &field("cancel_terms"), || "none for a gift card, which has its own".into())?;
+        within(&field("cancel_terms.free_days"), cancel.free_days.unwrap_or_default(), 0..=365)?;
+        require(cancel.fee_won <= item.price_won, &field("cancel_terms.fee_won"), || {
+            format!("at most the price, {}, got {}", item.price_won, cancel.fee_won)
+        })?;
+    }
     let Some(card) = &item.card else { return Ok(()) };
+    require(item.show.is_empty(), &field("show"), || "none for a gift card".into())?;
     require(item.price_won > 0, &field("price_won"), || "a price: it is the balance of the gift card".into())?;
     require(item.seats.is_empty() && item.starts_at == 0, &field("gift_card"), || {
         "neither seats nor starts_at beside it".into()

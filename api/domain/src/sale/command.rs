@@ -13,7 +13,7 @@ use crate::secret::Secret;
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
     /// Which.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub kind: Option<Kind>,
 }
 
@@ -59,6 +59,15 @@ pub enum Kind {
     /// Does what time does to a sale.
     #[prost(message, tag = "13")]
     Tend(Tend),
+    /// Approves or rejects an order. Needs feature level 3.
+    #[prost(message, tag = "14")]
+    DecideOrder(DecideOrder),
+    /// Refunds a chosen amount. Needs feature level 3.
+    #[prost(message, tag = "15")]
+    RefundOrder(RefundOrder),
+    /// Extends vouchers. Needs feature level 3.
+    #[prost(message, tag = "16")]
+    ExtendVoucher(ExtendVoucher),
 }
 
 /// Creates or changes a sale.
@@ -73,6 +82,9 @@ pub struct PutSale {
     /// Of the sale that is there; 0: whatever there is.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
+    /// Rejects the command if the sale exists with other settings.
+    #[prost(bool, tag = "4")]
+    pub create_only: bool,
 }
 
 /// Opens a sale now.
@@ -167,6 +179,9 @@ pub struct CancelOrder {
     /// Tells a repeated request; 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "7")]
     pub request: Bytes,
+    /// Rejects the command if it would refund another sum.
+    #[prost(uint64, optional, tag = "8")]
+    pub expected_won: Option<u64>,
 }
 
 /// Lets an order fail that was not paid in time.
@@ -256,6 +271,21 @@ pub struct UseVoucher {
     /// What is spent of a gift card.
     #[prost(uint64, tag = "4")]
     pub amount_won: u64,
+    /// The caller's API key; empty: none.
+    #[prost(string, tag = "5")]
+    pub key_id: String,
+    /// Present if that is a shop key.
+    #[prost(message, optional, tag = "6")]
+    pub shop_key: Option<ShopKey>,
+    /// The expected sale; empty: any.
+    #[prost(string, tag = "7")]
+    pub sale: String,
+    /// The expected item; empty: any.
+    #[prost(string, tag = "8")]
+    pub item: String,
+    /// The expected show; empty: any.
+    #[prost(string, tag = "9")]
+    pub show: String,
 }
 
 /// Undoes the use of a voucher.
@@ -267,6 +297,77 @@ pub struct ReturnVoucher {
     /// The request that used it; empty: the newest use.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
+    /// Present if the caller has a shop key.
+    #[prost(message, optional, tag = "3")]
+    pub shop_key: Option<ShopKey>,
+    /// The number of the use, instead of `request`; 0: none.
+    #[prost(uint32, tag = "4")]
+    pub number: u32,
+}
+
+/// An API key of the role `shop`.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ShopKey {
+    /// The id of the key.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// The shop that the key is bound to; empty: none.
+    #[prost(string, tag = "2")]
+    pub shop: String,
+}
+
+/// Approves or rejects an order.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct DecideOrder {
+    /// The id of the sale.
+    #[prost(string, tag = "1")]
+    pub sale: String,
+    /// The id of the order.
+    #[prost(string, tag = "2")]
+    pub order: String,
+    /// The decision.
+    #[prost(bool, tag = "3")]
+    pub approved: bool,
+    /// The reason of a rejection.
+    #[prost(string, tag = "4")]
+    pub reason: String,
+}
+
+/// Refunds a chosen amount of an order.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RefundOrder {
+    /// The id of the sale.
+    #[prost(string, tag = "1")]
+    pub sale: String,
+    /// The id of the order.
+    #[prost(string, tag = "2")]
+    pub order: String,
+    /// The amount.
+    #[prost(uint64, tag = "3")]
+    pub won: u64,
+    /// The gift card to take it from, counted from 1; 0: the only one, or none.
+    #[prost(uint32, tag = "4")]
+    pub voucher: u32,
+    /// The request id, of 16 bytes.
+    #[prost(bytes = "bytes", tag = "5")]
+    pub request: Bytes,
+}
+
+/// Moves the expiry of vouchers to a later time.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ExtendVoucher {
+    /// The id of the sale.
+    #[prost(string, tag = "1")]
+    pub sale: String,
+    /// The id of the order.
+    #[prost(string, tag = "2")]
+    pub order: String,
+    /// The vouchers, counted from 1; empty: all that are neither used up nor revoked.
+    #[prost(uint32, repeated, tag = "3")]
+    pub vouchers: Vec<u32>,
+    /// The new expiry.
+    #[prost(uint64, tag = "4")]
+    pub until: u64,
 }
 
 /// The answer to a command: what it was about, as it is now.
@@ -293,6 +394,9 @@ pub struct Answer {
     /// The user's place in it.
     #[prost(message, optional, tag = "7")]
     pub place: Option<Place>,
+    /// The use to be returned has not arrived. It will be rejected if it does.
+    #[prost(bool, tag = "8")]
+    pub is_use_unknown: bool,
 }
 
 /// An item and what became of it.
@@ -304,4 +408,15 @@ pub struct Stocked {
     /// Units given out, and results.
     #[prost(message, optional, tag = "2")]
     pub counts: Option<Counts>,
+    /// Its seats that are held or sold through other price classes of its show.
+    #[prost(uint32, tag = "3")]
+    pub taken_elsewhere: u32,
+}
+
+impl Stocked {
+    /// Returns the units that can be ordered.
+    pub fn free(&self) -> u32 {
+        let stock = self.item.as_ref().map_or(0, |item| item.stock);
+        self.counts.as_ref().map_or(stock, |counts| counts.free(stock)).saturating_sub(self.taken_elsewhere)
+    }
 }

@@ -50,12 +50,21 @@ impl Block {
         u64::from(self.rows.max(1)) * u64::from(self.seats_per_row)
     }
 
+    /// Returns the names of its seats, row by row.
+    pub fn names(&self) -> impl Iterator<Item = String> + '_ {
+        self.row_numbers().flat_map(move |row| (1..=self.seats_per_row).map(move |seat| self.name(row, seat)))
+    }
+
     /// The name of its first seat.
     pub(super) fn first_seat(&self) -> String {
-        match (self.section.as_str(), self.first_row) {
-            ("", _) => "1".to_owned(),
-            (section, 0) => format!("{section}-1"),
-            (section, row) => format!("{section}-{row}-1"),
+        self.name(self.first_row, 1)
+    }
+
+    fn name(&self, row: u32, seat: u32) -> String {
+        match (self.section.as_str(), row) {
+            ("", _) => seat.to_string(),
+            (section, 0) => format!("{section}-{seat}"),
+            (section, row) => format!("{section}-{row}-{seat}"),
         }
     }
 

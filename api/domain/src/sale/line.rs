@@ -7,8 +7,8 @@ use scheduler::time::Timestamp;
 
 use super::command::{Answer, EndOffers, Kind, Move, MoveInLine};
 use super::queue::{Line, LineTerms, Place, PlaceState};
-use super::record::{Sale, State};
-use super::timer;
+use super::record::{Order, Sale, State};
+use super::{leavers, timer};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
@@ -107,14 +107,13 @@ impl Standing {
     pub fn wait_ms(&self, position: u64, now: Timestamp) -> u64 {
         let terms = terms(&self.sale);
         let is_normal = self.place.as_ref().is_some_and(|place| !place.priority);
-        let first = if is_normal { self.line.priority.issued - self.line.priority.admitted } else { 0 };
-        let room = u64::from(terms.active_max).saturating_sub(self.line.active + self.line.offers());
+        let Line { priority, normal, .. } = &self.line;
+        let (first, own) = if is_normal { (priority.waiting(), normal) } else { (0, priority) };
+        // A position also counts users who left.
+        let users = first + position.min(own.waiting());
+        let room = self.line.room(terms.active_max);
         let until_open = self.sale.opens_at.saturating_sub(now.as_millis());
-        if position == 0 {
-            0
-        } else {
-            until_open + self.line.wait_ms(&terms, (first + position).saturating_sub(room), now)
-        }
+        if position == 0 { 0 } else { until_open + self.line.wait_ms(&terms, users.saturating_sub(room), now) }
     }
 
     fn answer(self) -> Answer {
@@ -151,10 +150,8 @@ pub(super) fn apply(cx: &mut Context<'_, '_, '_, '_>, command: &MoveInLine) -> R
     match command.what() {
         Move::Join => {
             // The trigger of the place before may not have run yet.
-            end(cx, &mut line, &mut place, PlaceState::Expired)?;
-            let (state, made) = (PlaceState::Waiting.into(), cx.generation().number());
-            place = Place { user: command.user.clone(), state, priority: command.priority, made, ..Place::default() };
-            line.enqueue(&mut place);
+            end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
+            place = join(cx, command, &mut line, &place)?;
             if planted::is(Bug::PriorityPushesBack) && place.priority && line.normal.new_offers > 0 {
                 (line.normal.admitted, line.normal.new_offers) = (line.normal.admitted - 1, line.normal.new_offers - 1);
             }
@@ -162,7 +159,7 @@ pub(super) fn apply(cx: &mut Context<'_, '_, '_, '_>, command: &MoveInLine) -> R
         Move::Enter => enter(cx, &sale, &mut line, &mut place)?,
         // An order has extended it.
         Move::End if cx.now().as_millis() < place.ends_at => set_end(cx, &sale, &mut place)?,
-        Move::Leave | Move::End => end(cx, &mut line, &mut place, PlaceState::Expired)?,
+        Move::Leave | Move::End => end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?,
         Move::Unspecified => {
             return Err(DomainError::Halt("a move in a line that this build does not know".to_owned()));
         }
@@ -172,13 +169,33 @@ pub(super) fn apply(cx: &mut Context<'_, '_, '_, '_>, command: &MoveInLine) -> R
     Ok(Answered::now(Standing { sale, line, place: Some(place) }.answer()))
 }
 
+/// Makes a new place. A user whose former number has not been passed yet gets it back: other users' positions still
+/// count it, so they lose nothing, and leaving and joining uses up no numbers.
+fn join(
+    cx: &mut Context<'_, '_, '_, '_>,
+    command: &MoveInLine,
+    line: &mut Line,
+    former: &Place,
+) -> Result<Place, DomainError> {
+    let (state, made) = (PlaceState::Waiting.into(), cx.generation().number());
+    let mut place = Place { user: command.user.clone(), state, priority: command.priority, made, ..Place::default() };
+    let queue = line.queue_of(former);
+    if cx.has_control_level() && former.priority == place.priority && former.number > queue.admitted {
+        leavers::remove(cx, &command.sale, queue, former)?;
+        place.number = former.number;
+    } else {
+        line.enqueue(&mut place);
+    }
+    Ok(place)
+}
+
 fn enter(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line, place: &mut Place) -> Result<(), DomainError> {
     let terms = terms(sale);
     if !line.queue_of(place).take_offer(place.number) {
         // The user missed the turn, and gets one of the next free places.
         place.priority = true;
         line.enqueue(place);
-        line.admit(terms.active_max);
+        make_offers(cx, sale, line)?;
         if !line.priority.take_offer(place.number) {
             return Ok(());
         }
@@ -200,6 +217,7 @@ fn set_end(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, place: &mut Place) -> 
 /// Ends a place, if it can end that way.
 fn end(
     cx: &mut Context<'_, '_, '_, '_>,
+    sale: &str,
     line: &mut Line,
     place: &mut Place,
     to: PlaceState,
@@ -209,8 +227,10 @@ fn end(
     }
     if place.state() == PlaceState::Active {
         line.count_end(cx.now());
+    } else if cx.has_control_level() && line.position(place) > 0 {
+        leavers::add(cx, sale, line.queue_of(place), place)?;
     } else {
-        // Without an offer the number stays in its queue, and its offer will end unused.
+        // Below level 3, a number without an offer stays in its queue, and its offer will end unused.
         line.queue_of(place).take_offer(place.number);
     }
     place.state = to.into();
@@ -229,15 +249,29 @@ pub fn watched_place(sale: &str, user: &str) -> String {
 
 /// Makes offers while the sale is open, sees to it that they end, and writes the counters.
 fn admit(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line) -> Result<(), DomainError> {
+    let mut is_unfinished = false;
     if sale.state(cx.now()) == State::Open {
-        line.admit(terms(sale).active_max);
+        is_unfinished = make_offers(cx, sale, line)?;
     }
-    if line.offers() > 0 && line.step_at == 0 {
+    if (line.offers() > 0 || is_unfinished) && line.step_at == 0 {
         line.step_at = cx.now().as_millis() + STEP_MS;
         let step = Kind::EndOffers(EndOffers { sale: sale.id.clone() });
         timer::set(cx, &subject::of_sale(&sale.id), Purpose::Offer, line.step_at, step)?;
     }
     cx.put(&keys::line(cx.namespace(), &sale.id), line)
+}
+
+/// Makes as many offers as there is room for, first to the priority queue. Returns true if it stopped early at the
+/// limit of work for one command; the next change of the line, or the next step, then continues.
+fn make_offers(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line) -> Result<bool, DomainError> {
+    let mut room = line.room(terms(sale).active_max);
+    for (priority, queue) in [(true, &mut line.priority), (false, &mut line.normal)] {
+        room -= leavers::admit(cx, &sale.id, priority, queue, room)?;
+        if queue.waiting() > 0 {
+            return Ok(room > 0);
+        }
+    }
+    Ok(false)
 }
 
 /// The sale has opened, or its settings have changed: there may be room.
@@ -259,18 +293,40 @@ pub(super) fn end_offers(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale) -> Resul
     admit(cx, sale, &mut line)
 }
 
-/// When a new order ends that would end at `wanted`. The first order of a place extends the place; later ones end with it.
-pub(super) fn fit_order(
-    cx: &mut Context<'_, '_, '_, '_>,
-    sale: &str,
-    mut place: Place,
-    wanted: u64,
-) -> Result<u64, DomainError> {
+/// Returns the end of a new order. The first order of a place extends the place; later ones end with it.
+pub(super) fn fit_order(cx: &mut Context<'_, '_, '_, '_>, order: &Order, mut place: Place) -> Result<u64, DomainError> {
     if !place.has_ordered {
-        (place.has_ordered, place.ends_at) = (true, place.ends_at.max(wanted));
-        save(cx, sale, &place)?;
+        let added_ms = order.expires_at.saturating_sub(place.ends_at);
+        (place.has_ordered, place.ends_at) = (true, place.ends_at + added_ms);
+        if cx.has_control_level() {
+            (place.first_order, place.added_ms) = (order.id.clone(), added_ms);
+        }
+        save(cx, &order.sale, &place)?;
     }
-    Ok(wanted.min(place.ends_at))
+    Ok(order.expires_at.min(place.ends_at))
+}
+
+/// Takes back the time that an order added to its user's place, because the order came to nothing.
+///
+/// The user's next order may extend the place again. It has to be placed within the place's own time, so a place
+/// never lasts longer than that time and one hold.
+pub(super) fn undo_extension(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
+    let Some(Standing { sale, mut line, place: Some(mut place) }) =
+        standing(cx, cx.namespace(), &order.sale, &order.user)?
+    else {
+        return Ok(());
+    };
+    if place.state() != PlaceState::Active || place.first_order != order.id {
+        return Ok(());
+    }
+    place.ends_at -= place.added_ms;
+    (place.has_ordered, place.first_order, place.added_ms) = (false, String::new(), 0);
+    // Before that time, the trigger of the place is still due at it.
+    if cx.now().as_millis() >= place.ends_at {
+        end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
+        admit(cx, &sale, &mut line)?;
+    }
+    save(cx, &sale.id, &place)
 }
 
 /// An order of the user is complete: an ACTIVE place ends, and the next user is admitted.
@@ -278,7 +334,7 @@ pub(super) fn complete(cx: &mut Context<'_, '_, '_, '_>, sale: &str, user: &str)
     if let Some(Standing { sale, mut line, place: Some(mut place) }) = standing(cx, cx.namespace(), sale, user)?
         && place.state_at(cx.now()) == PlaceState::Active
     {
-        end(cx, &mut line, &mut place, PlaceState::Completed)?;
+        end(cx, &sale.id, &mut line, &mut place, PlaceState::Completed)?;
         save(cx, &sale.id, &place)?;
         admit(cx, &sale, &mut line)?;
     }

@@ -3,7 +3,7 @@
 use scheduler::domain::DomainError;
 
 use super::check::{check_end, check_sale};
-use super::command::{Answer, CloseSale, OpenSale, PutSale};
+use super::command::{Answer, CloseSale, OpenSale, PutSale, Stocked};
 use super::record::{Counts, Item, Sale, State};
 use super::{read, tend};
 use crate::business::Answered;
@@ -12,7 +12,7 @@ use crate::refusal::{Detail, Refusal};
 use crate::{keys, stored};
 
 pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<Answered<Answer>, DomainError> {
-    let PutSale { sale, mut items, expected_version } = command;
+    let PutSale { sale, mut items, expected_version, create_only } = command;
     let mut sale = sale.ok_or_else(|| Refusal::invalid("sale", "a sale"))?;
     check_sale(&sale, &items)?;
     items.sort_by(|one, other| one.id.cmp(&other.id));
@@ -23,11 +23,18 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
     sale.version = found;
     sale.timer =
         before.as_ref().and_then(|before| before.sale.as_ref()).map(|sale| sale.timer.clone()).unwrap_or_default();
+    for new in &mut items {
+        let old = stocked.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
+        new.dates_changed = cx.has_control_level() && old.is_some_and(|old| have_dates_changed(old, new));
+    }
     let is_same = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
         && stocked.iter().filter_map(|one| one.item.as_ref()).eq(items.iter());
     if is_same {
         // As of a repeated request.
         return Ok(Answered::again(before.unwrap_or_default()));
+    }
+    if create_only && before.is_some() {
+        return Err(Refusal::already_exists("sale").into());
     }
     if expected_version != 0 && expected_version != found {
         return Err(Refusal::version(found).into());
@@ -37,6 +44,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
         match items.iter().find(|new| new.id == item.id) {
             Some(new) if new.stock < counts.taken() => return Err(too_few(&item.id, &counts).into()),
             Some(new) if counts.orders > 0 && !keeps_seats(&item, new) => return Err(seats_lost(&item.id).into()),
+            Some(new) if counts.orders > 0 && new.show != item.show => return Err(show_changed(&item).into()),
             Some(_) => {}
             None if counts.orders > 0 => return Err(has_orders(&item.id, &counts).into()),
             None => {
@@ -51,6 +59,18 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
     }
     whole(cx, &sale.id)
+}
+
+/// Returns whether tickets that are sold were issued for other dates than those of `new`.
+fn have_dates_changed(old: &Stocked, new: &Item) -> bool {
+    let (Some(item), Some(counts)) = (&old.item, &old.counts) else { return false };
+    let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
+    item.dates_changed || (counts.orders > 0 && (item.is_ticket() || new.is_ticket()) && dates(item) != dates(new))
+}
+
+fn show_changed(item: &Item) -> Refusal {
+    let text = format!("{:?} has orders: its show cannot change from {:?}", item.id, item.show);
+    Refusal::named("WRONG_STATE", text, [Detail::text("item", &item.id)])
 }
 
 fn keeps_seats(old: &Item, new: &Item) -> bool {

@@ -4,11 +4,14 @@
 //! may have is checked in the step that takes it. Whether a sale is open depends on its times and the time of the log only: no
 //! trigger opens or closes it.
 
+mod adjust;
+mod approval;
 mod cancel;
 mod change;
 mod check;
 mod command;
 mod hall;
+mod leavers;
 mod line;
 mod manage;
 mod news;
@@ -17,38 +20,47 @@ mod owner;
 mod pay;
 mod payments;
 mod queue;
+mod quote;
 mod read;
 mod record;
 mod seats;
+mod show;
 mod tally;
 mod tend;
 mod terms;
 mod timer;
 mod unpaid;
+mod uses;
 mod voucher;
+mod withdrawal;
 
 pub use change::watched;
 pub use check::{check_id, check_order, check_sale};
 pub use command::{
-    Answer, CancelOrder, CloseSale, Command, EndOffers, EndOrder, Kind, Move, MoveInLine, OpenSale, PayOrder,
-    PlaceOrder, PutSale, ReturnVoucher, Stocked, Tend, UseVoucher,
+    Answer, CancelOrder, CloseSale, Command, DecideOrder, EndOffers, EndOrder, ExtendVoucher, Kind, Move, MoveInLine,
+    OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReturnVoucher, ShopKey, Stocked, Tend, UseVoucher,
 };
 pub use hall::Block;
+pub use leavers::Leavers;
 pub use line::{Standing, standing, watched_place};
 pub use order::{Weighed, weigh};
 pub(crate) use owner::{Orders, given_up};
 pub use payments::{Unknown, payment_outcomes, unknown_payments};
 pub use queue::{Line, LineTerms, Place, PlaceState, Queue};
+pub use quote::{Quote, quote};
 pub use read::{
-    Voucher as FoundVoucher, attention, count_attention, everywhere, get, list, of_user, order, orders, voucher,
+    Voucher as FoundVoucher, attention, count_attention, everywhere, get, item, list, of_user, order, orders, voucher,
 };
 pub use record::{Counts, Event, Item, Order, OrderState, Refused, Sale, State, Use, Voucher, VoucherState};
 pub use seats::{Plan, Seat, plan};
+pub use show::free_units;
 pub use tally::{Tally, TallyOfItem};
 pub use tend::KEEP_DAYS;
 pub(crate) use tend::timer_given_up;
-pub use terms::{CardTerms, RefundStep, Terms};
+pub use terms::{CancelTerms, CardTerms, RefundStep, Terms};
 pub use unpaid::earliest_return;
+pub use uses::uses;
+pub use withdrawal::withdrawal;
 
 use scheduler::domain::DomainError;
 use scheduler::upgrade::LEVEL_CORRECTED;
@@ -78,7 +90,7 @@ impl Business for Sales {
             Some(Kind::ReturnVoucher(command)) => voucher::give_back(cx, &command),
             Some(Kind::PayOrder(command)) => pay::pay(cx, command),
             Some(Kind::CancelOrder(command)) => cancel::cancel(cx, &command),
-            Some(Kind::EndOrder(command)) => unpaid::end(cx, &command),
+            Some(Kind::EndOrder(command)) => owner::end_hold(cx, &command),
             Some(Kind::MoveInLine(command)) => line::apply(cx, &command),
             Some(Kind::EndOffers(command)) => {
                 line::end_offers(cx, &manage::find(cx, &command.sale)?).map(|()| Answered::default())
@@ -86,6 +98,12 @@ impl Business for Sales {
             Some(Kind::Tend(command)) => {
                 tend::tend(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
             }
+            Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_control_level() => {
+                Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))
+            }
+            Some(Kind::DecideOrder(command)) => approval::decide(cx, command),
+            Some(Kind::RefundOrder(command)) => adjust::refund(cx, &command),
+            Some(Kind::ExtendVoucher(command)) => adjust::extend(cx, &command),
             None => Err(DomainError::Halt("a command about sales that this build does not know".to_owned())),
         }
     }

@@ -22,6 +22,10 @@ struct News<'a> {
     price_won: u64,
     refund_won: u64,
     state: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    awaits_approval: bool,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    rejection: &'a str,
     placed: String,
     /// As text, as ProtoJSON has 64 bits.
     number: String,
@@ -34,22 +38,7 @@ pub(super) fn tell(cx: &mut Context<'_, '_, '_, '_>, order: &Order, topic: &str)
     if topic.is_empty() {
         return Ok(());
     }
-    let news = News {
-        id: &order.id,
-        sale_id: &order.sale,
-        item_id: &order.item,
-        user_id: &order.user,
-        units: order.units,
-        seats: &order.seats,
-        cancelled_units: order.cancelled_units(),
-        price_won: order.price_won,
-        refund_won: order.refund_won,
-        state: format!("ORDER_STATE_{}", order.state().name()),
-        placed: rfc3339(order.placed),
-        number: order.number.to_string(),
-        version: order.version.to_string(),
-    };
-    let payload = serde_json::to_vec(&news).map_err(|error| DomainError::Halt(format!("news of an order: {error}")))?;
+    let payload = payload(order)?;
     triggers::plan(
         cx,
         Planned {
@@ -65,6 +54,28 @@ pub(super) fn tell(cx: &mut Context<'_, '_, '_, '_>, order: &Order, topic: &str)
         },
     )
     .map(drop)
+}
+
+/// Returns the order in JSON.
+pub(super) fn payload(order: &Order) -> Result<Vec<u8>, DomainError> {
+    let news = News {
+        id: &order.id,
+        sale_id: &order.sale,
+        item_id: &order.item,
+        user_id: &order.user,
+        units: order.units,
+        seats: &order.seats,
+        cancelled_units: order.cancelled_units(),
+        price_won: order.price_won,
+        refund_won: order.refund_won,
+        state: format!("ORDER_STATE_{}", order.state().name()),
+        awaits_approval: order.awaits_approval,
+        rejection: &order.rejection,
+        placed: rfc3339(order.placed),
+        number: order.number.to_string(),
+        version: order.version.to_string(),
+    };
+    serde_json::to_vec(&news).map_err(|error| DomainError::Halt(format!("news of an order: {error}")))
 }
 
 fn rfc3339(ms: u64) -> String {

@@ -10,11 +10,14 @@ use super::check::check_order;
 use super::command::{Answer, PlaceOrder};
 use super::queue::{Place, PlaceState};
 use super::record::{Buyer, Counts, Item, Order, OrderPlace, OrderState, Sale};
-use super::{line, news, read, seats, unpaid, voucher};
+use super::{approval, line, news, read, seats, unpaid, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
 use crate::{keys, stored};
+
+/// The number of a user's newest orders in which LIMIT_REACHED looks for one to name.
+const ORDERS_SEARCHED_MAX: usize = 20;
 
 /// What an order would come to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,8 +38,8 @@ pub struct Fit {
     buyer: Buyer,
     /// Of a user who came through the line.
     place: Option<Place>,
-    /// Seats that are still counted as held for orders that have ended.
-    taken_over: u32,
+    /// For each seat that is still counted as held for an order that has ended, the item of that order.
+    taken_over: Vec<String>,
 }
 
 /// Says what an order would come to at this moment. Who may answer for the log can refuse with it, and repeat an answer, without a
@@ -73,20 +76,23 @@ pub fn weigh(rows: &dyn Read, namespace: &str, now: Timestamp, order: &PlaceOrde
             return refused(line::not_admitted(state));
         }
     }
-    let buyer = keys::buyer(namespace, &order.sale, &order.item, &order.user);
+    let buyer = keys::buyer(namespace, &order.sale, &item.pool(), &order.user);
     let buyer: Buyer = stored::read(rows, "buyer", &buyer)?.unwrap_or_default();
     let has = buyer.units - ended_units(rows, namespace, now, &order.sale, &buyer)?;
     if !is_given && has + order.units > item.user_limit {
-        let text = format!("a user can have {} of {:?}, and this one has {}", item.user_limit, item.id, has);
-        return refused(Refusal::named("LIMIT_REACHED", text, [Detail::text("order", buyer.order)]));
+        let what = if item.show.is_empty() { &item.id } else { &item.show };
+        let text = format!("a user can have {} of {what:?}, and this one has {has}", item.user_limit);
+        let holder = live_order(rows, namespace, now, order, &item, &buyer)?;
+        return refused(Refusal::named("LIMIT_REACHED", text, [Detail::text("order", holder)]));
     }
     let counts = keys::counts_of_sale(namespace, &order.sale, &order.item);
     let counts: Counts = stored::read(rows, "counts", &counts)?.unwrap_or_default();
-    let taken_over = match seats::weigh(rows, namespace, now, order)? {
+    let taken_over = match seats::weigh(rows, namespace, now, order, &item)? {
         Ok(taken_over) => taken_over,
         Err(refusal) => return refused(refusal),
     };
-    let free = counts.free(item.stock) + if planted::is(Bug::SellsHeldUnits) { counts.held } else { taken_over };
+    let returning = taken_over.iter().map(|id| u32::from(*id == item.id)).sum();
+    let free = counts.free(item.stock) + if planted::is(Bug::SellsHeldUnits) { counts.held } else { returning };
     if free < order.units {
         let held = match counts.held {
             0 => String::new(),
@@ -97,6 +103,30 @@ pub fn weigh(rows: &dyn Read, namespace: &str, now: Timestamp, order: &PlaceOrde
         return refused(Refusal::named("SOLD_OUT", text, details));
     }
     Ok(Weighed::Fits(Box::new(Fit { item, counts, buyer, place, taken_over })))
+}
+
+/// Returns the id of a pending or complete order that counts toward the user's limit; empty if none is found.
+fn live_order(
+    rows: &dyn Read,
+    namespace: &str,
+    now: Timestamp,
+    wish: &PlaceOrder,
+    item: &Item,
+    buyer: &Buyer,
+) -> Result<String, StoreError> {
+    let is_live = |order: &Order| {
+        order.sale == wish.sale
+            && order.pool() == item.pool()
+            && matches!(order.state_at(now), OrderState::Pending | OrderState::Completed)
+    };
+    let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &wish.sale, &buyer.order))?;
+    let found = match newest {
+        Some(order) if !is_live(&order) => {
+            read::of_user(rows, namespace, &wish.user, 0, ORDERS_SEARCHED_MAX)?.into_iter().find(is_live)
+        }
+        newest => newest,
+    };
+    Ok(found.map(|order| order.id).unwrap_or_default())
 }
 
 fn check_on_sale(sale: &Sale, item: &Item, now: Timestamp) -> Result<(), Refusal> {
@@ -132,8 +162,18 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
     };
     let PlaceOrder { sale, id, item: item_id, user, units, codes, seats, given_by } = command;
     let has_price = item.price_won > 0 && given_by.is_empty();
-    counts.held -= taken_over;
-    if has_price {
+    let awaits_approval = !item.approval_topic.is_empty() && given_by.is_empty();
+    let is_pending = has_price || awaits_approval;
+    for holder in &taken_over {
+        if *holder == item_id {
+            counts.held -= 1;
+        } else {
+            let key = keys::counts_of_sale(namespace, &sale, holder);
+            let other: Counts = cx.get("counts", &key)?.unwrap_or_default();
+            cx.put(&key, &Counts { held: other.held - 1, ..other })?;
+        }
+    }
+    if is_pending {
         counts.held += units;
         counts.pending += 1;
     } else {
@@ -141,15 +181,18 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
     }
     counts.orders += 1;
     cx.put(&keys::counts_of_sale(namespace, &sale, &item_id), &counts)?;
-    let bought = Buyer { units: buyer.units + units, order: id.clone(), has_unpaid: has_price };
-    cx.put(&keys::buyer(namespace, &sale, &item_id, &user), &bought)?;
+    let bought = Buyer { units: buyer.units + units, order: id.clone(), has_unpaid: is_pending };
+    cx.put(&keys::buyer(namespace, &sale, &item.pool(), &user), &bought)?;
+    let hold = Delay::from_millis(if has_price { item.pay_within } else { item.approve_within });
     let mut order = Order {
         seats,
         given_by,
         terms: item.terms(),
-        state: if has_price { OrderState::Pending } else { OrderState::Completed }.into(),
+        show: item.show.clone(),
+        awaits_approval,
+        state: if is_pending { OrderState::Pending } else { OrderState::Completed }.into(),
         price_won: if has_price { item.price_won * u64::from(units) } else { 0 },
-        expires_at: if has_price { now.after(Delay::from_millis(item.pay_within)).as_millis() } else { 0 },
+        expires_at: if is_pending { now.after(hold).as_millis() } else { 0 },
         placed: now.as_millis(),
         log_index: cx.index(),
         number: counts.orders,
@@ -161,14 +204,17 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
         units,
         ..Order::default()
     };
-    if has_price {
+    if is_pending {
         if item.starts_at != 0 {
             order.expires_at = order.expires_at.min(item.starts_at);
         }
         if let Some(place) = place {
-            order.expires_at = line::fit_order(cx, &order.sale, place, order.expires_at)?;
+            order.expires_at = line::fit_order(cx, &order, place)?;
         }
         unpaid::wait(cx, &mut order, &item)?;
+        if awaits_approval {
+            approval::ask(cx, &mut order, &item, codes)?;
+        }
     } else {
         order.vouchers = voucher::drawn(cx, &order, codes, item.voucher_ends(now))?;
         seats::occupy(cx, &order)?;

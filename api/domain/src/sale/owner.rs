@@ -1,18 +1,18 @@
 //! Orders as those for which payments are made.
 
-use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::change::{self, go, note, save, wrong_state};
-use super::command::EndOrder;
+use super::command::{Answer, EndOrder};
 use super::record::{Order, OrderState};
 use super::{payments, unpaid};
+use crate::business::Answered;
 use crate::context::Context;
 use crate::ledger::{self, Account};
 use crate::payment::{self, Outcome, Payment, PaymentState};
 use crate::refusal::Refusal;
-use crate::repeat::{self, Asked, remember};
+use crate::repeat::Request;
 use crate::reply::Reply;
 use crate::triggers::{Named, Purpose};
 use crate::{keys, subject};
@@ -120,27 +120,31 @@ impl payment::Owner for Orders {
         Ok(order.attention || doubted && payment.state() == PaymentState::Unknown)
     }
 
+    fn is_stalled(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
+        let order = find(cx, &payment.id)?;
+        let doubted = Timestamp::from_millis(order.paying_since).after(DOUBTED_AFTER);
+        Ok(cx.now() >= doubted.max(Timestamp::from_millis(order.expires_at)))
+    }
+
     fn decided_before(
         &self,
         cx: &Context<'_, '_, '_, '_>,
         id: &str,
-        asked: Asked,
-        request: &Bytes,
+        request: &Request,
     ) -> Result<Option<Reply>, DomainError> {
         let order = find(cx, id)?;
-        Ok(repeat::decided(&order.requests, asked, request)?.map(|first| first.again(Reply::default())))
+        Ok(request.decided(cx, id, &order.requests)?.map(|first| first.again(Reply::default())))
     }
 
     fn decided_by(
         &self,
         cx: &mut Context<'_, '_, '_, '_>,
         id: &str,
-        asked: Asked,
-        request: &Bytes,
+        request: &Request,
         what: &str,
     ) -> Result<Reply, DomainError> {
         let mut order = find(cx, id)?;
-        remember(cx, &mut order.requests, asked, request)?;
+        request.remember(cx, id, &mut order.requests)?;
         settle_attention(cx, &mut order)?;
         note(cx, &mut order, what);
         save(cx, &mut order)?;
@@ -161,6 +165,20 @@ fn settle_attention(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Resu
     Ok(())
 }
 
+/// Ends an order's hold. An unpaid order fails. A payment that still has no result becomes UNKNOWN, because an
+/// executor may have it: the leader has already [withdrawn](super::withdrawal) one that it never delivered.
+pub(super) fn end_hold(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> Result<Answered<Answer>, DomainError> {
+    if cx.has_control_level()
+        && let Some(payment) = payment::get(cx, cx.namespace(), &subject::of_order(&command.sale, &command.order))?
+        && payment.state() == PaymentState::InProgress
+        && cx.now().as_millis() >= find(cx, &payment.id)?.expires_at
+    {
+        payment::mark_overdue(cx, &Orders, payment)?;
+        return Ok(Answered::now(Answer::default()));
+    }
+    unpaid::end(cx, command)
+}
+
 /// A trigger of an order has become a dead letter: nobody will do what it was for. Nothing of this can be refused.
 pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
     let Some((sale, order)) = subject::order_of(&trigger.subject) else { return Ok(()) };
@@ -168,7 +186,7 @@ pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Nam
         return Ok(());
     }
     if trigger.purpose == Purpose::End {
-        unpaid::end(cx, &EndOrder { sale: sale.to_owned(), order: order.to_owned() })?;
+        end_hold(cx, &EndOrder { sale: sale.to_owned(), order: order.to_owned() })?;
     } else if let Some(payment) = payment::get(cx, cx.namespace(), &trigger.subject)? {
         payment::given_up(cx, &Orders, id, trigger.purpose, payment)?;
     }

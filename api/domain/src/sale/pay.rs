@@ -19,16 +19,30 @@ pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result
     let mut order = change::find(cx, &sale, &id)?;
     let subject = order.subject();
     if let Some(before) = payment::get(cx, cx.namespace(), &subject)? {
+        let is_same_key = before.payment_key == asked.payment_key;
+        if cx.has_control_level() && is_same_key && before.amount_won != asked.amount_won {
+            return Err(Refusal::invalid("amount_won", format!("the price of the order, {}", before.amount_won)).into());
+        }
         return again(order, &before, &asked);
     }
     let now = cx.now();
     match order.state_at(now) {
+        OrderState::Pending if order.awaits_approval => {
+            return Err(wrong_state(OrderState::Pending, "the order has not been approved yet").into());
+        }
         OrderState::Pending => {}
+        OrderState::Failed if !order.rejection.is_empty() => {
+            return Err(wrong_state(OrderState::Failed, "the order was rejected: it cannot be paid").into());
+        }
         OrderState::Failed if order.paying_since == 0 => {
             let details = [Detail::text("state", "FAILED"), Detail::at("expiredAt", order.expires_at)];
             return Err(Refusal::named("TOO_LATE", "the order was not paid in time", details).into());
         }
         state => return Err(wrong_state(state, format!("the order is {}: it cannot be paid", state.name())).into()),
+    }
+    let providers = change::item(cx, &order)?.providers;
+    if !providers.is_empty() && !providers.contains(&asked.provider) {
+        return Err(Refusal::invalid("provider", format!("{} for this item", providers.join(" or "))).into());
     }
     if asked.provider == payment::WALLET && asked.payment_key != order.user {
         return Err(Refusal::invalid("payment_key", "nothing: an order is paid from the wallet of its user").into());

@@ -72,7 +72,7 @@ pub struct Queue {
     /// The newest number.
     #[prost(uint64, tag = "1")]
     pub issued: u64,
-    /// Numbers up to this one have had an offer.
+    /// Numbers up to this one have had an offer, or were skipped.
     #[prost(uint64, tag = "2")]
     pub admitted: u64,
     /// `admitted` as of the last step.
@@ -87,11 +87,25 @@ pub struct Queue {
     /// Unused offers since then.
     #[prost(uint64, tag = "6")]
     pub new_offers: u64,
+    /// Numbers above `admitted` whose users have left. Counted from feature level 3 on.
+    #[prost(uint64, tag = "7")]
+    pub leavers: u64,
 }
 
 impl Queue {
+    /// Returns the number of users whose turn has not come.
+    pub fn waiting(&self) -> u64 {
+        self.issued - self.admitted - self.leavers
+    }
+
+    /// Passes the next number without an offer.
+    pub(super) fn skip_leaver(&mut self) {
+        self.admitted += 1;
+        self.leavers -= 1;
+    }
+
     /// Makes up to `room` offers, and says how many.
-    fn admit(&mut self, room: u64) -> u64 {
+    pub(super) fn admit(&mut self, room: u64) -> u64 {
         let count = room.min(self.issued - self.admitted);
         self.admitted += count;
         self.new_offers += count;
@@ -109,9 +123,9 @@ impl Queue {
 }
 
 impl Line {
-    /// Numbers that are not admitted.
+    /// Returns the number of users whose turn has not come.
     pub fn waiting(&self) -> u64 {
-        [&self.priority, &self.normal].iter().map(|queue| queue.issued - queue.admitted).sum()
+        self.priority.waiting() + self.normal.waiting()
     }
 
     /// Offers that can still be used.
@@ -120,6 +134,8 @@ impl Line {
     }
 
     /// 1: the next of its queue to be admitted. 0: it was admitted, or does not wait.
+    ///
+    /// It counts users who left until admission passes them, so it does not grow when one of them returns.
     pub fn position(&self, place: &Place) -> u64 {
         let queue = if place.priority { &self.priority } else { &self.normal };
         if place.state() == PlaceState::Waiting { place.number.saturating_sub(queue.admitted) } else { 0 }
@@ -144,11 +160,10 @@ impl Line {
         place.number = queue.issued;
     }
 
-    /// Makes as many offers as there is room for.
-    pub(super) fn admit(&mut self, active_max: u32) {
+    /// Returns the number of offers that can be made.
+    pub(super) fn room(&self, active_max: u32) -> u64 {
         let offers = if planted::is(Bug::ForgetsOffers) { 0 } else { self.offers() };
-        let room = u64::from(active_max).saturating_sub(self.active + offers);
-        self.normal.admit(room - self.priority.admit(room));
+        u64::from(active_max).saturating_sub(self.active + offers)
     }
 
     /// Ends the offers from before the last step.
@@ -163,7 +178,7 @@ impl Line {
     pub(super) fn clear(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
             let issued = queue.issued;
-            *queue = Queue { issued, admitted: issued, marked: issued, lapsed: issued, old_offers: 0, new_offers: 0 };
+            *queue = Queue { issued, admitted: issued, marked: issued, lapsed: issued, ..Queue::default() };
         }
     }
 
@@ -245,12 +260,18 @@ pub struct Place {
     /// An ACTIVE place ends then.
     #[prost(uint64, tag = "6")]
     pub ends_at: u64,
-    /// Only the first order extends it.
+    /// Only the first order extends it. From feature level 3 on, an order that came to nothing does not count.
     #[prost(bool, tag = "7")]
     pub has_ordered: bool,
     /// The trigger that ends it.
     #[prost(string, tag = "8")]
     pub timer: String,
+    /// The id of the order that set `has_ordered`. Recorded from feature level 3 on.
+    #[prost(string, tag = "9")]
+    pub first_order: String,
+    /// The milliseconds that `first_order` added to `ends_at`.
+    #[prost(uint64, tag = "10")]
+    pub added_ms: u64,
 }
 
 impl Place {

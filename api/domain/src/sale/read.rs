@@ -8,6 +8,7 @@ use scheduler::time::Timestamp;
 
 use super::command::{Answer, Stocked};
 use super::record::{Counts, Item, Order, OrderPlace, Sale, VoucherPlace};
+use super::show;
 use crate::{keys, stored, subject};
 
 /// A sale and its items.
@@ -20,10 +21,20 @@ pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>,
     let mut stocked = Vec::new();
     for item in items(rows, namespace, id)? {
         let counts: Option<Counts> = stored::read(rows, "counts", &keys::counts_of_sale(namespace, id, &item.id))?;
-        stocked.push(Stocked { item: Some(item), counts: Some(counts.unwrap_or_default()) });
+        stocked.push(Stocked { item: Some(item), counts: Some(counts.unwrap_or_default()), taken_elsewhere: 0 });
     }
+    show::share_seats(&mut stocked);
     let line = stored::read(rows, "line", &keys::line(namespace, id))?;
     Ok(Some(Answer { sale: Some(sale), items: stocked, line, ..Answer::default() }))
+}
+
+/// Returns an item of a sale.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn item(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Item>, StoreError> {
+    stored::read(rows, "item", &keys::item_of_sale(namespace, sale, id))
 }
 
 /// The items of a sale, in the order of their ids.
@@ -81,15 +92,25 @@ pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<O
     found.map(|order| follow_show(rows, namespace, order)).transpose()
 }
 
-/// Tickets follow a show that was moved: refunds count back from its new date, and they are valid then. This is done on reading, because
-/// one command cannot rewrite all orders of an item.
+/// Gives tickets the present dates of their item: refunds count back from its start, and it decides their expiry. This
+/// is done on reading, because one command cannot rewrite all orders of an item.
 fn follow_show(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
-    let Some(terms) = order.terms.as_mut().filter(|terms| terms.starts_at != 0) else { return Ok(order) };
-    let item: Option<Item> = stored::read(rows, "item", &keys::item_of_sale(namespace, &order.sale, &order.item))?;
-    if let Some(item) = item.filter(|item| item.starts_at != 0 && item.starts_at != terms.starts_at) {
-        terms.starts_at = item.starts_at;
-        let ends = item.voucher_ends(Timestamp::from_millis(order.placed));
-        order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = voucher.expires_at.max(ends));
+    let Some(item) = item(rows, namespace, &order.sale, &order.item)? else { return Ok(order) };
+    let started = order.terms.as_ref().map_or(0, |terms| terms.starts_at);
+    // Before feature level 3, tickets followed only a move of the start, and their validity never shrank.
+    let was_moved = started != 0 && item.starts_at != 0 && item.starts_at != started;
+    if !item.dates_changed && !was_moved {
+        return Ok(order);
+    }
+    if item.starts_at != started {
+        order.terms.get_or_insert_default().starts_at = item.starts_at;
+    }
+    let issued = if item.dates_changed { order.placed.max(order.paying_since) } else { order.placed };
+    let ends = item.voucher_ends(Timestamp::from_millis(issued));
+    // A show that is postponed without a new date must not expire its tickets.
+    let may_shrink = item.dates_changed && (item.starts_at != 0 || item.valid_until != 0);
+    for voucher in &mut order.vouchers {
+        voucher.expires_at = ends.max(if may_shrink { voucher.extended_until } else { voucher.expires_at });
     }
     Ok(order)
 }
@@ -177,6 +198,11 @@ pub struct Voucher {
 }
 
 impl Voucher {
+    /// Returns the voucher itself.
+    pub fn voucher(&self) -> &super::record::Voucher {
+        &self.order.vouchers[self.place]
+    }
+
     pub(super) fn voucher_mut(&mut self) -> &mut super::record::Voucher {
         &mut self.order.vouchers[self.place]
     }

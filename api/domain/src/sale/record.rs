@@ -1,18 +1,20 @@
 //! What is kept about sales.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use scheduler::command::LocalTime;
 use scheduler::time::Timestamp;
 
 use super::hall::Block;
 use super::queue::LineTerms;
-use super::terms::{CardTerms, RefundStep, Terms};
+use super::terms::{CancelTerms, CardTerms, RefundStep, Terms};
 use crate::ledger::Day;
 use crate::refusal::{Detail, Refusal};
 use crate::secret::Secret;
 use crate::subject;
 
-/// Uses of a voucher that are kept.
+/// The number of uses that a voucher holds itself. Older ones are archived.
 pub(super) const USES_MAX: usize = 32;
 /// Events of an order that are kept, the first one always.
 pub(super) const EVENTS_MAX: usize = 32;
@@ -47,6 +49,9 @@ pub struct Sale {
     /// The trigger that looks after it next.
     #[prost(string, tag = "9")]
     pub timer: String,
+    /// The name that users see.
+    #[prost(string, tag = "10")]
+    pub title: String,
 }
 
 /// Whether orders are taken.
@@ -137,6 +142,24 @@ pub struct Item {
     /// Present if its vouchers are gift cards.
     #[prost(message, optional, tag = "16")]
     pub card: Option<CardTerms>,
+    /// The show of which the item is a price class; empty: none.
+    #[prost(string, tag = "17")]
+    pub show: String,
+    /// The accepted payment providers; empty: all.
+    #[prost(string, repeated, tag = "18")]
+    pub providers: Vec<String>,
+    /// The topic whose executors approve its orders; empty: orders need no approval.
+    #[prost(string, tag = "19")]
+    pub approval_topic: String,
+    /// Milliseconds that an order without a price waits for approval.
+    #[prost(uint64, tag = "20")]
+    pub approve_within: u64,
+    /// Further terms of cancellation.
+    #[prost(message, optional, tag = "21")]
+    pub cancel: Option<CancelTerms>,
+    /// Its dates have changed, so its tickets take theirs from it. Set by apply.
+    #[prost(bool, tag = "22")]
+    pub dates_changed: bool,
 }
 
 impl Item {
@@ -145,11 +168,21 @@ impl Item {
         (1..=now.as_millis()).contains(&self.starts_at)
     }
 
+    /// Returns whether its vouchers are tickets.
+    pub fn is_ticket(&self) -> bool {
+        self.starts_at != 0 || !self.seats.is_empty() || !self.show.is_empty()
+    }
+
+    /// Returns the name under which its seats and the units of its users are stored.
+    pub(super) fn pool(&self) -> Cow<'_, str> {
+        pool(&self.id, &self.show)
+    }
+
     /// What an order keeps of it for cancellations.
     pub(super) fn terms(&self) -> Option<Terms> {
         let card_won = if self.card.is_some() { self.price_won } else { 0 };
-        let terms =
-            Terms { starts_at: self.starts_at, steps: self.refund_steps.clone(), card: self.card.clone(), card_won };
+        let (steps, card, cancel) = (self.refund_steps.clone(), self.card.clone(), self.cancel.clone());
+        let terms = Terms { starts_at: self.starts_at, steps, card, card_won, cancel };
         (terms != Terms::default()).then_some(terms)
     }
 
@@ -163,6 +196,11 @@ impl Item {
             until => until,
         }
     }
+}
+
+/// The items of a show share one pool. No item id has an `@`.
+fn pool<'a>(item: &'a str, show: &str) -> Cow<'a, str> {
+    if show.is_empty() { item.into() } else { format!("@{show}").into() }
 }
 
 /// What became of an item.
@@ -198,6 +236,15 @@ pub struct Counts {
     /// Orders that failed because of their payment.
     #[prost(uint64, tag = "10")]
     pub declined: u64,
+    /// Orders that were rejected instead of approved.
+    #[prost(uint64, tag = "11")]
+    pub rejected: u64,
+    /// Vouchers of which anything was used.
+    #[prost(uint32, tag = "12")]
+    pub used: u32,
+    /// The sum that was spent of its gift cards.
+    #[prost(uint64, tag = "13")]
+    pub spent_won: u64,
 }
 
 impl Counts {
@@ -335,6 +382,18 @@ pub struct Order {
     /// What cancellations have given back, or will.
     #[prost(uint64, tag = "22")]
     pub refund_won: u64,
+    /// The show of its item; empty: none.
+    #[prost(string, tag = "23")]
+    pub show: String,
+    /// An executor has yet to approve it.
+    #[prost(bool, tag = "24")]
+    pub awaits_approval: bool,
+    /// The reason that the executor gave for rejecting it.
+    #[prost(string, tag = "25")]
+    pub rejection: String,
+    /// The trigger that asks for its approval; empty: none.
+    #[prost(string, tag = "26")]
+    pub approval_trigger: String,
 }
 
 /// Something that happened to an order.
@@ -358,6 +417,11 @@ impl Order {
     /// Units whose vouchers were revoked.
     pub fn cancelled_units(&self) -> u32 {
         self.vouchers.iter().map(|voucher| u32::from(voucher.revoked != 0)).sum()
+    }
+
+    /// Returns the pool of its item, as [`Item::pool`] does.
+    pub(super) fn pool(&self) -> Cow<'_, str> {
+        pool(&self.item, &self.show)
     }
 
     /// The id of its payment, and what its triggers are named after.
@@ -399,6 +463,18 @@ pub struct Voucher {
     /// What was spent of that.
     #[prost(uint64, tag = "6")]
     pub spent_won: u64,
+    /// The sum that was refunded for it. Recorded from feature level 3 on.
+    #[prost(uint64, tag = "7")]
+    pub refunded_won: u64,
+    /// The number of uses that precede `uses` and have rows of their own.
+    #[prost(uint32, tag = "8")]
+    pub archived: u32,
+    /// The expiry that an operator has set; 0: none.
+    #[prost(uint64, tag = "9")]
+    pub extended_until: u64,
+    /// The counters of its item include its uses.
+    #[prost(bool, tag = "10")]
+    pub is_counted: bool,
 }
 
 /// What a voucher can be used for.
@@ -415,9 +491,14 @@ pub enum VoucherState {
 }
 
 impl Voucher {
-    /// What is left on a gift card.
+    /// Returns the part of a gift card that was neither spent nor refunded.
     pub fn balance_won(&self) -> u64 {
-        self.value_won - self.spent_won
+        (self.value_won - self.spent_won).saturating_sub(self.refunded_won)
+    }
+
+    /// Returns whether it has a use that was not returned.
+    pub fn is_used(&self) -> bool {
+        self.spent_won > 0 || self.used().is_some()
     }
 
     /// The newest use that has not been undone.
@@ -457,6 +538,9 @@ pub struct Use {
     /// What was spent of a gift card.
     #[prost(uint64, tag = "6")]
     pub amount_won: u64,
+    /// The API key that made it; empty: none, or not recorded.
+    #[prost(string, tag = "7")]
+    pub key_id: String,
 }
 
 /// What a user has of an item.

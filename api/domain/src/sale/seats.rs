@@ -29,6 +29,9 @@ pub struct Seat {
     /// Its order is complete.
     #[prost(bool, tag = "3")]
     pub sold: bool,
+    /// The order's item, if that belongs to a show.
+    #[prost(string, tag = "4")]
+    pub item: String,
 }
 
 impl Seat {
@@ -60,17 +63,20 @@ pub(super) fn check(item: &Item, seats: &[String]) -> Result<(), Refusal> {
     Err(Refusal::invalid("seats", expected))
 }
 
-/// How many of the wanted seats are taken over from orders that have ended; or which ones are not free.
+/// Returns the item of each ended order whose seat is taken over, or the seats that are not free.
 pub(super) fn weigh(
     rows: &dyn Read,
     namespace: &str,
     now: Timestamp,
     order: &PlaceOrder,
-) -> Result<Result<u32, Refusal>, StoreError> {
-    let (mut taken, mut taken_over) = (Vec::new(), 0);
+    item: &Item,
+) -> Result<Result<Vec<String>, Refusal>, StoreError> {
+    let (mut taken, mut taken_over) = (Vec::new(), Vec::new());
     for name in &order.seats {
-        match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &order.item, name))? {
-            Some(seat) if seat.is_free(now) => taken_over += 1,
+        match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &item.pool(), name))? {
+            Some(seat) if seat.is_free(now) => {
+                taken_over.push(if seat.item.is_empty() { item.id.clone() } else { seat.item });
+            }
             Some(_) => taken.push(name.as_str()),
             None => {}
         }
@@ -87,18 +93,17 @@ pub(super) fn occupy(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<
     let sold = order.state() == OrderState::Completed;
     let is_being_paid = order.paying_since != 0 && !planted::is(Bug::FreesSeatBeingPaid);
     let free_at = if sold || is_being_paid { 0 } else { order.expires_at };
+    let item = if order.show.is_empty() { String::new() } else { order.item.clone() };
+    let seat = Seat { order: order.id.clone(), free_at, sold, item };
     for name in &order.seats {
-        cx.put(
-            &keys::seat(cx.namespace(), &order.sale, &order.item, name),
-            &Seat { order: order.id.clone(), free_at, sold },
-        )?;
+        cx.put(&keys::seat(cx.namespace(), &order.sale, &order.pool(), name), &seat)?;
     }
     Ok(())
 }
 
 /// Frees a seat if it is still the order's own, and says whether it was.
 pub(super) fn vacate(cx: &mut Context<'_, '_, '_, '_>, order: &Order, name: &str) -> Result<bool, DomainError> {
-    let key = keys::seat(cx.namespace(), &order.sale, &order.item, name);
+    let key = keys::seat(cx.namespace(), &order.sale, &order.pool(), name);
     let is_own = cx.get::<Seat>("seat", &key)?.is_some_and(|seat| seat.order == order.id);
     if is_own {
         cx.delete(&key)?;
@@ -119,7 +124,9 @@ pub fn plan(
     now: Timestamp,
 ) -> Result<Option<Plan>, StoreError> {
     let found: Option<Item> = stored::read(rows, "item", &keys::item_of_sale(namespace, sale, item))?;
-    let Some(Item { seats: blocks, .. }) = found else { return Ok(None) };
+    let Some(found) = found else { return Ok(None) };
+    let (from, to) = keys::seats(namespace, sale, &found.pool());
+    let Item { seats: blocks, show, .. } = found;
     let (mut starts, mut count) = (BTreeMap::new(), 0);
     for block in &blocks {
         starts.insert((block.section.as_str(), block.first_row), (block, count));
@@ -131,11 +138,12 @@ pub fn plan(
         Some(start + block.index_of(name)?)
     };
     let (mut seats, mut broken) = (vec!['.'; count], false);
-    let (from, to) = keys::seats(namespace, sale, item);
     rows.scan(&from, &to, &mut |key, value| {
         match (index_of(&key[from.len()..]), stored::decode::<Seat>("seat", value)) {
             (Some(_), Ok(seat)) if seat.is_free(now) => {}
             (Some(index), Ok(seat)) => seats[index] = if seat.sold { 's' } else { 'h' },
+            // The seat belongs to another price class.
+            (None, Ok(_)) if !show.is_empty() => {}
             _ => broken = true,
         }
         ControlFlow::Continue(())

@@ -1,13 +1,16 @@
 //! One trigger at a time looks after a sale. At the opening it admits the first users. From a day after closing it deletes places, and
 //! orders that need not be kept any longer, a few in each step.
 
+use std::ops::ControlFlow;
+
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
+use scheduler::store::Read;
 
 use super::command::{Kind, Tend};
 use super::queue::{Place, PlaceState};
 use super::record::{Order, OrderState, Sale};
-use super::{line, read, timer, voucher};
+use super::{leavers, line, read, timer, voucher};
 use crate::context::Context;
 use crate::triggers::{self, Named, Purpose};
 use crate::{keys, payment, stored, subject};
@@ -20,6 +23,8 @@ const YEAR_MS: u64 = 365 * DAY_MS;
 const PLACES_PER_STEP: usize = 100;
 /// Each has up to 14 rows.
 const ORDERS_PER_STEP: usize = 10;
+/// Rows of each table of an order's history.
+const HISTORY_PER_STEP: usize = 50;
 
 /// Writes a sale that has changed, admits users if there is room, and schedules its trigger anew.
 pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale) -> Result<(), DomainError> {
@@ -52,7 +57,7 @@ pub(super) fn tend(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progres
     if now < sweeps_from(&sale) {
         return save(cx, sale);
     }
-    if sweep_places(cx, &sale, &mut progress)? {
+    if sweep_places(cx, &sale, &mut progress)? || leavers::sweep(cx, &sale.id)? {
         return come_back(cx, &mut sale, now, progress);
     }
     let keep_ms = u64::from(if sale.keep_days == 0 { KEEP_DAYS } else { sale.keep_days }) * DAY_MS;
@@ -63,8 +68,11 @@ pub(super) fn tend(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progres
     let orders = read::orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_STEP)?;
     let has_more = orders.len() == ORDERS_PER_STEP;
     for order in orders {
-        progress.after_order.clone_from(&order.id);
-        sweep_order(cx, order, keep_ms)?;
+        let id = order.id.clone();
+        if !sweep_order(cx, order, keep_ms)? {
+            return come_back(cx, &mut sale, now, progress);
+        }
+        progress.after_order = id;
     }
     if has_more {
         come_back(cx, &mut sale, now, progress)
@@ -93,8 +101,9 @@ fn sweep_places(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, progress: &mut Te
     Ok(true)
 }
 
-/// Deletes an order that is old enough and settled. Its units and seats stay sold.
-fn sweep_order(cx: &mut Context<'_, '_, '_, '_>, mut order: Order, keep_ms: u64) -> Result<(), DomainError> {
+/// Deletes an order that is old enough and settled. Its units and seats stay sold. Returns false if its history needs
+/// another step.
+fn sweep_order(cx: &mut Context<'_, '_, '_, '_>, mut order: Order, keep_ms: u64) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
     let ended = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed, u64::max);
     // The balance of an expired gift card can still be claimed.
@@ -106,13 +115,34 @@ fn sweep_order(cx: &mut Context<'_, '_, '_, '_>, mut order: Order, keep_ms: u64)
         || order.attention
         || order.state() == OrderState::Pending
     {
-        return Ok(());
+        return Ok(true);
+    }
+    if !sweep_history(cx, &order)? {
+        return Ok(false);
     }
     voucher::forget(cx, &mut order)?;
     cx.delete(&keys::payment(namespace, &order.subject()))?;
-    cx.delete(&keys::buyer(namespace, &order.sale, &order.item, &order.user))?;
+    cx.delete(&keys::buyer(namespace, &order.sale, &order.pool(), &order.user))?;
     cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.made)))?;
-    cx.delete(&keys::order(namespace, &order.sale, &order.id))
+    cx.delete(&keys::order(namespace, &order.sale, &order.id))?;
+    Ok(true)
+}
+
+/// Deletes some of an order's requests and archived uses. Returns whether none is left.
+fn sweep_history(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<bool, DomainError> {
+    for table in [keys::REQUEST, keys::VOUCHER_REQUEST, keys::VOUCHER_USE] {
+        let (from, to) = keys::within_sale(table, cx.namespace(), &order.subject());
+        let mut found = Vec::new();
+        cx.scan(&from, &to, &mut |key, _| {
+            found.push(key.to_vec());
+            if found.len() < HISTORY_PER_STEP { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        found.iter().try_for_each(|key| cx.delete(key))?;
+        if found.len() == HISTORY_PER_STEP {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// A trigger of a sale has become a dead letter. What the whole line waits for is done at once. The end of a single place is left to an

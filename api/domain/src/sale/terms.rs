@@ -20,6 +20,9 @@ pub struct Terms {
     /// What each gift card is worth.
     #[prost(uint64, tag = "4")]
     pub card_won: u64,
+    /// The free period, the fixed fee, and whether users can cancel.
+    #[prost(message, optional, tag = "5")]
+    pub cancel: Option<CancelTerms>,
 }
 
 /// What goes back until a day.
@@ -31,6 +34,20 @@ pub struct RefundStep {
     /// Of the price.
     #[prost(uint32, tag = "2")]
     pub percent: u32,
+}
+
+/// Terms of cancellation beside the refund steps.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct CancelTerms {
+    /// A cancellation is free until the end of the n-th day after the order.
+    #[prost(uint32, optional, tag = "1")]
+    pub free_days: Option<u32>,
+    /// The least fee per unit after that.
+    #[prost(uint64, tag = "2")]
+    pub fee_won: u64,
+    /// After the free period, only the seller can cancel.
+    #[prost(bool, tag = "3")]
+    pub not_cancellable: bool,
 }
 
 /// When the balance of a gift card goes back.
@@ -48,14 +65,30 @@ pub struct CardTerms {
 }
 
 impl Terms {
-    /// What goes back for an unused ticket or coupon of this price.
-    pub(super) fn refund(&self, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
+    /// Returns the refund for an unused ticket or coupon of this price, so many days after its order.
+    pub(super) fn refund(&self, price_won: u64, days: u32, now: Timestamp) -> Result<u64, Refusal> {
+        let by_steps = self.by_steps(price_won, now)?;
+        let Some(cancel) = &self.cancel else { return Ok(by_steps) };
+        if cancel.free_days.is_some_and(|free_days| days <= free_days) {
+            return Ok(price_won);
+        }
+        if cancel.not_cancellable {
+            return Err(Refusal::named("NOT_CANCELLABLE", "only the seller can cancel this order", []));
+        }
+        Ok(by_steps.min(price_won.saturating_sub(cancel.fee_won)))
+    }
+
+    fn by_steps(&self, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
         let too_late = |text: String| Refusal::named("TOO_LATE", text, [Detail::at("startsAt", self.starts_at)]);
         if self.starts_at != 0 && now.as_millis() >= self.starts_at {
             return Err(too_late("the show has begun".to_owned()));
         }
         let Some(last) = self.steps.last() else { return Ok(price_won) };
-        let days = Day::of(Timestamp::from_millis(self.starts_at)).0.saturating_sub(Day::of(now).0);
+        let days = match self.starts_at {
+            // The show was postponed without a new date.
+            0 => u32::MAX,
+            starts_at => Day::of(Timestamp::from_millis(starts_at)).0.saturating_sub(Day::of(now).0),
+        };
         match self.steps.iter().find(|step| days >= step.days_before) {
             Some(step) => Ok(share(price_won, step.percent)),
             None => Err(too_late(format!("tickets can be cancelled until {} days before the show", last.days_before))),
@@ -64,9 +97,14 @@ impl Terms {
 }
 
 impl CardTerms {
-    /// What goes back for a card of this value and balance, so many days after its order.
-    pub(super) fn refund(&self, value_won: u64, balance_won: u64, days: u32, expired: bool) -> Result<u64, Refusal> {
-        let (spent, needed) = (value_won - balance_won, share(value_won, self.spent_percent));
+    /// Returns the refund for a card of this value, spent sum and balance, so many days after its order.
+    pub(super) fn refund(
+        &self,
+        (value_won, spent, balance_won): (u64, u64, u64),
+        days: u32,
+        expired: bool,
+    ) -> Result<u64, Refusal> {
+        let needed = share(value_won, self.spent_percent);
         if expired {
             Ok(share(balance_won, self.expired_percent))
         } else if spent >= needed || (spent == 0 && days <= self.full_within_days) {

@@ -9,7 +9,7 @@ use scheduler::time::Timestamp;
 use super::change::{self, go, note, save};
 use super::command::{Answer, EndOrder, Kind};
 use super::record::{Item, Order, OrderState};
-use super::{news, seats, timer, voucher};
+use super::{line, news, seats, timer, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
@@ -17,7 +17,7 @@ use crate::triggers::{self, Purpose};
 
 /// Holds the units of a new order until it ends.
 pub(super) fn wait(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, item: &Item) -> Result<(), DomainError> {
-    note(cx, order, "placed, to be paid");
+    note(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
     hold(cx, order)?;
     let end = Kind::EndOrder(EndOrder { sale: order.sale.clone(), order: order.id.clone() });
     timer::set(cx, &order.subject(), Purpose::End, order.expires_at, end)?;
@@ -44,6 +44,14 @@ pub(super) fn settled(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result
     triggers::drop_quietly(cx, &triggers::id(&order.subject(), Purpose::End, order.made))
 }
 
+/// Aborts the request for approval of an order that ends without a decision.
+pub(super) fn stop_approval(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
+    if order.awaits_approval {
+        cx.abort_trigger(&order.approval_trigger)?;
+    }
+    Ok(())
+}
+
 /// The time of an order is up. It ends unless it was paid, or is being paid: then what becomes of that decides. Never refused.
 pub(super) fn end(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> Result<Answered<Answer>, DomainError> {
     let found: Option<Order> = cx.get("order", &keys::order(cx.namespace(), &command.sale, &command.order))?;
@@ -52,7 +60,9 @@ pub(super) fn end(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> Resul
         return Ok(Answered::again(Answer::default()));
     }
     let_go(cx, &order)?;
-    give_up(cx, &mut order, OrderState::Failed, "not paid in time")?;
+    stop_approval(cx, &order)?;
+    let what = if order.awaits_approval { "not approved in time" } else { "not paid in time" };
+    give_up(cx, &mut order, OrderState::Failed, what)?;
     save(cx, &mut order)?;
     Ok(Answered::now(Answer::default()))
 }
@@ -66,6 +76,7 @@ pub(super) fn give_up(
 ) -> Result<(), DomainError> {
     change::release(cx, order, 0..order.units as usize)?;
     go(cx, order, to, what)?;
+    line::undo_extension(cx, order)?;
     // Of a payment that came to nothing.
     voucher::forget(cx, order)
 }

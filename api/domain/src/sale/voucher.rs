@@ -3,8 +3,9 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 
-use super::command::{Answer, ReturnVoucher, UseVoucher};
-use super::record::{Order, USES_MAX, Use, Voucher, VoucherPlace, VoucherState};
+use super::command::{Answer, ReturnVoucher, ShopKey, UseVoucher};
+use super::record::{Order, Use, Voucher, VoucherPlace, VoucherState};
+use super::uses::{self, Known};
 use super::{change, read};
 use crate::business::Answered;
 use crate::context::Context;
@@ -47,22 +48,23 @@ pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Res
 }
 
 pub(super) fn take(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Result<Answered<Answer>, DomainError> {
-    let UseVoucher { code, request, shop, amount_won } = command;
-    check_request(&request)?;
-    let mut found = find(cx, &code)?;
+    check_request(&command.request)?;
+    let mut found = find(cx, &command.code)?;
+    check_expected(&found, &command)?;
+    let UseVoucher { request, shop, amount_won, key_id, shop_key, .. } = command;
     let now = cx.now();
-    let voucher = found.voucher_mut();
-    if let Some(known) = voucher.uses.iter().find(|one| !request.is_empty() && one.request == request) {
-        if known.amount_won != amount_won {
-            return Err(Refusal::invalid(
-                "request_id",
-                format!("another one: this one has spent {} won", known.amount_won),
-            )
-            .into());
+    let key_id = if cx.has_control_level() { key_id } else { String::new() };
+    let shop = cx.kept(shop, SHOP_CHARS_MAX);
+    let new = Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won, key_id };
+    match uses::find(cx, &found, &new.request)? {
+        Some(Known::Use(_, first)) => {
+            check_repeat(cx, &first, &new, shop_key.as_ref())?;
+            return Ok(Answered { log_index: first.log_index, time: first.at, ..Answered::again(found.answer()) });
         }
-        let (log_index, time) = (known.log_index, known.at);
-        return Ok(Answered { log_index, time, ..Answered::again(found.answer()) });
+        Some(Known::ReturnedEarly(at)) => return Err(use_returned(at).into()),
+        None => {}
     }
+    let voucher = found.voucher();
     match voucher.state(now) {
         VoucherState::Issued => {}
         VoucherState::Used => {
@@ -77,14 +79,57 @@ pub(super) fn take(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Res
         }
     }
     check_amount(voucher, amount_won)?;
-    voucher.spent_won += amount_won;
-    if voucher.uses.len() >= USES_MAX {
-        voucher.uses.remove(0);
-    }
-    let shop = cx.kept(shop, SHOP_CHARS_MAX);
-    voucher.uses.push(Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won });
-    change::save(cx, &mut found.order)?;
+    let before = counted(voucher);
+    found.voucher_mut().spent_won += amount_won;
+    uses::push(cx, &mut found, new)?;
+    save(cx, &mut found, before)?;
     Ok(Answered::now(found.answer()))
+}
+
+/// Rejects a voucher that is not for the sale, item or show that the gate expects.
+fn check_expected(found: &read::Voucher, command: &UseVoucher) -> Result<(), Refusal> {
+    let order = &found.order;
+    // ListShows lists an item without a show under the item's id.
+    let show = if order.show.is_empty() { &order.item } else { &order.show };
+    let pairs = [(&command.sale, &order.sale), (&command.item, &order.item), (&command.show, show)];
+    if pairs.iter().all(|(expected, actual)| expected.is_empty() || expected == actual) {
+        return Ok(());
+    }
+    let text = format!("the voucher is for the item {:?} of the sale {:?}", order.item, order.sale);
+    let details = [("saleId", &order.sale), ("itemId", &order.item), ("show", show)];
+    Err(Refusal::named("WRONG_ITEM", text, details.map(|(name, value)| Detail::text(name, value))))
+}
+
+/// Rejects a use with the request id of `first`, unless it repeats `first` and that is still in effect.
+fn check_repeat(
+    cx: &Context<'_, '_, '_, '_>,
+    first: &Use,
+    repeat: &Use,
+    shop_key: Option<&ShopKey>,
+) -> Result<(), Refusal> {
+    if first.amount_won != repeat.amount_won {
+        let expected = format!("another one: this one has spent {} won", first.amount_won);
+        return Err(Refusal::invalid("request_id", expected));
+    }
+    if !cx.has_control_level() {
+        return Ok(());
+    }
+    if first.shop != repeat.shop || !is_own(first, shop_key) {
+        return Err(Refusal::invalid("request_id", "another one: this one was used at another shop"));
+    }
+    if first.returned == 0 { Ok(()) } else { Err(use_returned(first.returned)) }
+}
+
+/// Returns whether a caller may treat a use as its own. Only shop keys are limited.
+fn is_own(one: &Use, shop_key: Option<&ShopKey>) -> bool {
+    shop_key.is_none_or(|key| {
+        one.key_id.is_empty() || one.key_id == key.id || (!key.shop.is_empty() && key.shop == one.shop)
+    })
+}
+
+fn use_returned(at: u64) -> Refusal {
+    let text = "the use with this request id was returned: a new use needs a new id";
+    Refusal::named("USE_RETURNED", text, [Detail::at("returnedAt", at)])
 }
 
 pub(super) fn give_back(
@@ -93,31 +138,64 @@ pub(super) fn give_back(
 ) -> Result<Answered<Answer>, DomainError> {
     check_request(&command.request)?;
     let mut found = find(cx, &command.code)?;
-    let now = cx.now().as_millis();
-    let voucher = found.voucher_mut();
-    if voucher.value_won > 0 && command.request.is_empty() {
-        // A repeat could undo a use that was made meanwhile.
-        return Err(Refusal::invalid("use_id", "the id of the use: a gift card has several").into());
+    let wanted = if command.request.is_empty() {
+        if found.voucher().value_won > 0 && command.number == 0 {
+            // A repeat could undo a use that was made meanwhile.
+            return Err(Refusal::invalid("use_id", "the id of the use: a gift card has several").into());
+        }
+        let number = if command.number == 0 { uses::count(&found) } else { command.number };
+        uses::get(cx, cx.namespace(), &found, number)?.map(|one| Known::Use(number, one))
+    } else {
+        uses::find(cx, &found, &command.request)?
+    };
+    let unknown = |found: read::Voucher| Answer { is_use_unknown: true, ..found.answer() };
+    let (number, wanted) = match wanted {
+        Some(Known::Use(number, wanted)) => (number, wanted),
+        Some(Known::ReturnedEarly(_)) => return Ok(Answered::again(unknown(found))),
+        // The return may have overtaken its use. A rejection could not store that, so the server reports the error.
+        None if cx.has_control_level() && !command.request.is_empty() => {
+            uses::return_early(cx, &found, &command.request)?;
+            return Ok(Answered::now(unknown(found)));
+        }
+        None => {
+            let details = [Detail::text("state", "ISSUED")];
+            return Err(Refusal::named("WRONG_STATE", "the voucher has no such use", details).into());
+        }
+    };
+    if !is_own(&wanted, command.shop_key.as_ref()) {
+        let text = "a shop key can return only the uses of its own key or shop";
+        return Err(Refusal::named("PERMISSION_DENIED", text, []).into());
     }
-    let uses = &mut voucher.uses;
-    let wanted = match command.request.is_empty() {
-        true => uses.last_mut(),
-        false => uses.iter_mut().find(|one| one.request == command.request),
-    };
-    let Some(wanted) = wanted else {
-        let details = [Detail::text("state", "ISSUED")];
-        return Err(Refusal::named("WRONG_STATE", "the voucher has no such use", details).into());
-    };
     if wanted.returned != 0 {
         return Ok(Answered::again(found.answer()));
     }
-    if voucher.revoked != 0 {
-        return Err(revoked(voucher.revoked).into());
+    if found.voucher().revoked != 0 {
+        return Err(revoked(found.voucher().revoked).into());
     }
-    wanted.returned = now;
-    voucher.spent_won -= wanted.amount_won;
-    change::save(cx, &mut found.order)?;
+    let before = counted(found.voucher());
+    found.voucher_mut().spent_won -= wanted.amount_won;
+    let returned = cx.now().as_millis();
+    uses::replace(cx, &mut found, number, Use { returned, ..wanted })?;
+    save(cx, &mut found, before)?;
     Ok(Answered::now(found.answer()))
+}
+
+/// Returns the voucher's share of its item's counters `used` and `spent_won`.
+fn counted(voucher: &Voucher) -> (u32, u64) {
+    if voucher.is_counted { (voucher.is_used().into(), voucher.spent_won) } else { (0, 0) }
+}
+
+/// Saves a voucher whose uses have changed. `before` is its former share of the item's counters.
+fn save(cx: &mut Context<'_, '_, '_, '_>, found: &mut read::Voucher, before: (u32, u64)) -> Result<(), DomainError> {
+    if cx.has_control_level() {
+        found.voucher_mut().is_counted = true;
+        let after = counted(found.voucher());
+        change::count(cx, &found.order, |counts| {
+            counts.used = counts.used + after.0 - before.0;
+            counts.spent_won = counts.spent_won + after.1 - before.1;
+        })?;
+    }
+    change::save(cx, &mut found.order)
 }
 
 fn revoked(at: u64) -> Refusal {

@@ -3,8 +3,10 @@
 //! Debits and refunds come from the partition of a sale ([`remote`](crate::remote)), at least once each. The first answer is stored, a
 //! refusal too, so a late duplicate changes nothing.
 
+mod history;
 mod record;
 
+pub use history::{Cursor, history};
 pub use record::{Answer, Command, Kind, Movement, Wallet};
 
 use scheduler::domain::DomainError;
@@ -16,7 +18,7 @@ use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::ledger::{self, Account};
 use crate::payment::WON_MAX;
-use crate::refusal::Refusal;
+use crate::refusal::{Detail, Refusal};
 use crate::user::check_user;
 use crate::{keys, stored};
 
@@ -34,14 +36,19 @@ impl Business for Wallets {
     type Answer = Answer;
 
     fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Command) -> Result<Answered<Answer>, DomainError> {
+        let is_operators = matches!(command.kind(), Kind::Correction | Kind::Payout);
+        if is_operators && !cx.has_control_level() {
+            return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
+        }
         check(&command)?;
         let namespace = cx.namespace();
         let mut wallet = get(cx, namespace, &command.user)?;
-        let key = key(namespace, &command, command.kind(), command.part);
+        // Corrections and payouts are one call, so they share their request ids.
+        let key = key(namespace, &command, if is_operators { Kind::Correction } else { command.kind() }, command.part);
         let is_forgotten = planted::is(Bug::MovesMoneyEveryTime) && command.kind() == Kind::Debit;
         if let Some(movement) = cx.get::<Movement>("movement", &key)?.filter(|_| !is_forgotten) {
-            if movement.won != command.won {
-                return Err(Refusal::already_exists("charge").into());
+            if (movement.kind, movement.won) != (command.kind, command.won) {
+                return Err(Refusal::already_exists(if is_operators { "debit" } else { "charge" }).into());
             }
             let (log_index, time) = (movement.log_index, movement.at);
             return Ok(Answered { log_index, time, ..Answered::again(Answer { wallet, movement }) });
@@ -50,6 +57,8 @@ impl Business for Wallets {
             Kind::Charge => Some(charge(cx, &wallet, &command)?),
             Kind::Debit => wallet.balance_won.checked_sub(command.won),
             Kind::Refund => Some(refund(cx, &wallet, &command)?),
+            Kind::Correction => Some(take_out(cx, &wallet, &command, Account::Payer)?),
+            Kind::Payout => Some(take_out(cx, &wallet, &command, Account::Refunded)?),
             Kind::Unspecified => {
                 return Err(DomainError::Halt("a command about wallets that this build does not know".into()));
             }
@@ -93,7 +102,7 @@ fn key(namespace: &str, command: &Command, kind: Kind, part: u32) -> Vec<u8> {
     keys::wallet_movement(namespace, &command.user, &format!("{} {part} {}", kind as i32, command.id))
 }
 
-/// The balance after a charge. Only charges are posted here: debits and refunds are in the ledger of the payment's partition.
+/// Posts a charge and returns the new balance. Debits and refunds of orders are posted in the payment's partition.
 fn charge(cx: &mut Context<'_, '_, '_, '_>, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
     let room = WON_MAX.saturating_sub(wallet.balance_won);
     if command.won > room {
@@ -103,6 +112,22 @@ fn charge(cx: &mut Context<'_, '_, '_, '_>, wallet: &Wallet, command: &Command) 
     }
     ledger::post(cx, &command.reference, Account::Payer, Account::Wallet, command.won)?;
     Ok(wallet.balance_won + command.won)
+}
+
+/// Posts an operator's debit and returns the new balance. A correction undoes a capture, and a payout is a refund.
+fn take_out(
+    cx: &mut Context<'_, '_, '_, '_>,
+    wallet: &Wallet,
+    command: &Command,
+    to: Account,
+) -> Result<u64, DomainError> {
+    let Some(left) = wallet.balance_won.checked_sub(command.won) else {
+        let text = format!("the wallet has {} of {} won", wallet.balance_won, command.won);
+        let details = [Detail::text("balanceWon", wallet.balance_won)];
+        return Err(Refusal::named("INSUFFICIENT_BALANCE", text, details).into());
+    };
+    ledger::post(cx, &command.reference, Account::Wallet, to, command.won)?;
+    Ok(left)
 }
 
 /// The balance after a refund. It may pass the limit of a wallet: the money is owed.
@@ -123,6 +148,9 @@ fn book(cx: &mut Context<'_, '_, '_, '_>, wallet: &mut Wallet, movement: &Moveme
         wallet.movements.remove(0);
     }
     wallet.movements.push(movement.clone());
+    if cx.has_control_level() {
+        cx.put(&keys::wallet_history(cx.namespace(), &wallet.user, cx.generation().number()), movement)?;
+    }
     cx.put(&keys::wallet(cx.namespace(), &wallet.user), wallet)
 }
 

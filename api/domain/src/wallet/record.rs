@@ -26,6 +26,10 @@ pub enum Kind {
     Debit = 2,
     /// Money of a debit comes back.
     Refund = 3,
+    /// An operator takes money out to correct a charge. Needs feature level 3.
+    Correction = 4,
+    /// An operator pays money out to the user. Needs feature level 3.
+    Payout = 5,
 }
 
 /// The first answer to a command.

@@ -197,6 +197,7 @@ fn commands_of_every_kind(golden: &mut Golden) {
                 local: local(),
                 sender: "kim".into(),
                 draw: None,
+                checksum: 0,
             }),
         ),
         (

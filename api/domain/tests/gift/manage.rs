@@ -190,7 +190,11 @@ fn versions_and_repeated_requests() {
     for number in 0..100 {
         world.ask(edit(number + 10, 0, "more")).expect("changed");
     }
-    assert_eq!((world.gift("g1").requests.len(), world.gift("g1").events.len()), (8, 48));
+    assert_eq!(
+        (world.gift("g1").requests.len(), world.gift("g1").events.len()),
+        (0, 48),
+        "requests have their own rows"
+    );
     assert_eq!(world.gift("g1").events[0].state(), State::PendingPayment, "the first event is kept");
 }
 

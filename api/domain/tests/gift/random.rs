@@ -206,7 +206,8 @@ fn work(world: &mut World, step: &Step) {
                 | Purpose::End
                 | Purpose::Tend
                 | Purpose::Offer
-                | Purpose::EndPlace => unreachable!("internal"),
+                | Purpose::EndPlace
+                | Purpose::Approve => unreachable!("internal"),
             };
             world.done(&work, report);
         }
@@ -384,7 +385,13 @@ fn random_runs_come_everywhere() {
 fn finish(world: &mut World, work: &Work, dice: u64) {
     let gift = domain::triggers::parse(&work.id).expect("a trigger of a gift").subject;
     let report = match work.purpose() {
-        Purpose::Remind | Purpose::Expire | Purpose::End | Purpose::Tend | Purpose::Offer | Purpose::EndPlace => {
+        Purpose::Remind
+        | Purpose::Expire
+        | Purpose::End
+        | Purpose::Tend
+        | Purpose::Offer
+        | Purpose::EndPlace
+        | Purpose::Approve => {
             world.run_internal(work);
             return;
         }

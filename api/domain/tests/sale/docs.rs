@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use domain::sale::{OrderState, PlaceState};
 
-/// The arrows of the n-th diagram, without those from its start.
-fn drawn(number: usize) -> BTreeSet<(&'static str, &'static str)> {
-    let text = include_str!("../../../../docs/sales.md");
-    let diagram = text.split("```mermaid").nth(number).and_then(|rest| rest.split("```").next()).expect("a diagram");
+/// Returns the arrows of a page's diagram, without those from its start.
+fn drawn(page: &'static str) -> BTreeSet<(&'static str, &'static str)> {
+    let diagram = page.split("```mermaid").nth(1).and_then(|rest| rest.split("```").next()).expect("a diagram");
     let arrows = diagram.lines().filter_map(|line| line.split_once("-->"));
     arrows
         .map(|(from, to)| (from.trim(), to.split(':').next().unwrap_or_default().trim()))
@@ -26,6 +25,7 @@ fn coded<S: TryFrom<i32> + Copy>(
 /// Red when an order or a place can go another way than its diagram shows.
 #[test]
 fn the_diagrams_show_every_way_and_no_other() {
-    assert_eq!(drawn(1), coded(OrderState::name, OrderState::leads_to));
-    assert_eq!(drawn(2), coded(PlaceState::name, PlaceState::leads_to));
+    let (sales, tickets) = (include_str!("../../../../docs/sales.md"), include_str!("../../../../docs/tickets.md"));
+    assert_eq!(drawn(sales), coded(OrderState::name, OrderState::leads_to));
+    assert_eq!(drawn(tickets), coded(PlaceState::name, PlaceState::leads_to));
 }

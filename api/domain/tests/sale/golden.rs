@@ -153,7 +153,10 @@ fn what_was_written_is_read_and_written_the_same() {
     let refused = vec![Refused { reason: "SOLD_OUT".into(), count: 4 }];
     let tally = TallyOfItem { item: "coupon".into(), repeated: 3, refused };
     for (name, kind) in [
-        ("put", Kind::Put(PutSale { sale: Some(sale()), items: vec![item()], expected_version: 2 })),
+        (
+            "put",
+            Kind::Put(PutSale { sale: Some(sale()), items: vec![item()], expected_version: 2, create_only: false }),
+        ),
         ("open", Kind::Open(OpenSale { sale: spring.clone(), closes_at: 2, closes_local: local() })),
         ("close", Kind::Close(CloseSale { sale: spring.clone() })),
         ("place-order", Kind::PlaceOrder(place)),
@@ -186,13 +189,13 @@ fn what_was_written_is_read_and_written_the_same() {
                 ..Default::default()
             }),
         ),
-        ("return-voucher", Kind::ReturnVoucher(ReturnVoucher { code, request })),
+        ("return-voucher", Kind::ReturnVoucher(ReturnVoucher { code, request, ..Default::default() })),
     ] {
         // As a log has it.
         let own = Own::of::<Sales>(&Command { kind: Some(kind) });
         message(&mut golden, &format!("command-{name}"), domain::Command { kind: Some(Asked::Own(own)) });
     }
-    let items = vec![Stocked { item: Some(item()), counts: Some(counts()) }];
+    let items = vec![Stocked { item: Some(item()), counts: Some(counts()), taken_elsewhere: 0 }];
     let answer = Answer {
         sale: Some(sale()),
         items,
@@ -207,6 +210,8 @@ fn what_was_written_is_read_and_written_the_same() {
     message(&mut golden, "refusal", Refusal::named("SOLD_OUT", "none is left", details));
     tickets(&mut golden);
     money(&mut golden);
+    shows_and_history(&mut golden);
+    leavers(&mut golden);
     golden.done();
 }
 
@@ -223,7 +228,7 @@ fn tickets(golden: &mut Golden) {
         vec![RefundStep { days_before: 1, percent: 2 }],
         Some(CardTerms { full_within_days: 3, spent_percent: 4, expired_percent: 5 }),
     );
-    let terms = Some(Terms { starts_at: 6, steps: steps.clone(), card: card.clone(), card_won: 7 });
+    let terms = Some(Terms { starts_at: 6, steps: steps.clone(), card: card.clone(), card_won: 7, cancel: None });
     let seats = vec![Block { section: "A".into(), rows: 1, seats_per_row: 2, first_row: 3 }];
     record(
         golden,
@@ -242,8 +247,8 @@ fn tickets(golden: &mut Golden) {
         "order-with-seats",
         Order { seats: seats(), given_by: "park".into(), terms, refund_won: 8, vouchers, ..order() },
     );
-    record(golden, "seat", Seat { order: "order-1".into(), free_at: 1, sold: true });
-    let queue = |issued| Queue { issued, admitted: 3, marked: 4, lapsed: 5, old_offers: 6, new_offers: 7 };
+    record(golden, "seat", Seat { order: "order-1".into(), free_at: 1, sold: true, item: String::new() });
+    let queue = |issued| Queue { issued, admitted: 3, marked: 4, lapsed: 5, old_offers: 6, new_offers: 7, leavers: 0 };
     let line = Line {
         priority: queue(1),
         normal: queue(2),
@@ -263,6 +268,7 @@ fn tickets(golden: &mut Golden) {
         ends_at: 5,
         has_ordered: true,
         timer: "t".into(),
+        ..Place::default()
     };
     message(golden, "answer-with-place", Answer { line: Some(line), place: Some(place), ..Answer::default() });
     let cancel = CancelOrder {
@@ -319,4 +325,69 @@ fn money(golden: &mut Golden) {
     let command =
         wallet::Command { kind: 3, user: "kim".into(), id: "a".into(), part: 1, reference: "r".into(), won: 2 };
     message(golden, "command-wallet", Own::of::<Wallets>(&command));
+}
+
+fn shows_and_history(golden: &mut Golden) {
+    use domain::sale::{CancelTerms, DecideOrder, ExtendVoucher, RefundOrder, Seat, ShopKey, Terms};
+    golden.bytes("key-request", &keys::request("shop", "spring=order-1", &[7; 16]));
+    golden.bytes("key-voucher-use", &keys::voucher_use("shop", "spring=order-1", 1, 2));
+    golden.bytes("key-voucher-request", &keys::voucher_request("shop", "spring=order-1", 1, &[7; 16]));
+    record(golden, "sale-with-title", Sale { title: "t".into(), ..sale() });
+    let cancel = Some(CancelTerms { free_days: Some(0), fee_won: 1, not_cancellable: true });
+    let (show, providers, approval_topic) = ("s".to_owned(), vec!["wallet".into()], "a".into());
+    let terms = Some(Terms { cancel: cancel.clone(), ..Terms::default() });
+    let of_show = Item { show, providers, approval_topic, approve_within: 2, cancel, dates_changed: true, ..item() };
+    record(golden, "item-of-show", of_show);
+    record(golden, "counts-with-uses", Counts { rejected: 1, used: 2, spent_won: 3, ..counts() });
+    record(golden, "seat-of-show", Seat { item: "i".into(), ..Seat::default() });
+    let uses = vec![Use { key_id: "k".into(), ..Use::default() }];
+    let vouchers =
+        vec![Voucher { uses, refunded_won: 1, archived: 2, extended_until: 3, is_counted: true, ..Voucher::default() }];
+    let (show, rejection) = ("s".into(), "r".into());
+    let approval_trigger = "t".into();
+    let of_show = Order { show, awaits_approval: true, rejection, approval_trigger, terms, vouchers, ..order() };
+    record(golden, "order-of-show", of_show);
+    let items = vec![Stocked { taken_elsewhere: 1, ..Stocked::default() }];
+    message(golden, "answer-with-unknown-use", Answer { items, is_use_unknown: true, ..Answer::default() });
+    let key = || Some(ShopKey { id: "k".into(), shop: "s".into() });
+    let text = |text: &str| text.to_owned();
+    let request = Bytes::from(vec![3; 16]);
+    for (name, kind) in [
+        ("create", Kind::Put(PutSale { create_only: true, ..Default::default() })),
+        ("cancel-expecting", Kind::CancelOrder(CancelOrder { expected_won: Some(0), ..Default::default() })),
+        (
+            "use-at-gate",
+            Kind::UseVoucher(UseVoucher {
+                key_id: text("k"),
+                shop_key: key(),
+                sale: text("s"),
+                item: text("i"),
+                show: text("w"),
+                ..Default::default()
+            }),
+        ),
+        ("return-at-shop", Kind::ReturnVoucher(ReturnVoucher { shop_key: key(), number: 1, ..Default::default() })),
+        (
+            "decide-order",
+            Kind::DecideOrder(DecideOrder { sale: text("s"), order: text("o"), approved: true, reason: text("r") }),
+        ),
+        (
+            "refund-order",
+            Kind::RefundOrder(RefundOrder { sale: text("s"), order: text("o"), won: 1, voucher: 2, request }),
+        ),
+        (
+            "extend-voucher",
+            Kind::ExtendVoucher(ExtendVoucher { sale: text("s"), order: text("o"), vouchers: vec![1], until: 2 }),
+        ),
+    ] {
+        message(golden, &format!("command-{name}"), Command { kind: Some(kind) });
+    }
+}
+
+fn leavers(golden: &mut Golden) {
+    use domain::sale::{Leavers, Line, Place, Queue};
+    golden.bytes("key-leavers", &keys::leavers("shop", "spring", true, 2));
+    record(golden, "leavers", Leavers { bits: vec![0, 6] });
+    record(golden, "line-with-leavers", Line { normal: Queue { leavers: 1, ..Queue::default() }, ..Line::default() });
+    record(golden, "place-extended", Place { first_order: "order-1".into(), added_ms: 1, ..Place::default() });
 }

@@ -1,18 +1,19 @@
 //! The waiting line. Users are called by their numbers.
 
+use domain::payment::Outcome;
 use domain::sale::{self, Answer, CloseSale, Kind, Line, LineTerms, Move, MoveInLine, PlaceState, Sale, Standing};
 use domain::triggers::Purpose;
 use domain::{Answered, Refusal};
 use scheduler::time::Timestamp;
 
-use crate::paid::{capture, pay, product};
+use crate::paid::{cancel, capture, pay, product, provider};
 use crate::world::*;
 
 pub fn terms(active_max: u32) -> LineTerms {
     LineTerms { active_max, waiting_max: 110, ..LineTerms::USUAL }
 }
 
-fn set(world: &mut World, line: Option<LineTerms>) {
+pub fn set(world: &mut World, line: Option<LineTerms>) {
     world.put_sale(Sale { line, ..spring() }, sale::Item { user_limit: 5, ..product(100) }).expect("put");
 }
 
@@ -26,11 +27,11 @@ pub fn opened(active_max: u32, users: u32, entered: u32) -> World {
     world
 }
 
-fn command(what: Move, user: u32) -> MoveInLine {
+pub fn command(what: Move, user: u32) -> MoveInLine {
     MoveInLine { sale: "spring".into(), user: user.to_string(), what: what.into(), ..MoveInLine::default() }
 }
 
-fn make(world: &mut World, what: Move, user: u32) -> Result<Answered<Answer>, Refusal> {
+pub fn make(world: &mut World, what: Move, user: u32) -> Result<Answered<Answer>, Refusal> {
     world.ask(Kind::MoveInLine(command(what, user)))
 }
 
@@ -42,11 +43,11 @@ pub fn standing(world: &World, user: u32) -> Standing {
     sale::standing(&world.store, SHOP, "spring", &user.to_string()).expect("read").expect("there")
 }
 
-fn line(world: &World) -> Line {
+pub fn line(world: &World) -> Line {
     standing(world, 1).line
 }
 
-fn place(world: &World, user: u32) -> (PlaceState, u64) {
+pub fn place(world: &World, user: u32) -> (PlaceState, u64) {
     let place = standing(world, user).place.expect("a place");
     (place.state(), line(world).position(&place))
 }
@@ -135,6 +136,54 @@ fn only_the_first_order_extends_a_place() {
     assert_eq!(refused(pay(&mut world, "order-2", "key", 1_000)), "TOO_LATE");
     world.run_internal();
     assert_eq!([place(&world, 1), place(&world, 2)], [(PlaceState::Expired, 0), (PlaceState::Waiting, 0)]);
+}
+
+fn decline(world: &mut World, id: &str) {
+    pay(world, id, "key", 1_000).expect("asked for");
+    provider(world, Purpose::Pay, Outcome::Declined, 0);
+}
+
+fn ends_after_s(world: &World, user: u32) -> u64 {
+    (standing(world, user).place.expect("a place").ends_at - OPENS) / 1_000
+}
+
+#[test]
+fn an_order_that_comes_to_nothing_takes_its_time_back() {
+    let ways: [fn(&mut World, &str); 2] = [decline, |world, id| drop(cancel(world, id).expect("cancelled"))];
+    for (way, (second, state)) in
+        ways.into_iter().flat_map(|way| [(way, (295, PlaceState::Active)), (way, (310, PlaceState::Expired))])
+    {
+        let mut world = opened(1, 2, 1);
+        world.until(290);
+        world.place(order("order-1", "1")).expect("placed");
+        world.until(second);
+        assert_eq!(ends_after_s(&world, 1), 590);
+        way(&mut world, "order-1");
+        assert_eq!((place(&world, 1).0, ends_after_s(&world, 1)), (state, 300));
+        world.until(300);
+        assert_eq!([place(&world, 1), place(&world, 2)], [(PlaceState::Expired, 0), (PlaceState::Waiting, 0)]);
+        assert_eq!((line(&world).active, line(&world).offers()), (0, 1));
+    }
+}
+
+#[test]
+fn only_the_order_that_extended_a_place_shortens_it() {
+    let mut world = opened(1, 1, 1);
+    world.until(100);
+    for id in ["order-1", "order-2"] {
+        world.place(order(id, "1")).expect("placed");
+    }
+    decline(&mut world, "order-2");
+    assert_eq!(ends_after_s(&world, 1), 400);
+    decline(&mut world, "order-1");
+    world.until(200);
+    world.place(order("order-3", "1")).expect("placed");
+    assert_eq!(ends_after_s(&world, 1), 500, "the user can try another card");
+    for what in [Move::Leave, Move::Join, Move::Enter] {
+        all(&mut world, what, [1]);
+    }
+    decline(&mut world, "order-3");
+    assert_eq!((place(&world, 1).0, ends_after_s(&world, 1)), (PlaceState::Active, 500), "this is another place");
 }
 
 #[test]

@@ -1,15 +1,22 @@
 //! The sale domain in a real partition: the scheduler's machine over rows in memory.
 
+mod adjustments;
+mod approval;
+mod cards;
 mod debounce;
 mod docs;
 mod golden;
+mod leavers;
 mod line;
 mod orders;
+mod overdue;
 mod paid;
 mod random;
 mod refunds;
 mod seats;
+mod shows;
 mod sweep;
 mod vouchers;
 mod wallet;
+mod wallet_history;
 mod world;

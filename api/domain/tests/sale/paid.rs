@@ -141,7 +141,7 @@ fn what_is_being_paid_does_not_end() {
     assert_eq!((world.order("order-1").state(), units(&world)), (OrderState::Pending, (1, 0)));
     provider(&mut world, Purpose::Pay, Outcome::Unknown, 0);
     assert_eq!(cancel(&mut world, "order-1").expect_err("being paid").name, "WRONG_STATE");
-    world.now += 5_000;
+    world.now += 10_000;
     provider(&mut world, Purpose::Query, Outcome::Captured, PRICE);
     assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Completed, [0, 0, WON, 0]));
 }

@@ -13,11 +13,11 @@ use crate::world::*;
 const HOUR: u64 = 3_600_000;
 
 /// A moment of March 2027 in Seoul.
-fn march(day: u64, hour: u64, minute: u64) -> u64 {
+pub fn march(day: u64, hour: u64, minute: u64) -> u64 {
     OPENS - 12 * HOUR + (day - 1) * DAY + hour * HOUR + minute * 60_000
 }
 
-fn bought(item: Item, units: u32) -> World {
+pub fn bought(item: Item, units: u32) -> World {
     let mut world = World::open(Item { user_limit: 5, ..item });
     world.place(PlaceOrder { units, ..order("order-1", "kim") }).expect("placed");
     capture(&mut world, "order-1");
@@ -36,7 +36,7 @@ pub fn some(units: u32, request: u8) -> CancelOrder {
 }
 
 /// The provider answers the one refund that is under way. Returns its number, its amount and the balance that it expects.
-fn provider(world: &mut World, outcome: RefundOutcome) -> (u32, u64, u64) {
+pub fn provider(world: &mut World, outcome: RefundOutcome) -> (u32, u64, u64) {
     let [work] = &world.due(Purpose::Refund)[..] else { panic!("one refund at a time") };
     let RefundWork { payment, part, amount_won, balance_won, .. } =
         RefundWork::decode(work.payload.clone()).expect("work");
@@ -48,7 +48,7 @@ fn provider(world: &mut World, outcome: RefundOutcome) -> (u32, u64, u64) {
     (part, amount_won, balance_won)
 }
 
-fn ticket(price_won: u64, steps: &[(u32, u32)]) -> Item {
+pub fn ticket(price_won: u64, steps: &[(u32, u32)]) -> Item {
     let refund_steps = steps.iter().map(|&(days_before, percent)| RefundStep { days_before, percent }).collect();
     Item { price_won, starts_at: march(31, 19, 0), refund_steps, valid_days: 1, ..product(5) }
 }
@@ -143,17 +143,19 @@ fn one_refund_is_under_way_and_the_rest_is_added_up() {
     assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Refunded, [0, 0, 0, 50_000]));
 }
 
-fn card(price_won: u64, expired_percent: u32) -> World {
+pub fn card(price_won: u64, expired_percent: u32) -> World {
     let card = Some(CardTerms { full_within_days: 7, spent_percent: 60, expired_percent });
     bought(Item { price_won, card, ..product(1) }, 1)
 }
 
 /// Answers the balance. Without an amount the use is undone.
-fn spend(world: &mut World, won: Option<u64>, request: u8) -> Result<u64, Refusal> {
+pub fn spend(world: &mut World, won: Option<u64>, request: u8) -> Result<u64, Refusal> {
     let Kind::UseVoucher(command) = using(&world.order("order-1"), request) else { panic!("a use") };
     let answered = world.ask(match won {
         Some(amount_won) => Kind::UseVoucher(UseVoucher { amount_won, ..command }),
-        None => Kind::ReturnVoucher(ReturnVoucher { code: command.code, request: command.request }),
+        None => {
+            Kind::ReturnVoucher(ReturnVoucher { code: command.code, request: command.request, ..Default::default() })
+        }
     })?;
     Ok(placed(&answered).vouchers[0].balance_won())
 }

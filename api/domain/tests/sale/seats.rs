@@ -13,11 +13,11 @@ pub fn block(section: &str, first_row: u32, rows: u32, seats_per_row: u32) -> Bl
     Block { section: section.into(), rows, seats_per_row, first_row }
 }
 
-fn hall(seats: &[Block]) -> Item {
+pub fn hall(seats: &[Block]) -> Item {
     Item { seats: seats.to_vec(), user_limit: 4, ..product(seats.iter().map(Block::count).sum::<u64>() as u32) }
 }
 
-fn wish(user: &str, seats: &str) -> PlaceOrder {
+pub fn wish(user: &str, seats: &str) -> PlaceOrder {
     let seats: Vec<String> = seats.split_whitespace().map(str::to_owned).collect();
     PlaceOrder { units: seats.len().max(1) as u32, seats, ..order(&format!("order-{user}"), user) }
 }

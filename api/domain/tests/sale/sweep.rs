@@ -11,14 +11,14 @@ use crate::line::{all, opened, standing};
 use crate::paid::{cancel, capture, product};
 use crate::world::*;
 
-fn pass(world: &mut World, until: u64) {
+pub fn pass(world: &mut World, until: u64) {
     world.now = until;
     while !world.due(Purpose::Tend).is_empty() {
         world.run_internal();
     }
 }
 
-fn rows(world: &World, table: u8) -> usize {
+pub fn rows(world: &World, table: u8) -> usize {
     let mut count = 0;
     let mut visit = |_: &[u8], _: &[u8]| {
         count += 1;

@@ -48,15 +48,15 @@ fn a_use_is_undone_once() {
     let code = order.vouchers[0].code.as_ref().expect("a code").hash.clone();
     let back = |request: u8| {
         let request = if request == 0 { Bytes::new() } else { Bytes::from(vec![request; 16]) };
-        Kind::ReturnVoucher(ReturnVoucher { code: code.clone(), request })
+        Kind::ReturnVoucher(ReturnVoucher { code: code.clone(), request, ..Default::default() })
     };
     assert_eq!(world.ask(back(0)).expect_err("never used").name, "WRONG_STATE");
     world.ask(using(&order, 1)).expect("used");
-    assert_eq!(world.ask(back(2)).expect_err("another use").name, "WRONG_STATE");
+    assert!(world.ask(back(9)).expect("remembered").answer.is_use_unknown);
     assert!(!world.ask(back(1)).expect("undone").replayed);
     assert!(world.ask(back(1)).expect("undone before").replayed);
     // The first use stays undone, whoever repeats it; a new one counts.
-    assert!(world.ask(using(&order, 1)).expect("known").replayed);
+    assert_eq!(refused(world.ask(using(&order, 1))), "USE_RETURNED");
     assert!(!world.ask(using(&order, 2)).expect("used again").replayed);
     assert!(world.ask(back(1)).expect("undone before").replayed);
     assert_eq!(world.ask(using(&order, 3)).expect_err("used").name, "WRONG_STATE");
@@ -65,6 +65,6 @@ fn a_use_is_undone_once() {
 #[test]
 fn a_code_that_nobody_has_leads_nowhere() {
     let mut world = World::open(coupon(1));
-    let unknown = Kind::ReturnVoucher(ReturnVoucher { code: Bytes::from_static(b"nothing"), request: Bytes::new() });
+    let unknown = Kind::ReturnVoucher(ReturnVoucher { code: Bytes::from_static(b"nothing"), ..Default::default() });
     assert_eq!(world.ask(unknown).expect_err("no such code").reason(), Reason::NotFound);
 }

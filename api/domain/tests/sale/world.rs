@@ -66,7 +66,7 @@ impl World {
     }
 
     pub fn put(&mut self, items: Vec<Item>) -> Result<Answered<Answer>, Refusal> {
-        self.ask(Kind::Put(PutSale { sale: Some(spring()), items, expected_version: 0 }))
+        self.ask(Kind::Put(PutSale { sale: Some(spring()), items, ..Default::default() }))
     }
 
     /// Applies a command in an entry of its own, at the time that it is now.
@@ -185,7 +185,7 @@ impl World {
     }
 
     pub fn put_sale(&mut self, sale: Sale, item: Item) -> Result<Answered<Answer>, Refusal> {
-        self.ask(Kind::Put(PutSale { sale: Some(sale), items: vec![item], expected_version: 0 }))
+        self.ask(Kind::Put(PutSale { sale: Some(sale), items: vec![item], ..Default::default() }))
     }
 
     /// What became of the only item.

@@ -45,7 +45,8 @@ fn describe(message: &DynamicMessage, prefix: &str, parts: &mut Vec<String>) {
 fn shown(field: &FieldDescriptor, path: &str, value: &Value) -> Option<String> {
     let is_id = match field.name() {
         "namespace" | "id" | "id_prefix" | "topic" | "endpoint" | "peer_endpoint" | "digest" => true,
-        "request_id" | "kakao_id" => false,
+        // A `use_id` is a request id, which callers may build from the voucher's code.
+        "request_id" | "use_id" | "kakao_id" => false,
         name => path == "name" || name.ends_with("_id"),
     };
     match value {

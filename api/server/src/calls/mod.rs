@@ -78,14 +78,15 @@ impl Served {
         if caller.is_customer() {
             message = Box::pin(services.confine(caller, self.call.name, message)).await?;
         }
-        let entry = audit::is_audited(self.call, caller, call).then(|| {
-            Box::new(services.audit_entry(caller, address, self.call.name, self.call.request, message.clone()))
-        });
-        let answer = (self.answer)(services, message, call.by(caller));
-        match entry {
-            Some(entry) => Box::pin(services.audited(*entry, call, answer)).await,
-            None => answer.await,
+        if !audit::is_audited(self.call, caller, call) {
+            return (self.answer)(services, message, call.by(caller)).await;
         }
+        let audited = async move {
+            let mut entry = services.audit_entry(caller, address, self.call.name, self.call.request, message.clone());
+            services.name_voucher(&mut entry, self.call.request, message.clone(), call).await;
+            services.audited(entry, call, (self.answer)(services, message, call.by(caller))).await
+        };
+        Box::pin(audited).await
     }
 
     /// The field `namespace` of a request, if it has one.

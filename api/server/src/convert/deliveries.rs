@@ -119,7 +119,7 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
     let result = match outcome.outcome {
         Some(Given::Success(success)) => {
             v.require(success.result.is_some() || !domain::results::is_needed(&lease.id), "success.result", || {
-                "expected what came of it: a gift waits for it".into()
+                "expected a result: a gift or an order waits for it".into()
             });
             let done = success.result.map(|result| crate::gift::done(&lease.id, &result)).transpose();
             let done = done.unwrap_or_else(|expected| {
@@ -149,6 +149,7 @@ fn outcome_in(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Er
             Done::Fail { error: String::new() }
         }
     };
+    let result = domain::results::with_approval(&lease.id, result);
     v.finish(Outcome { sequence, lease, result })
 }
 

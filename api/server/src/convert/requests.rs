@@ -166,8 +166,10 @@ pub fn requeue(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
     v.id("id", &request.id);
-    if domain::triggers::parse(&request.id).is_none_or(|named| !named.purpose.is_clock()) {
+    if domain::triggers::Business::of(&request.id).is_none() {
         v.callers_id("id", &request.id);
+    } else if let Err(instead) = domain::triggers::check_requeue(&request.id) {
+        v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {instead}"));
     }
     let request_id = v.request_id("request_id", &request.request_id);
     v.finish(command::Requeue {
@@ -187,9 +189,12 @@ pub fn drop_letter(request: v1::DropDeadLetterRequest) -> Result<command::Drop, 
     let mut v = Violations::new();
     let namespace = v.namespace("namespace", request.namespace);
     v.id("id", &request.id);
-    // A timer that was given up has been replaced, so nothing depends on it.
-    if domain::series::series_of_timer(&request.id).is_none() {
+    // A series replaces a timer that was dead-lettered, so nothing depends on it.
+    let is_timer = domain::series::series_of_timer(&request.id).is_some();
+    if !is_timer && domain::triggers::Business::of(&request.id).is_none() {
         v.callers_id("id", &request.id);
+    } else if let Err(instead) = domain::triggers::check_drop(&request.id) {
+        v.push("id", format!("expected a dead letter that nothing waits for; {instead}"));
     }
     let request_id = v.request_id("request_id", &request.request_id);
     v.finish(command::Drop {
@@ -411,16 +416,24 @@ mod tests {
         assert_eq!(fields(v1::ScheduleRequest { when: None, ..request() }), ["items[2].when"]);
     }
 
-    /// Red when operators cannot see to a gift whose expiry was given up, or send a payment back past the commands for that.
     #[test]
-    fn of_the_servers_own_only_the_clocks_of_gifts_are_sent_back() {
-        use domain::triggers::{Purpose, id};
+    fn every_dead_letter_of_a_business_can_be_requeued_or_dropped() {
+        use domain::triggers::Purpose::*;
+        use domain::triggers::{Purpose, id, id_of_shop};
+        let allowed = |id: String| {
+            let requeued = requeue(v1::RequeueDeadLetterRequest { id: id.clone(), ..Default::default() });
+            (requeued.is_ok(), drop_letter(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok())
+        };
         for purpose in Purpose::ALL {
-            let request = v1::RequeueDeadLetterRequest { id: id("g-1", purpose, 7), ..Default::default() };
-            let dropped = v1::DropDeadLetterRequest { id: id("g-1", purpose, 7), ..Default::default() };
-            assert_eq!(requeue(request).is_ok(), purpose.is_clock(), "{purpose:?}");
-            assert!(drop_letter(dropped).is_err(), "{purpose:?}");
+            let expected = match purpose {
+                Notify | Approve | End | Tend | Offer => (true, true),
+                Pay | Query | Refund | Send | Find => (false, true),
+                Remind | Expire | EndPlace => (true, false),
+            };
+            assert_eq!(["g-1", "s=o"].map(|subject| allowed(id(subject, purpose, 7))), [expected; 2], "{purpose:?}");
         }
+        assert_eq!(allowed(id_of_shop("jongno", 7)), (true, true));
+        assert_eq!(allowed("bosingak.canary.1".into()), (false, false));
     }
 
     #[test]

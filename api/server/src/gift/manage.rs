@@ -2,6 +2,7 @@
 
 use domain::gift::{self, Found, Gift};
 use domain::{Kind, Reason};
+use prost::Message;
 use proto::gift::v1;
 
 use super::receive::drawn;
@@ -14,6 +15,7 @@ use crate::partition::Partition;
 use crate::product::not_found;
 use crate::services::{Call, Services};
 use crate::validate::Violations;
+use crate::vault::Vault;
 
 impl Lead<v1::GetGiftRequest> for Services {
     async fn lead(&self, at: At<'_>, message: v1::GetGiftRequest) -> Result<v1::GetGiftResponse, Error> {
@@ -45,6 +47,7 @@ impl Services {
         let now = of_sender(at.partition, now, &message.sender_id)?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
+        let checksum = checksum(&setting.vault, at.namespace, &message);
         let zones = self.node.zones();
         let recipient = message.recipient.map(|given| {
             people::changed(&mut v, "recipient", given, now.recipient().clone(), zones, &setting.directory)
@@ -68,11 +71,21 @@ impl Services {
             send_at,
             local,
             sender: message.sender_id,
+            checksum,
         });
         let reply = self.business(at.partition, at.namespace, command).await?;
         let receipt = Some(convert::receipt(at.partition.number(), &reply));
         Ok(v1::EditGiftResponse { gift: reply.gift.map(convert::shown), receipt })
     }
+}
+
+/// Returns a checksum of the changes in a request. It outlives an erasure, so it is keyed and has only 16 bits: enough
+/// to detect a reused request id, and too few to determine a phone number or a name.
+fn checksum(vault: &Vault, namespace: &str, request: &v1::EditGiftRequest) -> u32 {
+    let v1::EditGiftRequest { recipient, message, send, .. } = request.clone();
+    let changes = v1::EditGiftRequest { recipient, message, send, ..Default::default() }.encode_to_vec();
+    let hash = vault.hash(&["edit", namespace, &request.gift_id], &crate::hex::encode(&changes));
+    u16::from_be_bytes([hash[0], hash[1]]).into()
 }
 
 /// A gift for the recipient's midnight is still for their midnight when they turn out to be in another zone.

@@ -13,6 +13,7 @@ use super::{convert, people};
 use crate::calls::{Anywhere, At, Lead};
 use crate::convert::moment;
 use crate::error::Error;
+use crate::keys::{SHOP_CHARS_MAX, shop_of_call};
 use crate::partition::Partition;
 use crate::product::not_found;
 use crate::routing;
@@ -111,8 +112,9 @@ impl Anywhere<v1::RedeemGiftRequest> for Services {
         let vault = &self.gifts()?.vault;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
+        let shop = shop_of_call(self.node.keys().shop_key(call.key_id())?.as_ref(), &message.shop)?;
         let (shop, terminal_secret) =
-            (v.name("shop", &message.shop, 1..=64), input::text::plain(&message.terminal_secret));
+            (v.name("shop", &shop, 1..=SHOP_CHARS_MAX), input::text::plain(&message.terminal_secret));
         let code = match crate::codes::parse(&message.code) {
             Ok(code) => code,
             Err(error) => {

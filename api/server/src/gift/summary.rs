@@ -37,12 +37,13 @@ impl Anywhere<v1::SummarizeGiftsRequest> for Services {
         let mut at = Page::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
         v.finish(())?;
         crate::read_index::catch_up(&self.node, call).await;
-        let (mut summary, now, reserve) = (v1::SummarizeGiftsResponse::default(), self.node.present(), call.left() / 2);
+        let (mut summary, reserve) = (v1::SummarizeGiftsResponse::default(), call.left() / 2);
         while let Some(partition) = self.node.partitions().get(at.partition as usize) {
             if call.left() < reserve {
                 summary.next_page_token = next_page(&at);
                 break;
             }
+            let now = partition.log_time();
             let gifts = partition.read_local(|rows| gift::list(rows, namespace, &at.after, CHUNK))?;
             gifts
                 .iter()

@@ -10,6 +10,7 @@
 //! sha256 = "…"           # of the secret, 64 hexadecimal digits; `bosingak api-key new` prints it
 //! role = "service"       # operator, service, executor, shop or reader
 //! namespaces = ["shop"]  # optional: the only ones it may use; an executor's key may also list `topics`
+//! shop = "jongno"        # optional, only with the role shop: the one shop for which it acts
 //! ```
 //!
 //! A caller shows `authorization: Bearer ID.SECRET`. Secrets are random (256 bits), so a plain hash of them cannot be guessed. The
@@ -22,6 +23,7 @@ mod http_routes;
 mod layer;
 mod roles;
 mod scope;
+mod shop;
 mod streams;
 mod work;
 
@@ -42,6 +44,7 @@ pub(crate) use caller::Caller;
 pub(crate) use layer::authenticate;
 pub use roles::Role;
 pub(crate) use scope::{Scope, or_default};
+pub(crate) use shop::{SHOP_CHARS_MAX, shop_of_call};
 pub(crate) use streams::cut_off;
 
 use crate::error::Error;
@@ -95,6 +98,8 @@ pub(crate) struct Key {
     hash: [u8; 32],
     pub role: Role,
     scope: Scope,
+    /// The shop that a key of the role `shop` is bound to; empty: none.
+    shop: String,
     revoked: CancellationToken,
 }
 
@@ -114,6 +119,7 @@ struct WrittenKey {
     role: Role,
     namespaces: Option<Vec<String>>,
     topics: Option<Vec<String>>,
+    shop: Option<String>,
 }
 
 impl Keys {
@@ -228,7 +234,7 @@ fn check(written: WrittenFile) -> Result<KeyFile, String> {
         return Err("node_secrets: expected at least one, each of 32 to 128 printable ASCII characters".into());
     }
     let mut keys = HashMap::new();
-    for (number, WrittenKey { id, sha256, role, namespaces, topics }) in written.keys.into_iter().enumerate() {
+    for (number, WrittenKey { id, sha256, role, namespaces, topics, shop }) in written.keys.into_iter().enumerate() {
         let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'_';
         if id.is_empty() || id.len() > 64 || !id.bytes().all(plain) || id == NODE {
             return Err(format!("keys[{number}].id: expected 1 to 64 of a-z, 0-9, - and _, and not {NODE:?}"));
@@ -239,7 +245,8 @@ fn check(written: WrittenFile) -> Result<KeyFile, String> {
             return Err(format!("keys[{number}].role: nodes have node_secrets"));
         }
         let scope = Scope::new(role, namespaces, topics).map_err(|error| format!("keys[{number}].{error}"))?;
-        let key = Key { id: caller::intern(&id), hash, role, scope, revoked: CancellationToken::new() };
+        let shop = shop::check(role, shop).map_err(|error| format!("keys[{number}].{error}"))?;
+        let key = Key { id: caller::intern(&id), hash, role, scope, shop, revoked: CancellationToken::new() };
         if keys.insert(id, Arc::new(key)).is_some() {
             return Err(format!("keys[{number}].id: expected every id once"));
         }
@@ -331,6 +338,8 @@ mod tests {
             (one("a", &hash, "service") + "namespaces = [\"*\"]", "keys[0].namespaces: expected 1 to"),
             (one("a", &hash, "service") + "topics = [\"t\"]", "keys[0].topics: expected only with the role executor"),
             (one("a", &hash, "executor") + "topics = [\"*.send\"]", "keys[0].topics: expected 1 to"),
+            (one("a", &hash, "service") + "shop = \"s\"", "keys[0].shop: expected only with the role shop"),
+            (one("a", &hash, "shop") + "shop = \" \"", "keys[0].shop: expected 1 to 64"),
             (
                 format!("{}[[keys]]\nid = \"a\"\nsha256 = \"{hash}\"\nrole = \"shop\"\n", one("a", &hash, "shop")),
                 "every id once",

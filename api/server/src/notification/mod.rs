@@ -69,6 +69,9 @@ impl Lead<v1::RetryNotificationRequest> for Services {
     ) -> Result<v1::RetryNotificationResponse, Error> {
         let named = named(&message.id)?;
         let mut v = Violations::new();
+        v.require(domain::subject::order_of(&named.subject).is_none(), "id", || {
+            "expected a notification of a gift; use `dead-letter requeue` for the event of an order".into()
+        });
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
         let requeue = Requeue { namespace: at.namespace.to_owned(), id: message.id, request, ..Requeue::default() };

@@ -1,6 +1,7 @@
 //! PaymentService: payments, and where the money is.
 
 mod convert;
+mod list;
 mod resolve;
 
 use domain::ledger::{self, Report};

@@ -34,6 +34,8 @@ pub(super) fn order(order: Order, now: Timestamp, namespace: &str, vault: Option
         units: order.units,
         cancelled_units: order.cancelled_units(),
         refund_won: order.refund_won,
+        awaits_approval: order.awaits_approval && order.state_at(now) == sale::OrderState::Pending,
+        rejection: order.rejection,
         seats: order.seats,
         given_by: order.given_by,
         id: order.id,
@@ -79,7 +81,12 @@ pub(super) fn voucher(
     let sealed = voucher.code.as_ref().map(|code| &code.sealed[..]).unwrap_or_default();
     let names = names_of_code(namespace, &order.sale, &order.id);
     let code = vault.map(|vault| vault.open_sealed(&names, sealed)).transpose();
+    // Refunds before feature level 3 were recorded for the order only.
+    let are_refunds_known = order.vouchers.iter().map(|one| one.refunded_won).sum::<u64>() == order.refund_won;
     Ok(v1::Voucher {
+        spent_won: voucher.spent_won,
+        refunded_won: voucher.refunded_won,
+        forfeited_won: if voucher.revoked != 0 && are_refunds_known { voucher.balance_won() } else { 0 },
         code: code.map_err(|error| Error::Internal(format!("order {}: {error}", order.id)))?.unwrap_or_default(),
         state: state.into(),
         expires_at: Some(at(voucher.expires_at)),

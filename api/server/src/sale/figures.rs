@@ -73,9 +73,8 @@ pub(crate) fn figures(page: &mut Page, led: &[&Partition]) {
     });
     page.gauge(UNITS, "Units of items: free, held for orders that are not paid yet, and sold");
     each(&found, |labels, item| {
-        let (stock, counts) =
-            (item.item.as_ref().map_or(0, |item| item.stock), item.counts.clone().unwrap_or_default());
-        for (state, count) in [("free", counts.free(stock)), ("held", counts.held), ("sold", counts.sold)] {
+        let counts = item.counts.clone().unwrap_or_default();
+        for (state, count) in [("free", item.free()), ("held", counts.held), ("sold", counts.sold)] {
             page.value(&with(labels, "state", state), f64::from(count));
         }
     });

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use domain::sale::{self, Kind, Move, MoveInLine, PlaceState, Standing, State};
 use proto::sale::v1;
 use scheduler::store::Read;
+use scheduler::time::Timestamp;
 
 use super::convert::{count, maybe_at};
 use super::token::Holder;
@@ -98,7 +99,7 @@ impl Services {
         let Holder { user, made } = holder;
         let (standing, _) =
             self.move_in_line(at, MoveInLine { sale, user, what: what.into(), made, priority: false }).await?;
-        self.shown_place(at, &standing, 0).await
+        self.shown_place(at, &standing, 0, at.partition.present()).await
     }
 
     /// A place as this replica has it. The leader is asked for one that is not here yet, and for "the newest" of a user.
@@ -108,6 +109,7 @@ impl Services {
         holder: &Holder,
         request: &v1::GetPlaceRequest,
     ) -> Result<v1::Place, Error> {
+        let now = at.partition.log_time();
         let look = |rows: &dyn Read| sale::standing(rows, at.namespace, &request.sale_id, &holder.user);
         let has_it = |found: &Standing| found.place.as_ref().is_some_and(|place| place.made >= holder.made);
         let here = if holder.made == 0 { None } else { at.partition.find_local(look).ok().flatten().filter(has_it) };
@@ -132,16 +134,21 @@ impl Services {
             *place =
                 sale::Place { user: holder.user.clone(), state: PlaceState::Expired.into(), ..sale::Place::default() };
         }
-        self.shown_place(at, &found, request.seen.unwrap_or(0)).await
+        self.shown_place(at, &found, request.seen.unwrap_or(0), now).await
     }
 
-    async fn shown_place(&self, at: At<'_>, standing: &Standing, seen: u32) -> Result<v1::Place, Error> {
+    async fn shown_place(
+        &self,
+        at: At<'_>,
+        standing: &Standing,
+        seen: u32,
+        now: Timestamp,
+    ) -> Result<v1::Place, Error> {
         let place = standing.place.as_ref().ok_or_else(|| not_found(at.partition.number(), "place"))?;
-        let now = at.partition.present_here();
         let left = self.sales.stock.left(at, &standing.sale.id, now).await?;
         // The replica that was asked before may be ahead of this one.
         let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });
-        let wait_ms = standing.wait_ms(position.into(), now);
+        let wait_ms = standing.wait_ms(position.into(), at.partition.estimated_present());
         let state = match place.state_at(now) {
             PlaceState::Unspecified => v1::PlaceState::Unspecified,
             PlaceState::Waiting => v1::PlaceState::Waiting,
@@ -175,7 +182,7 @@ impl Lead<v1::JoinLineRequest> for Services {
         let mut holder = self.holder(at.namespace, &sale, "", &user)?;
         let (standing, replayed) =
             self.move_in_line(at, MoveInLine { sale, user, what: Move::Join.into(), made: 0, priority }).await?;
-        let place = self.shown_place(at, &standing, 0).await?;
+        let place = self.shown_place(at, &standing, 0, at.partition.present()).await?;
         holder.made = standing.place.map_or(0, |place| place.made);
         Ok(v1::JoinLineResponse {
             place: Some(place),

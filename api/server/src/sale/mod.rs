@@ -1,5 +1,7 @@
 //! Sales: made, opened, closed and read here; orders are in `order` and `pay`, vouchers in `voucher`, the waiting line in `line`.
 
+mod adjust;
+mod cancel;
 mod codes;
 mod convert;
 mod figures;
@@ -9,21 +11,26 @@ mod pay;
 mod readiness;
 mod recent;
 mod settings;
+mod shows;
 mod stock;
 mod tally;
 mod token;
 mod voucher;
+mod voucher_lists;
 mod watch;
 
 use domain::Answered;
 use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
 use proto::sale::v1;
+use scheduler::time::Timestamp;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 
 pub(crate) use convert::names_of_code;
 pub(crate) use figures::{attention, figures, payments};
 pub(crate) use readiness::readiness;
 pub(crate) use watch::Watched;
 
+use crate::business::require_level;
 use crate::calls::{Anywhere, At, Lead};
 use crate::error::{Error, invalid};
 use crate::product::not_found;
@@ -36,21 +43,40 @@ pub(crate) struct Memory {
     tallies: tally::Tallies,
     stock: stock::Stock,
     polls: line::Polls,
+    shows: recent::Recent<v1::ListShowsResponse>,
 }
 
 impl Services {
     async fn sale(&self, at: At<'_>, kind: Kind) -> Result<Answered<sale::Answer>, Error> {
         self.own::<Sales>(at.partition, at.namespace, Command { kind: Some(kind) }).await
     }
+
+    /// Proposes a command about an order, and returns the order with its codes.
+    async fn change_order(&self, at: At<'_>, kind: Kind) -> Result<v1::Order, Error> {
+        let vault = &self.gifts()?.vault;
+        let order = self.sale(at, kind).await?.answer.order.unwrap_or_default();
+        convert::order(order, at.partition.present(), at.namespace, Some(vault))
+    }
+}
+
+/// Returns the feature level of a request that may use fields of level 3.
+fn level_of(has_new_fields: bool) -> u32 {
+    if has_new_fields { LEVEL_CONTROL } else { LEVEL_FIRST }
 }
 
 impl Lead<v1::PutSaleRequest> for Services {
+    fn level_needed(message: &v1::PutSaleRequest) -> u32 {
+        level_of(message.create_only || message.sale.as_ref().is_some_and(settings::has_new_fields))
+    }
+
     async fn lead(&self, at: At<'_>, message: v1::PutSaleRequest) -> Result<v1::PutSaleResponse, Error> {
+        require_level(at.partition, <Self as Lead<v1::PutSaleRequest>>::level_needed(&message))?;
         let mut v = Violations::new();
         let (sale, items) = settings::stored(&mut v, message.sale.unwrap_or_default(), self.node.zones());
         v.finish(())?;
         sale::check_sale(&sale, &items).map_err(invalid)?;
-        let command = PutSale { sale: Some(sale), items, expected_version: message.expected_version };
+        let v1::PutSaleRequest { expected_version, create_only, .. } = message;
+        let command = PutSale { sale: Some(sale), items, expected_version, create_only };
         let answered = self.sale(at, Kind::Put(command)).await?;
         Ok(v1::PutSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
     }
@@ -99,11 +125,15 @@ impl Anywhere<v1::ListSalesRequest> for Services {
         message: v1::ListSalesRequest,
         call: Call,
     ) -> Result<v1::ListSalesResponse, Error> {
-        let now = self.node.present();
         let (sales, next_page_token) = self
-            .page(call, message.page_size, &message.page_token, |rows, after, most| {
-                let found = sale::list(rows, namespace, after, most)?.into_iter();
-                Ok(found.map(|sale| (sale.id.clone(), settings::without_items(sale, now))).collect())
+            .timed_page(None, call, message.page_size, &message.page_token, |rows, log_time, after, most| {
+                let shown = |sale: sale::Sale| {
+                    // No entry marks the opening, so a follower's clock may show it. Only log time closes a sale.
+                    let clock = self.node.partition_of(namespace, &sale.id).estimated_present();
+                    let now = log_time.max(clock.min(Timestamp::from_millis(sale.opens_at)));
+                    (sale.id.clone(), Some(settings::without_items(sale, now)))
+                };
+                Ok(sale::list(rows, namespace, after, most)?.into_iter().map(shown).collect())
             })
             .await?;
         Ok(v1::ListSalesResponse { sales, next_page_token })

@@ -97,11 +97,10 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
     ) -> Result<v1::ListOrdersResponse, Error> {
         let v1::ListOrdersRequest { sale_id, user_id, .. } = &message;
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
-            let now = self.node.present();
             let (orders, next_page_token) = self
-                .page(call, message.page_size, &message.page_token, |rows, after, most| {
+                .timed_page(None, call, message.page_size, &message.page_token, |rows, now, after, most| {
                     let found = sale::attention(rows, namespace, after, most)?.into_iter();
-                    Ok(found.map(|order| (order.subject(), convert::order_without_codes(order, now))).collect())
+                    Ok(found.map(|order| (order.subject(), Some(convert::order_without_codes(order, now)))).collect())
                 })
                 .await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
@@ -119,9 +118,9 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
         {
             return Ok(answer);
         }
-        let (now, only) = (self.node.present(), of_sale.map(|partition| partition.number()));
+        let only = of_sale.map(|partition| partition.number());
         let (orders, next_page_token) = self
-            .filtered_page(only, call, message.page_size, &message.page_token, |rows, after, most| {
+            .timed_page(only, call, message.page_size, &message.page_token, |rows, now, after, most| {
                 let found = match user_id.as_str() {
                     "" => sale::orders(rows, namespace, sale_id, after, most)?,
                     user => sale::of_user(rows, namespace, user, after.parse().unwrap_or_default(), most)?,

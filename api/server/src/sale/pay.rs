@@ -1,10 +1,10 @@
-//! Orders are paid, and given up.
+//! Pays an order, and waits for the result.
 
 use std::time::Duration;
 
 use domain::payment::{self, Payment, PaymentState, WALLET};
-use domain::sale::{self, CancelOrder, Kind, Order, OrderState, PayOrder};
-use domain::{Answered, subject};
+use domain::sale::{self, Kind, Order, OrderState, PayOrder};
+use domain::subject;
 use proto::sale::v1;
 
 use super::convert;
@@ -16,7 +16,7 @@ use crate::services::Services;
 use crate::validate::Violations;
 
 /// The only provider there are executors for.
-const PROVIDER: &str = "toss";
+pub(super) const PROVIDER: &str = "toss";
 /// Kept between the end of the waiting and the end of the call, for the answer.
 const ANSWER_MARGIN: Duration = Duration::from_millis(300);
 
@@ -83,32 +83,4 @@ fn read(at: At<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
         Ok((now, payment::get(rows, at.namespace, &order.subject())?))
     })?;
     Ok((order.ok_or_else(|| not_found(at.partition.number(), "order"))?, payment))
-}
-
-impl Lead<v1::CancelOrderRequest> for Services {
-    async fn lead(&self, at: At<'_>, message: v1::CancelOrderRequest) -> Result<v1::CancelOrderResponse, Error> {
-        let vault = &self.gifts()?.vault;
-        sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
-        let v1::CancelOrderRequest {
-            sale_id: sale, order_id: order, units, seats, vouchers, in_full, request_id, ..
-        } = message;
-        let mut v = Violations::new();
-        let request = v.request_id("request_id", &request_id);
-        v.require(units == 0 || !request_id.is_empty(), "request_id", || {
-            "expected one with units: a repeat would cancel more".into()
-        });
-        v.require(seats.len() <= 10 && seats.iter().all(|seat| seat.len() <= 256), "seats", || {
-            "expected at most 10, such as A-3-12".into()
-        });
-        v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
-        v.id("order_id", &order);
-        v.finish(())?;
-        let seats = seats.into_iter().map(convert::seat).collect();
-        let command = Kind::CancelOrder(CancelOrder { sale, order, units, seats, vouchers, in_full, request });
-        let Answered { answer, .. } = self.sale(at, command).await?;
-        let order = answer.order.unwrap_or_default();
-        Ok(v1::CancelOrderResponse {
-            order: Some(convert::order(order, at.partition.present(), at.namespace, Some(vault))?),
-        })
-    }
 }

@@ -2,14 +2,16 @@
 
 use std::cmp::Reverse;
 
+use domain::payment::WALLET;
 use domain::sale::{
-    Answer, Block, CardTerms, Counts, Item, KEEP_DAYS, Line, LineTerms, RefundStep, Sale, State, Stocked,
+    Answer, Block, CancelTerms, CardTerms, Counts, Item, KEEP_DAYS, Line, LineTerms, RefundStep, Sale, State, Stocked,
 };
 use proto::sale::v1;
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
 
 use super::convert::{at, count, maybe_at};
+use super::pay::PROVIDER;
 use crate::convert::{Range, delay, delay_of, local_time, moment, moment_of};
 use crate::local_time::Zones;
 use crate::validate::Violations;
@@ -18,6 +20,8 @@ use crate::validate::Violations;
 const PAY_WITHIN: Range = Range(10_000, 86_400_000);
 /// How long they are when nobody says.
 const PAY_WITHIN_USUALLY: Delay = Delay::from_secs(300);
+/// The default time that an order without a price waits for approval.
+const APPROVE_WITHIN_USUALLY: Delay = Delay::from_secs(60);
 /// Days that vouchers are valid when nobody says.
 const VALID_DAYS: u32 = 30;
 /// The same for gift cards.
@@ -26,6 +30,18 @@ const CARD_VALID_DAYS: u32 = 365;
 const CARD: CardTerms = CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
 /// Seats of a block that says nothing.
 const SEATS: u32 = 50;
+
+/// Returns whether a sale has settings that need feature level 3.
+pub(super) fn has_new_fields(sale: &v1::Sale) -> bool {
+    let has_any = |item: &v1::Item| {
+        !item.show.is_empty()
+            || !item.providers.is_empty()
+            || !item.approval_topic.is_empty()
+            || item.approve_within.is_some()
+            || item.cancel_terms.is_some()
+    };
+    !sale.title.is_empty() || sale.items.iter().any(has_any)
+}
 
 /// As it is stored, with what was left out filled in.
 pub(super) fn stored(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sale, Vec<Item>) {
@@ -37,7 +53,8 @@ pub(super) fn stored(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sal
     let item = |(place, item)| stored_item(v, &format!("sale.items[{place}]"), item, zones);
     let items = given.items.into_iter().enumerate().map(item).collect();
     let keep_days = if given.keep_days == KEEP_DAYS { 0 } else { given.keep_days };
-    (Sale { id: given.id, opens_at, opens_local, closes_at, closes_local, line, keep_days, ..Sale::default() }, items)
+    let (id, title) = (given.id, v.name("sale.title", &given.title, 0..=100));
+    (Sale { id, title, opens_at, opens_local, closes_at, closes_local, line, keep_days, ..Sale::default() }, items)
 }
 
 fn stored_line(v: &mut Violations, given: v1::Line, zones: &Zones) -> LineTerms {
@@ -64,6 +81,18 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
         None if item.price_won > 0 => PAY_WITHIN_USUALLY.as_millis(),
         None => 0,
     };
+    let approve_within = match &item.approve_within {
+        Some(given) => delay_of(v, &format!("{field}.approve_within"), given, PAY_WITHIN).as_millis(),
+        None if item.price_won == 0 && !item.approval_topic.is_empty() => APPROVE_WITHIN_USUALLY.as_millis(),
+        None => 0,
+    };
+    let mut providers = item.providers;
+    providers.sort();
+    providers.dedup();
+    v.require(providers.iter().all(|name| name == PROVIDER || name == WALLET), &format!("{field}.providers"), || {
+        format!("expected {PROVIDER}, {WALLET} or both")
+    });
+    let cancel = item.cancel_terms.filter(|terms| *terms != v1::CancelTerms::default());
     let usual_days = if item.gift_card.is_some() { CARD_VALID_DAYS } else { VALID_DAYS };
     let seats: Vec<Block> = item.seats.into_iter().map(stored_block).collect();
     let steps =
@@ -95,6 +124,16 @@ fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -
             spent_percent: card.spent_percent.unwrap_or(CARD.spent_percent),
             expired_percent: card.expired_percent.unwrap_or(CARD.expired_percent),
         }),
+        show: item.show,
+        providers,
+        approval_topic: item.approval_topic,
+        approve_within,
+        cancel: cancel.map(|v1::CancelTerms { free_days, fee_won, not_cancellable }| CancelTerms {
+            free_days,
+            fee_won,
+            not_cancellable,
+        }),
+        dates_changed: false,
     }
 }
 
@@ -156,6 +195,7 @@ pub(super) fn without_items(sale: Sale, now: Timestamp) -> v1::Sale {
     };
     v1::Sale {
         id: sale.id,
+        title: sale.title,
         state: state.into(),
         opens_at: Some(at(sale.opens_at)),
         opens_at_local: sale.opens_local.map(local_time),
@@ -188,9 +228,12 @@ pub(super) fn block(block: Block) -> v1::SeatBlock {
 }
 
 fn item(stocked: Stocked) -> v1::Item {
+    let free = stocked.free();
     let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
     v1::Item {
-        free: counts.free(item.stock),
+        free,
+        used: counts.used,
+        spent_won: counts.spent_won,
         sold: counts.sold,
         held: counts.held,
         results: Some(results(counts)),
@@ -218,6 +261,15 @@ fn item(stocked: Stocked) -> v1::Item {
             spent_percent: Some(card.spent_percent),
             expired_percent: Some(card.expired_percent),
         }),
+        show: item.show,
+        providers: item.providers,
+        approval_topic: item.approval_topic,
+        approve_within: (item.approve_within != 0).then(|| delay(Delay::from_millis(item.approve_within))),
+        cancel_terms: item.cancel.map(|CancelTerms { free_days, fee_won, not_cancellable }| v1::CancelTerms {
+            free_days,
+            fee_won,
+            not_cancellable,
+        }),
     }
 }
 
@@ -230,6 +282,7 @@ fn results(counts: Counts) -> v1::Results {
         failed: counts.failed,
         paying: counts.paying,
         declined: counts.declined,
+        rejected: counts.rejected,
         cancelled: counts.cancelled,
         repeated: counts.repeated,
         refused: counts.refused.into_iter().map(|refused| (refused.reason, refused.count)).collect(),

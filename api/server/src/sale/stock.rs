@@ -60,12 +60,11 @@ impl Stock {
 
 fn left(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<Left, StoreError> {
     let mut left = Left::default();
-    for stocked in sale::get(rows, namespace, id)?.unwrap_or_default().items {
+    let mut items = sale::get(rows, namespace, id)?.unwrap_or_default().items;
+    items.retain(|stocked| stocked.item.as_ref().is_some_and(|item| item.on_sale && !item.has_begun(now)));
+    left.free = sale::free_units(&items.iter().collect::<Vec<_>>());
+    for stocked in items {
         let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
-        if !item.on_sale || item.has_begun(now) {
-            continue;
-        }
-        left.free += counts.free(item.stock);
         left.held += counts.held;
         if counts.held > 0 {
             let earliest = sale::earliest_return(rows, namespace, id, &item.id, now)?;
@@ -89,11 +88,12 @@ impl Anywhere<v1::ListSeatsRequest> for Services {
         v.finish(())?;
         let partition = self.node.partition_of(namespace, sale_id);
         let read = || {
-            let plan =
-                partition.read_local(|rows| sale::plan(rows, namespace, sale_id, item_id, partition.present_here()))?;
-            plan.map(shown).ok_or_else(|| not_found(partition.number(), "item"))
+            let now = partition.log_time();
+            let plan = partition.read_local(|rows| sale::plan(rows, namespace, sale_id, item_id, now))?;
+            plan.map(|plan| shown(plan, message.names)).ok_or_else(|| not_found(partition.number(), "item"))
         };
-        match self.sales.stock.plans.get(&[namespace, sale_id, item_id], read).await {
+        let form = if message.names { "names" } else { "plan" };
+        match self.sales.stock.plans.get(&[namespace, sale_id, form, item_id], read).await {
             Ok(plan) => Ok(plan),
             // This replica may not have a new item yet.
             Err(_) => match self.elsewhere(partition, &message, call).await? {
@@ -104,8 +104,18 @@ impl Anywhere<v1::ListSeatsRequest> for Services {
     }
 }
 
-fn shown(plan: sale::Plan) -> v1::ListSeatsResponse {
-    let blocks = plan.blocks.into_iter().map(settings::block).collect();
-    let shown = v1::ListSeatsResponse { blocks, seats: plan.seats, etag: String::new() };
+fn shown(plan: sale::Plan, with_names: bool) -> v1::ListSeatsResponse {
+    let mut shown = v1::ListSeatsResponse::default();
+    if with_names {
+        for (name, state) in plan.blocks.iter().flat_map(sale::Block::names).zip(plan.seats.chars()) {
+            match state {
+                '.' => shown.free_seats.push(name),
+                'h' => shown.held_seats.push(name),
+                _ => shown.sold_seats.push(name),
+            }
+        }
+    }
+    shown.blocks = plan.blocks.into_iter().map(settings::block).collect();
+    shown.seats = plan.seats;
     v1::ListSeatsResponse { etag: hex::encode(&Sha256::digest(shown.encode_to_vec())[..12]), ..shown }
 }

@@ -1,23 +1,23 @@
 //! Vouchers: shown, used and returned by their codes.
 
-use domain::Answered;
-use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
+use domain::sale::{self, Answer, Kind, ReturnVoucher, ShopKey, UseVoucher};
+use domain::{Answered, Detail, Refusal};
 use proto::sale::v1;
+use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::codes::hash;
-use super::convert;
+use super::{convert, level_of};
+use crate::business::require_level;
 use crate::calls::{At, Lead};
 use crate::error::Error;
+use crate::keys::{SHOP_CHARS_MAX, shop_of_call};
 use crate::product::not_found;
 use crate::services::Services;
 use crate::validate::Violations;
 
-/// Longest name of a place where vouchers are used, in characters.
-const SHOP_CHARS_MAX: usize = 64;
-
 impl Services {
     /// The hash of a code that somebody typed.
-    fn voucher_hash(&self, namespace: &str, code: &str) -> Result<bytes::Bytes, Error> {
+    pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<bytes::Bytes, Error> {
         let code = crate::codes::read(code)?;
         Ok(hash(&self.gifts()?.vault, namespace, &code.text))
     }
@@ -42,8 +42,23 @@ impl Services {
         kind: Kind,
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
         let Answered { answer, replayed, log_index, time } = self.sale(at, kind).await?;
+        if answer.is_use_unknown {
+            let text = "the voucher has no such use; if it arrives later, it will be rejected";
+            let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", true)];
+            let refusal = Refusal::named("WRONG_STATE", text, details);
+            return Err(Error::Domain { partition: at.partition.number(), refusal });
+        }
         let receipt = convert::receipt(at.partition.number(), &Answered { answer: (), replayed, log_index, time });
         Ok((self.shown_voucher(at, answer)?, receipt, replayed))
+    }
+}
+
+/// Returns the caller's key id and shop key for a command. Nodes below feature level 3 know neither.
+fn key_fields(at: At<'_>, shop_key: Option<ShopKey>) -> (String, Option<ShopKey>) {
+    if at.partition.writes_at() < LEVEL_CONTROL {
+        (String::new(), None)
+    } else {
+        (at.call.key_id().to_owned(), shop_key)
     }
 }
 
@@ -57,16 +72,31 @@ impl Lead<v1::GetVoucherRequest> for Services {
 }
 
 impl Lead<v1::UseVoucherRequest> for Services {
+    fn level_needed(message: &v1::UseVoucherRequest) -> u32 {
+        level_of([&message.sale_id, &message.item_id, &message.show].iter().any(|expected| !expected.is_empty()))
+    }
+
     async fn lead(&self, at: At<'_>, message: v1::UseVoucherRequest) -> Result<v1::UseVoucherResponse, Error> {
+        require_level(at.partition, <Self as Lead<v1::UseVoucherRequest>>::level_needed(&message))?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
         v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected one with an amount: a repeat would spend more".into()
         });
-        let shop = v.name("shop", &message.shop, 0..=SHOP_CHARS_MAX);
+        let shop_key = self.node.keys().shop_key(at.call.key_id())?;
+        let shop = v.name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
+        let v1::UseVoucherRequest { sale_id: sale, item_id: item, show, amount_won, .. } = message;
+        for (field, expected) in [("sale_id", &sale), ("item_id", &item), ("show", &show)] {
+            v.require(expected.len() <= 32, field, || "expected at most 32 characters".into());
+        }
+        v.require(!sale.is_empty() || (item.is_empty() && show.is_empty()), "sale_id", || {
+            "expected one beside item_id or show: other sales may use the same names".into()
+        });
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
-        let command = Kind::UseVoucher(UseVoucher { code, request, shop, amount_won: message.amount_won });
+        let (key_id, shop_key) = key_fields(at, shop_key);
+        let command =
+            Kind::UseVoucher(UseVoucher { code, request, shop, amount_won, key_id, shop_key, sale, item, show });
         let (shown, receipt, replayed) = self.change_voucher(at, command).await?;
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name } = shown;
         Ok(v1::UseVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
@@ -74,13 +104,21 @@ impl Lead<v1::UseVoucherRequest> for Services {
 }
 
 impl Lead<v1::ReturnVoucherRequest> for Services {
+    fn level_needed(message: &v1::ReturnVoucherRequest) -> u32 {
+        level_of(message.use_number != 0)
+    }
+
     async fn lead(&self, at: At<'_>, message: v1::ReturnVoucherRequest) -> Result<v1::ReturnVoucherResponse, Error> {
+        require_level(at.partition, <Self as Lead<v1::ReturnVoucherRequest>>::level_needed(&message))?;
         let mut v = Violations::new();
+        let (_, shop_key) = key_fields(at, self.node.keys().shop_key(at.call.key_id())?);
+        let number = message.use_number;
+        v.require(number == 0 || message.use_id.is_empty(), "use_number", || "expected none beside use_id".into());
         let request = v.request_id("use_id", &message.use_id);
         v.finish(())?;
         let code = self.voucher_hash(at.namespace, &message.code)?;
         let (shown, receipt, replayed) =
-            self.change_voucher(at, Kind::ReturnVoucher(ReturnVoucher { code, request })).await?;
+            self.change_voucher(at, Kind::ReturnVoucher(ReturnVoucher { code, request, shop_key, number })).await?;
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name } = shown;
         Ok(v1::ReturnVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
     }

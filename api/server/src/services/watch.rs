@@ -167,7 +167,7 @@ impl Watch {
         let progress = *partition.feed().progress().borrow();
         let place = Place { index: progress.index, watermark: progress.watermark };
         self.reach(&partition, place);
-        self.query.present = partition.present_here();
+        self.query.present = partition.log_time();
         if let Some(id) = self.id.clone() {
             let found = self.get(&partition, &id)?;
             if let Some(view) = found.filter(|view| self.matches(view)) {
@@ -224,7 +224,8 @@ impl Watch {
     }
 
     fn get(&self, partition: &Partition, id: &str) -> Result<Option<TriggerView>, Error> {
-        partition.find_local(|rows| read::get_at(rows, &self.namespace, id, partition.present_here()))
+        let now = partition.log_time();
+        partition.find_local(|rows| read::get_at(rows, &self.namespace, id, now))
     }
 
     /// Whether one trigger has changed between a place and an index. Its receipt says which entry changed it last, so no other trigger is read.

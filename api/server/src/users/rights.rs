@@ -26,6 +26,11 @@ impl Services {
                 for_services(it.in_full, "in_full")?;
                 (it.sale_id, it.order_id)
             }
+            "QuoteCancel" => {
+                let it: sale::QuoteCancelRequest = decoded(message.clone())?;
+                for_services(it.in_full, "in_full")?;
+                (it.sale_id, it.order_id)
+            }
             _ => return of_user(caller, &token.text, method, message),
         };
         self.check_buyer(caller, &sale_id, &order_id).await?;
@@ -78,10 +83,12 @@ fn of_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result
             caller.claim(&mut it.user_id)
         }),
         "ListOrders" => edit(message, |it: &mut sale::ListOrdersRequest| caller.claim(&mut it.user_id)),
+        "ListVouchers" => edit(message, |it: &mut sale::ListVouchersRequest| caller.claim(&mut it.user_id)),
         "GetPlace" => edit(message, |it: &mut sale::GetPlaceRequest| caller.claim(&mut it.user_id)),
         "EnterLine" => edit(message, |it: &mut sale::EnterLineRequest| caller.claim(&mut it.user_id)),
         "LeaveLine" => edit(message, |it: &mut sale::LeaveLineRequest| caller.claim(&mut it.user_id)),
         "GetWallet" => edit(message, |it: &mut wallet::GetWalletRequest| caller.claim(&mut it.user_id)),
+        "ListMovements" => edit(message, |it: &mut wallet::ListMovementsRequest| caller.claim(&mut it.user_id)),
         "LogOut" => edit(message, |it: &mut user::LogOutRequest| {
             for_services(!it.token.is_empty() && it.token != token, "the token of another session")?;
             token.clone_into(&mut it.token);
@@ -93,7 +100,7 @@ fn of_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result
 
 fn of_anybody(method: &str, message: Bytes) -> Result<Bytes, Error> {
     match method {
-        "GetProduct" | "ListProducts" | "GetSale" | "ListSales" | "ListSeats" => Ok(message),
+        "GetProduct" | "ListProducts" | "GetSale" | "ListSales" | "ListSeats" | "ListShows" => Ok(message),
         "SignUp" => edit(message, |it: &mut user::SignUpRequest| {
             // Nobody may take `kakao:4711` before its owner comes.
             for_services(input::text::line(&it.login).contains(':'), "a login with a colon")?;

@@ -1,17 +1,21 @@
-//! Wallets: charged and read here. Orders spend them by steps to another partition ([`crate::remote`]).
+//! Charges, debits and reads wallets. Orders spend them by steps to another partition ([`crate::remote`]).
 
 use std::collections::BTreeMap;
 
-use domain::wallet::{self, Command, Kind, Movement, Wallet, Wallets};
+use domain::wallet::{self, Command, Cursor, Kind, Movement, Wallet, Wallets};
 use proto::wallet::v1;
+use scheduler::store::Read;
 use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_CONTROL;
 
+use crate::business::require_level;
 use crate::calls::{At, Lead};
 use crate::convert::moment;
 use crate::error::{Error, invalid};
 use crate::partition::Partition;
 use crate::scrape::Page;
 use crate::services::Services;
+use crate::validate::Violations;
 
 /// Won in wallets, by `namespace`.
 const WON: &str = "bosingak_wallet_won";
@@ -43,6 +47,44 @@ impl Lead<v1::GetWalletRequest> for Services {
     }
 }
 
+impl Lead<v1::DebitWalletRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::DebitWalletRequest) -> Result<v1::DebitWalletResponse, Error> {
+        self.require_wallets()?;
+        require_level(at.partition, LEVEL_CONTROL)?;
+        let mut v = Violations::new();
+        // Only the audit log stores the reason and the operator.
+        v.name("reason", &message.reason, 1..=200);
+        v.name("operator", &message.operator, 0..=64);
+        v.require(!message.request_id.is_empty(), "request_id", || "expected one: a repeat would debit more".into());
+        let id = crate::hex::encode(&v.request_id("request_id", &message.request_id));
+        let kind = if message.payout { Kind::Payout } else { Kind::Correction };
+        let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;
+        let command = v.finish(Command { kind: kind.into(), user, reference, id, part: 0, won })?;
+        wallet::check(&command).map_err(invalid)?;
+        let answered = self.own::<Wallets>(at.partition, at.namespace, command).await?;
+        Ok(v1::DebitWalletResponse { wallet: Some(shown(answered.answer.wallet)), replayed: answered.replayed })
+    }
+}
+
+impl Lead<v1::ListMovementsRequest> for Services {
+    async fn lead(&self, at: At<'_>, message: v1::ListMovementsRequest) -> Result<v1::ListMovementsResponse, Error> {
+        self.require_wallets()?;
+        domain::check_user("user_id", &message.user_id).map_err(invalid)?;
+        let mut v = Violations::new();
+        let size = v.page_size("page_size", message.page_size);
+        let after =
+            if message.page_token.is_empty() { Some(Cursor::START) } else { Cursor::parse(&message.page_token) };
+        v.require(after.is_some(), "page_token", || "expected next_page_token of the page before".into());
+        let after = v.finish(after.unwrap_or(Cursor::START))?;
+        // One more than the page holds shows whether another page follows.
+        let read = |rows: &dyn Read| wallet::history(rows, at.namespace, &message.user_id, after, size + 1);
+        let found = at.partition.find(read).await?;
+        let next_page_token = if found.len() > size { found[size - 1].0.to_string() } else { String::new() };
+        let movements = found.into_iter().take(size).map(|(_, one)| movement(one)).collect();
+        Ok(v1::ListMovementsResponse { movements, next_page_token })
+    }
+}
+
 fn shown(wallet: Wallet) -> v1::Wallet {
     let movements = wallet.movements.into_iter().map(movement).collect();
     v1::Wallet { user_id: wallet.user, balance_won: wallet.balance_won, movements }
@@ -54,6 +96,8 @@ fn movement(movement: Movement) -> v1::Movement {
         Kind::Charge => v1::MovementKind::Charge,
         Kind::Debit => v1::MovementKind::Debit,
         Kind::Refund => v1::MovementKind::Refund,
+        Kind::Correction => v1::MovementKind::Correction,
+        Kind::Payout => v1::MovementKind::Payout,
     };
     v1::Movement {
         kind: kind.into(),

@@ -34,7 +34,7 @@ pub(super) async fn of(
     partition: &Partition,
     is_wanted: impl Fn(&Topic) -> bool,
 ) -> Result<Vec<(Topic, Counts)>, Error> {
-    let until = partition.present_here().after(SOON);
+    let until = partition.estimated_present().after(SOON);
     let ((pending, soon), topics, snapshot) =
         partition.with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until))).await?;
     let wanted = topics.iter().filter(|topic| !canary::is_own(topic) && is_wanted(topic));

@@ -2,6 +2,7 @@
 
 mod audit;
 mod scopes;
+mod shops;
 mod users;
 mod work;
 
@@ -30,6 +31,10 @@ const KEYS: &[(&str, &str, &str)] = &[
     ("worker", "executor", ""),
     ("tenant", "operator", "namespaces = ['shop']"),
     ("payer", "executor", "namespaces = ['shop']\ntopics = ['payment.*']"),
+    ("till-a1", "shop", "shop = 'A'"),
+    ("till-a2", "shop", "shop = 'A'"),
+    ("till-b", "shop", "shop = 'B'"),
+    ("till-any", "shop", ""),
 ];
 
 const SHOP: &str = "/v1/namespaces/shop";

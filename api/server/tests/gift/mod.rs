@@ -4,6 +4,7 @@ mod notifications;
 mod over_http;
 mod payments;
 mod refusals;
+mod requests;
 mod shops;
 mod story;
 mod three_nodes;

@@ -91,10 +91,11 @@ async fn what_could_not_be_told_is_tried_again_when_somebody_says_so() {
     assert!(dead.ended.is_some() && dead.failures == 1, "{dead:?}");
     assert_eq!(world.get("g").await, reserved, "news never change a gift");
 
-    // The way for other dead letters is closed to it.
+    // It can also be requeued like any dead letter. Its cause is still there, so it fails again.
     let requeue = v1::RequeueDeadLetterRequest { id: dead.id.clone(), ..Default::default() };
     let mut letters = DeadLetterServiceClient::new(world.one.channel.clone());
-    assert_eq!(reason(letters.requeue_dead_letter(requeue).await).1, "INVALID_FIELD");
+    within(letters.requeue_dead_letter(requeue)).await.expect("requeued");
+    world.until_news("g", News::Reserved, NotificationState::Dead).await;
 
     world.untold(News::Reserved, None);
     // Made at the cluster's time, which stands in another year.

@@ -131,16 +131,16 @@ async fn dropped_dead_letters_are_not_counted_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dead_letters_of_gifts_are_kept() {
+async fn a_failed_gift_is_not_sent_again_and_its_dead_letter_can_be_dropped() {
     let world = World::start().await;
     world.gifts().reserve(wish("g")).await.unwrap();
     pause(&world.one, "gift.send").await;
     world.until_midnight_less(-5).await;
     Bulk::preview(&world.one, BulkAction::Skip, of_topic("gift.send")).await.apply().await;
-    for action in [BulkAction::Requeue, BulkAction::Drop] {
+    for (action, changed) in [(BulkAction::Requeue, 0), (BulkAction::Drop, 1)] {
         let mut bulk = Bulk::preview(&world.one, action, of_topic("gift.send")).await;
-        assert_eq!((bulk.counted, bulk.kept), (0, 1));
-        assert_eq!(bulk.apply().await, (0, Some(0)));
+        assert_eq!((bulk.counted, bulk.kept), (changed, 1 - changed));
+        assert_eq!(bulk.apply().await, (changed, Some(changed)));
     }
 }
 

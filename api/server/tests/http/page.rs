@@ -1,14 +1,14 @@
-//! The examples of docs/http.md and docs/sales.md, run in their order. A small reading of curl's options stands in for curl.
+//! The examples of docs/http.md and docs/sales-http.md, run in their order by a small imitation of curl.
 
 use reqwest::Method;
 use serde_json::Value;
 
 use crate::http::support::Http;
 use crate::support::{One, within};
-use crate::world::World;
+use crate::world::{NOON_BEFORE, World};
 
 const PAGE: &str = include_str!("../../../../docs/http.md");
-const SALES: &str = include_str!("../../../../docs/sales.md");
+const SALES: &str = include_str!("../../../../docs/sales-http.md");
 const ADDRESS: &str = "localhost:7300";
 
 /// A command and what the page says it answers.
@@ -98,11 +98,8 @@ async fn the_examples_of_the_page_are_so() {
     // With executors that capture payments, half a day before the 14th of February 2027.
     let world = World::start().await;
     let http = Http::of(&world.one).await;
-    let mut examples = examples(PAGE);
+    let examples = examples(PAGE);
     assert!(examples.len() >= 15);
-    // A test with real processes types the commands of the other program.
-    examples.extend(self::examples(SALES).into_iter().filter(|example| example.words[0] == "curl"));
-    assert!(examples.len() >= 19);
     for Example { words, answer } in examples {
         let request = request(&http, &words);
         if words.iter().any(|word| word == "-N") {
@@ -112,6 +109,33 @@ async fn the_examples_of_the_page_are_so() {
         let shown: Value = serde_json::from_str(&answer).unwrap_or_else(|error| panic!("{words:?}: {error}"));
         let found = http.send(request).await.json;
         assert!(matches(&shown, &found), "{words:?}: the page says {shown:#}, and it is {found:#}");
+    }
+}
+
+/// Fails if an example of sales is wrong, or gets another response.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_examples_of_sales_work() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let world = World::open(dir, NOON_BEFORE, |config| config.wallet_enabled = true).await;
+    world.work().await;
+    let http = Http::of(&world.one).await;
+    // An indented line continues a command.
+    let page = SALES.replace(" \\\n", "\n").replace("\n    ", " ");
+    let examples = examples(&page.replace("$API", &format!("{ADDRESS}/v1/namespaces/default")));
+    assert!(examples.len() >= 25);
+    let (mut code, mut payment_key) = (String::new(), String::new());
+    for Example { words, answer } in examples {
+        let filled = |word: &String| word.trim_matches('"').replace("CODE", &code).replace("PAYMENT_KEY", &payment_key);
+        let words: Vec<String> = words.iter().map(filled).collect();
+        let shown: Value = serde_json::from_str(&answer).unwrap_or_else(|error| panic!("{words:?}: {error}"));
+        let found = http.send(request(&http, &words)).await.json;
+        assert!(matches(&shown, &found), "{words:?}: the page says {shown:#}, and it is {found:#}");
+        if let Some(issued) = found["order"]["vouchers"][0]["code"].as_str() {
+            issued.clone_into(&mut code);
+        }
+        if let Some(id) = found["order"]["paymentOrderId"].as_str() {
+            payment_key = format!("key-of-{id}");
+        }
     }
 }
 

@@ -1,10 +1,15 @@
 //! Sales as businesses see them: over HTTP and with the Rust client.
 
+mod approval;
 mod campaign;
+mod clocks;
 mod concert;
+mod dead_letters;
 mod line;
+mod money;
 mod over_http;
 mod paid;
+mod selling;
 
 use client::retry::Policy;
 use client::{Client, Error};

@@ -3,12 +3,12 @@
 use futures::TryStreamExt;
 use proto::sale::v1::Order;
 
-use super::order::order_state;
+use super::order::{is_used, order_state};
 use crate::context::Context;
 use crate::csv_file::{self, lines, text};
 use crate::failure::Failure;
 
-const HEADER: [&str; 12] = [
+const HEADER: [&str; 15] = [
     "order",
     "item",
     "user",
@@ -21,6 +21,9 @@ const HEADER: [&str; 12] = [
     "refund (won)",
     "placed (KST)",
     "given by",
+    "used vouchers",
+    "spent (won)",
+    "rejection",
 ];
 
 pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure> {
@@ -35,7 +38,7 @@ pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure
     Ok(0)
 }
 
-fn cells(order: &Order) -> [String; 12] {
+fn cells(order: &Order) -> [String; 15] {
     let in_korea =
         order.placed.map(|at| prost_types::Timestamp { seconds: at.seconds + 9 * 3_600, nanos: 0 }.to_string());
     [
@@ -51,11 +54,16 @@ fn cells(order: &Order) -> [String; 12] {
         order.refund_won.to_string(),
         in_korea.unwrap_or_default().replace('T', " ").replace('Z', ""),
         text(&order.given_by),
+        order.vouchers.iter().filter(|voucher| is_used(voucher)).count().to_string(),
+        order.vouchers.iter().map(|voucher| voucher.spent_won).sum::<u64>().to_string(),
+        text(&order.rejection),
     ]
 }
 
 #[cfg(test)]
 mod tests {
+    use proto::sale::v1::Voucher;
+
     use super::*;
 
     #[test]
@@ -64,7 +72,9 @@ mod tests {
         let placed = Some(prost_types::Timestamp { seconds: 1_803_870_000, nanos: 5 });
         let order =
             Order { id: "order-1".into(), given_by: "박, 매표소".into(), state: 1, placed, ..Order::default() };
+        let card = Voucher { spent_won: 700, used_at: placed, ..Voucher::default() };
+        let order = Order { vouchers: vec![card, Voucher::default()], ..order };
         let line = String::from_utf8(lines([cells(&order)]).expect("written")).expect("UTF-8");
-        assert_eq!(line, "order-1,,,0,completed,0,0,,0,0,2027-03-01 12:00:00,\"박, 매표소\"\r\n");
+        assert_eq!(line, "order-1,,,0,completed,0,0,,0,0,2027-03-01 12:00:00,\"박, 매표소\",1,700,\r\n");
     }
 }

@@ -1,37 +1,42 @@
-//! `bosingak sale`: what is on sale, from when to when, and what became of it.
+//! `bosingak sale`: creates, changes and shows sales.
 
 mod export;
 pub mod line;
+mod omissions;
 pub mod order;
 mod put;
+mod refund;
 mod refund_all;
 mod seats;
+mod settings;
+mod shows;
 mod top;
+mod update;
+mod view;
 pub mod voucher;
 
 use clap::Subcommand;
 use futures::Stream;
-use prost_types::Timestamp;
 use proto::sale::v1::{
-    CloseSaleRequest, GetSaleRequest, Item, ListOrdersRequest, ListSalesRequest, OpenSaleRequest, Order,
-    PutSaleRequest, Sale,
+    CloseSaleRequest, GetSaleRequest, ListOrdersRequest, ListSalesRequest, OpenSaleRequest, Order, Sale,
 };
-use proto::v1::LocalTime;
 
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::json;
 use crate::output::{Format, remark};
-use crate::table::{Table, clean, cut};
-use crate::{json, moment, money};
+use crate::table::{Table, cut};
 
-/// What can be done with sales.
+/// The commands for sales.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Creates a sale or changes it, also while it is open. Orders stay as they are.
+    /// Creates a sale, or replaces all its settings. To change only some, use `sale update`.
     Put(Box<put::PutOptions>),
+    /// Changes the named settings of a sale and keeps all others, also while it is open.
+    Update(Box<update::UpdateOptions>),
     /// Shows one sale with its stock and results.
     Get {
-        /// Which.
+        /// The id of the sale.
         id: String,
     },
     /// Lists sales in order of partition and id.
@@ -40,21 +45,32 @@ pub enum Verb {
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
+    /// Lists the dates of a concert with their free seats and price classes.
+    Shows {
+        /// The id of the sale.
+        id: String,
+        /// Leaves out the dates without free seats.
+        #[arg(long)]
+        available: bool,
+    },
     /// Shows which seats of an item are free.
     Seats {
-        /// Of which sale.
+        /// The id of the sale.
         id: String,
-        /// Of which item.
+        /// The id of the item.
         #[arg(long, value_name = "ID")]
         item: String,
+        /// Lists the names of the seats instead of the plan.
+        #[arg(long)]
+        names: bool,
     },
-    /// Shows a sale as it goes: orders, refusals, stock, line and payments. Ctrl-C ends it.
+    /// Shows a sale live: orders, rejections, stock, line and payments. Ctrl-C ends it.
     Top(top::Options),
-    /// Takes an item off sale and cancels all its orders in full, as when a show is called off. It can be repeated.
+    /// Takes items off sale and cancels all their orders in full, as when a show is called off. It can be repeated.
     RefundAll(refund_all::Options),
     /// Opens a sale now.
     Open {
-        /// Which.
+        /// The id of the sale.
         id: String,
         /// When it closes, if that is to change: "2027-03-08T12:00 Asia/Seoul", or RFC 3339.
         #[arg(long, value_name = "TIME")]
@@ -62,29 +78,24 @@ pub enum Verb {
     },
     /// Closes a sale now. Vouchers can still be used.
     Close {
-        /// Which.
+        /// The id of the sale.
         id: String,
     },
 }
 
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let sale = match verb {
-        Verb::Put(options) => {
-            let request = PutSaleRequest {
-                expected_version: options.expected,
-                sale: Some(put::sale(*options)?),
-                ..Default::default()
-            };
-            context.client.send(request).await?.sale
-        }
+        Verb::Put(options) => Some(put::run(context, *options).await?),
+        Verb::Update(options) => Some(update::run(context, *options).await?),
         Verb::Get { id } => Some(get(&context.client, &id).await?),
         Verb::Open { id, closes } => {
-            let (closes_at, closes_at_local) = put::time("--closes", closes.as_deref())?;
+            let (closes_at, closes_at_local) = settings::time("--closes", closes.as_deref())?;
             let request = OpenSaleRequest { sale_id: id, closes_at, closes_at_local, ..Default::default() };
             context.client.send(request).await?.sale
         }
         Verb::Close { id } => context.client.send(CloseSaleRequest { sale_id: id, ..Default::default() }).await?.sale,
-        Verb::Seats { id, item } => return seats::run(context, id, item).await,
+        Verb::Shows { id, available } => return shows::run(context, id, available).await,
+        Verb::Seats { id, item, names } => return seats::run(context, id, item, names).await,
         Verb::Top(options) => return top::run(context, options).await,
         Verb::RefundAll(options) => return refund_all::run(context, options).await,
         Verb::List { limit } => return list(context, limit).await,
@@ -93,7 +104,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     if context.out.is_json() {
         context.out.message(&sale)?
     } else {
-        show(context, &sale)?
+        view::show(context, &sale)?
     }
     Ok(0)
 }
@@ -113,54 +124,29 @@ fn orders(client: &client::Client, sale: &str) -> impl Stream<Item = Result<Vec<
     })
 }
 
-fn show(context: &mut Context, sale: &Sale) -> Result<(), Failure> {
-    for (name, text) in [
-        ("ID", clean(&sale.id)),
-        ("STATE", state(sale)),
-        ("OPENS", said(sale.opens_at, sale.opens_at_local.as_ref())),
-        ("CLOSES", said(sale.closes_at, sale.closes_at_local.as_ref())),
-        ("VERSION", sale.version.to_string()),
-    ] {
-        context.out.line(&format!("{name:<12} {text}"))?;
-    }
-    if let Some(line) = &sale.line {
-        context.out.line(&format!("{:<12} {}", "LINE", line::counts(line)))?;
-    }
-    context.out.line("")?;
-    context.out.table(&items(&sale.items))
+/// Returns the ids of `--item`, if there are any and the sale has them all.
+fn named_items(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
+    let all: Vec<&str> = sale.items.iter().map(|item| item.id.as_str()).collect();
+    let message = match ids.iter().find(|id| !all.contains(&id.as_str())) {
+        Some(id) => format!("the sale has no item {id:?}"),
+        None if ids.is_empty() => format!("expected one or more of {}", all.join(", ")),
+        None => return Ok(ids.to_vec()),
+    };
+    Err(Failure::usage("--item", message, "`bosingak sale get ID` lists the items"))
 }
 
-fn state(sale: &Sale) -> String {
-    sale.state().as_str_name().trim_start_matches("SALE_STATE_").to_lowercase()
-}
-
-/// As it was given, and how far that is.
-fn said(at: Option<Timestamp>, local: Option<&LocalTime>) -> String {
-    match local {
-        Some(local) => format!("{} {} ({})", clean(&local.date_time), clean(&local.time_zone), moment::relative(at)),
-        None => moment::both(at),
+/// Returns the ids of the items of a show. As in `sale shows`, an item without a show is one of its own.
+fn items_of_show(sale: &Sale, argument: &str, show: &str) -> Result<Vec<String>, Failure> {
+    let classes = sale.items.iter().filter(|item| !show.is_empty() && item.show == show);
+    let mut ids: Vec<String> = classes.map(|item| item.id.clone()).collect();
+    if ids.is_empty() && sale.items.iter().any(|item| item.show.is_empty() && item.id == show) {
+        ids.push(show.to_owned());
     }
-}
-
-fn items(items: &[Item]) -> Table {
-    let mut table = Table::new(&["ITEM", "PRICE", "FREE", "HELD", "SOLD", "STOCK", "REQUESTS", "REPEATED", "REFUSED"]);
-    for item in items {
-        let results = item.results.clone().unwrap_or_default();
-        let refused: Vec<String> = results.refused.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
-        let free = if item.on_sale() { item.free.to_string() } else { format!("{} (off sale)", item.free) };
-        table.row([
-            item.id.clone(),
-            if item.price_won == 0 { String::new() } else { money::price(item.price_won) },
-            free,
-            item.held.to_string(),
-            item.sold.to_string(),
-            item.stock.to_string(),
-            results.requests.to_string(),
-            results.repeated.to_string(),
-            refused.join(", "),
-        ]);
+    if ids.is_empty() {
+        let message = format!("the sale has no show {show:?}");
+        return Err(Failure::usage(argument, message, "`bosingak sale shows ID` lists the shows"));
     }
-    table
+    Ok(ids)
 }
 
 async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
@@ -172,14 +158,14 @@ async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
     });
     let (sales, more) = found.await?;
     if context.out.format == Format::Table {
-        let mut table = Table::new(&["ID", "STATE", "OPENS", "CLOSES"]);
+        let mut table = Table::new(&["ID", "STATE", "OPENS", "CLOSES", "TITLE"]);
         for sale in &sales {
             let times = [
-                said(sale.opens_at, sale.opens_at_local.as_ref()),
-                said(sale.closes_at, sale.closes_at_local.as_ref()),
+                view::time(sale.opens_at, sale.opens_at_local.as_ref()),
+                view::time(sale.closes_at, sale.closes_at_local.as_ref()),
             ];
             let [opens, closes] = times.map(|time| cut(&time, 60));
-            table.row([sale.id.clone(), state(sale), opens, closes]);
+            table.row([sale.id.clone(), view::state(sale), opens, closes, cut(&sale.title, 40)]);
         }
         context.out.table(&table)?;
     } else {
@@ -212,31 +198,5 @@ async fn pages<T>(
 fn remark_more(context: &Context, more: bool) {
     if more {
         remark(context.out.format, "there may be more: --limit 0 for all");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use proto::sale::v1::Results;
-
-    use super::*;
-
-    #[test]
-    fn what_became_of_an_item_is_in_one_line() {
-        let results = Results {
-            requests: 103,
-            completed: 2,
-            repeated: 1,
-            refused: [("LIMIT_REACHED".to_owned(), 40), ("SOLD_OUT".to_owned(), 60)].into(),
-            ..Results::default()
-        };
-        let item = Item { id: "coupon".into(), stock: 2, sold: 2, results: Some(results), ..Item::default() };
-        let off =
-            Item { id: "tea".into(), stock: 5, free: 5, price_won: 4_500, on_sale: Some(false), ..Item::default() };
-        let expected = "ITEM    PRICE      FREE          HELD  SOLD  STOCK  REQUESTS  REPEATED  REFUSED\n\
-                        coupon  -          0             0     2     2      103       1         LIMIT_REACHED 40, SOLD_OUT 60\n\
-                        tea     4,500 won  5 (off sale)  0     0     5      0         0         -\n";
-        let item = Item { on_sale: Some(true), ..item };
-        assert_eq!(items(&[item, off]).to_string(), expected);
     }
 }

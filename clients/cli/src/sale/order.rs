@@ -2,30 +2,30 @@
 
 use clap::Subcommand;
 use proto::sale::v1::{
-    CancelOrderRequest, GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest,
-    PlaceOrderRequest, Voucher, WatchOrderRequest,
+    GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest, PlaceOrderRequest, Voucher,
+    WatchOrderRequest,
 };
 
-use super::{export, pages, remark_more};
+use super::{export, pages, refund, remark_more};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::Format;
+use crate::output::{Format, remark};
 use crate::table::{Table, clean};
 use crate::{json, moment, money};
 
 /// What can be done with orders.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Takes units for a user. Without a price it prints their vouchers; else the order has to be paid. The same order again takes nothing.
+    /// Takes units for a user, and prints their vouchers unless the order must be approved or paid. It can be repeated.
     Place {
-        /// Of which sale.
+        /// The id of the sale.
         sale: String,
         /// Of your choice: 6 to 36 characters of [A-Za-z0-9_-]. Another one is another order.
         id: String,
-        /// Of which item.
+        /// The id of the item.
         #[arg(long, value_name = "ID")]
         item: String,
-        /// For whom.
+        /// The id of the user.
         #[arg(long, value_name = "ID")]
         user: String,
         /// How many: 1 to 10. One, or one for each seat, unless said.
@@ -40,9 +40,9 @@ pub enum Verb {
     },
     /// Has the payment provider take the price of an order, waits for its answer and prints the vouchers.
     Pay {
-        /// Of which sale.
+        /// The id of the sale.
         sale: String,
-        /// Which.
+        /// The id of the order.
         id: String,
         /// What the provider's widget answered the payer.
         #[arg(long, value_name = "KEY", required_unless_present = "wallet")]
@@ -54,42 +54,29 @@ pub enum Verb {
         #[arg(long, conflicts_with = "payment_key")]
         wallet: bool,
     },
-    /// Cancels an order, or some of its units. They can be ordered again, and money goes back as the terms of the order say.
-    Cancel {
-        /// Of which sale.
-        sale: String,
-        /// Which.
-        id: String,
-        /// Only so many units.
-        #[arg(long, group = "part", value_parser = clap::value_parser!(u32).range(1..))]
-        units: Option<u32>,
-        /// Only these seats.
-        #[arg(long = "seat", alias = "seats", group = "part", value_name = "SEATS", value_delimiter = ',')]
-        seats: Vec<String>,
-        /// Only these vouchers, counted from 1.
-        #[arg(long = "voucher", group = "part", value_name = "NUMBERS", value_delimiter = ',')]
-        vouchers: Vec<u32>,
-        /// The whole price goes back, whatever the terms say, also for vouchers that were used.
-        #[arg(long)]
-        in_full: bool,
-    },
+    /// Cancels an order or some of its units, and refunds them by the terms of the order.
+    Cancel(refund::CancelOptions),
+    /// Shows what `order cancel` would refund now. Changes nothing.
+    Quote(refund::Cancellation),
+    /// Refunds a chosen amount, for operators. Tickets and coupons stay valid; a gift card loses the amount.
+    Refund(refund::RefundOptions),
     /// Prints a line whenever an order changes, until nothing can follow.
     Watch {
-        /// Of which sale.
+        /// The id of the sale.
         sale: String,
-        /// Which.
+        /// The id of the order.
         id: String,
     },
     /// Prints all orders of a sale as CSV for Excel, without codes.
     Export {
-        /// Of which sale.
+        /// The id of the sale.
         sale: String,
     },
     /// Shows one order with the codes of its vouchers.
     Get {
-        /// Of which sale.
+        /// The id of the sale.
         sale: String,
-        /// Which.
+        /// The id of the order.
         id: String,
     },
     /// Lists the orders of a user, or of a sale, or those that wait for a human; without codes.
@@ -160,22 +147,18 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             }
             return Ok(u8::from(failed));
         }
-        Verb::Cancel { sale, id, units, seats, vouchers, in_full } => {
-            let request = CancelOrderRequest {
-                sale_id: sale,
-                order_id: id,
-                units: units.unwrap_or_default(),
-                seats,
-                vouchers,
-                in_full,
-                ..Default::default()
-            };
-            let order = context.client.send(request).await?.order.unwrap_or_default();
-            if context.out.is_json() { context.out.message(&order)? } else { show(context, &order)? }
+        Verb::Cancel(options) => {
+            let order = refund::cancel(context, options).await?;
+            print(context, &order)?;
+        }
+        Verb::Quote(cancellation) => refund::quote(context, cancellation).await?,
+        Verb::Refund(options) => {
+            let order = refund::refund(context, options).await?;
+            print(context, &order)?;
         }
         Verb::Get { sale, id } => {
             let order = get(context, sale, id).await?;
-            if context.out.is_json() { context.out.message(&order)? } else { show(context, &order)? }
+            print(context, &order)?;
         }
         Verb::Watch { sale, id } => watch(context, sale, id).await?,
         Verb::Export { sale } if context.out.is_json() => return list(context, (String::new(), sale, false), 0).await,
@@ -185,7 +168,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     Ok(0)
 }
 
-async fn get(context: &Context, sale_id: String, order_id: String) -> Result<Order, Failure> {
+pub(super) async fn get(context: &Context, sale_id: String, order_id: String) -> Result<Order, Failure> {
     Ok(context
         .client
         .send(GetOrderRequest { sale_id, order_id, ..Default::default() })
@@ -201,11 +184,18 @@ async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Resu
             context.out.event(&json::value(&order)?)?;
         } else {
             let (at, what) = order.events.last().map_or((order.placed, "placed"), |event| (event.at, &event.what));
-            context.out.line(&format!("{} {}: {}", moment::show(at), order_state(&order), clean(what)))?;
+            let reason = if order.rejection.is_empty() { String::new() } else { format!(": {}", order.rejection) };
+            let what = clean(&format!("{what}{reason}"));
+            context.out.line(&format!("{} {}: {what}", moment::show(at), order_state(&order)))?;
             context.out.flush()?;
         }
     }
     Ok(())
+}
+
+/// Prints an order in the chosen format.
+pub(super) fn print(context: &mut Context, order: &Order) -> Result<(), Failure> {
+    if context.out.is_json() { context.out.message(order) } else { show(context, order) }
 }
 
 fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
@@ -215,6 +205,12 @@ fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
         OrderState::Completed | OrderState::Unspecified => {
             format!("{user} has {} of {item}, order number {number}", units.saturating_sub(order.cancelled_units))
         }
+        OrderState::Pending if order.awaits_approval => {
+            format!("{units} of {item} for {user} awaiting approval until {}", moment::both(order.expires_at))
+        }
+        OrderState::Failed if !order.rejection.is_empty() => {
+            format!("{units} of {item} for {user}: rejected: {}", clean(&order.rejection))
+        }
         OrderState::Pending => {
             let until = moment::both(order.expires_at);
             format!("{units} of {item} for {user} to be paid until {until}: {}", money::price(order.price_won))
@@ -222,7 +218,19 @@ fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
         _ => format!("{units} of {item} for {user}: {}", order_state(order)),
     };
     context.out.line(&format!("{id}: {what}"))?;
-    if order.state() == OrderState::Pending {
+    if order.refund_won > 0 {
+        context.out.line(&format!(
+            "Refunds: {} of {}",
+            money::price(order.refund_won),
+            money::price(order.price_won)
+        ))?;
+    }
+    if order.awaits_approval {
+        remark(
+            context.out.format,
+            &format!("`bosingak order watch {} {id}` shows the decision", clean(&order.sale_id)),
+        );
+    } else if order.state() == OrderState::Pending {
         context.out.line(&format!("Its id at the payment provider: {}", clean(&order.payment_order_id)))?;
     }
     if !order.events.is_empty() {
@@ -266,8 +274,13 @@ pub(super) fn worth(voucher: &Voucher) -> String {
     }
 }
 
-/// In groups of four, as people read codes to each other.
-fn grouped(code: &str) -> String {
+/// Returns whether a voucher has a use that was not returned.
+pub(super) fn is_used(voucher: &Voucher) -> bool {
+    voucher.used_at.is_some() || voucher.spent_won > 0
+}
+
+/// Splits a code into groups of four, which are easier to read aloud.
+pub(super) fn grouped(code: &str) -> String {
     let letters: Vec<char> = code.chars().collect();
     letters.chunks(4).map(String::from_iter).collect::<Vec<_>>().join(" ")
 }

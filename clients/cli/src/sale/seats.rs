@@ -91,13 +91,21 @@ fn from_record(record: &csv::StringRecord, columns: [Option<usize>; 4]) -> Resul
     })
 }
 
-pub(super) async fn run(context: &mut Context, sale_id: String, item_id: String) -> Result<u8, Failure> {
-    let plan = context.client.send(ListSeatsRequest { sale_id, item_id, ..Default::default() }).await?;
+pub(super) async fn run(context: &mut Context, sale_id: String, item_id: String, names: bool) -> Result<u8, Failure> {
+    let plan = context.client.send(ListSeatsRequest { sale_id, item_id, names, ..Default::default() }).await?;
     if context.out.is_json() {
         return context.out.message(&plan).map(|()| 0);
     }
     if plan.blocks.is_empty() {
         return context.out.line("the item has no named seats: `bosingak sale get` shows its stock").map(|()| 0);
+    }
+    if names {
+        // Separated as `order place --seat` takes them.
+        let mut table = Table::new(&["STATE", "SEATS"]);
+        for (state, seats) in [("free", &plan.free_seats), ("held", &plan.held_seats), ("sold", &plan.sold_seats)] {
+            table.row([state.to_owned(), seats.join(",")]);
+        }
+        return context.out.table(&table).map(|()| 0);
     }
     let (mut table, mut seats) = (Table::new(&["ROW", "SEATS (. free, h held, s sold)"]), plan.seats.chars());
     for block in &plan.blocks {

@@ -126,6 +126,11 @@ fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>) -> Str
     let staff = staff.map(|Staff { partition, leader, executors }| {
         format!("node {leader} leads partition {partition}; {executors} executors of payment.confirm")
     });
+    let approval = sale
+        .items
+        .iter()
+        .any(|item| !item.approval_topic.is_empty())
+        .then(|| ("APPROVAL", format!("{} orders rejected", sum(sale, |results| results.rejected))));
     let facts = [
         ("SALE", format!("{} {when}", sale.id)),
         ("PER SECOND", rates.join(", ")),
@@ -136,12 +141,13 @@ fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>) -> Str
         ),
         ("CLUSTER", staff.unwrap_or("the leader does not answer".to_owned())),
     ];
-    let mut items = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "RUNS OUT"]);
+    let mut items = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "USED", "SPENT", "RUNS OUT"]);
     for item in &sale.items {
-        let [free, held, sold] = [item.free, item.held, item.sold].map(|count| count.to_string());
-        items.row([item.id.clone(), free, held, sold, runs_out(before, item, seconds)]);
+        let [free, held, sold, used] = [item.free, item.held, item.sold, item.used].map(|count| count.to_string());
+        items.row([item.id.clone(), free, held, sold, used, super::view::spent(item), runs_out(before, item, seconds)]);
     }
-    format!("{}\n{items}", facts.map(|(name, text)| format!("{name:<12} {}\n", clean(&text))).concat())
+    let facts = facts.into_iter().chain(approval).map(|(name, text)| format!("{name:<12} {}\n", clean(&text)));
+    format!("{}\n{items}", facts.collect::<Vec<_>>().concat())
 }
 
 /// At the rate since the look before.
@@ -170,11 +176,14 @@ mod tests {
                 ..Results::default()
             };
             Sale {
-                items: vec![Item { free: 100 - sold, sold, results: Some(results), ..Item::default() }],
+                items: vec![Item { free: 100 - sold, sold, spent_won: 700, results: Some(results), ..Item::default() }],
                 ..Sale::default()
             }
         };
         let screen = screen(&sale(20, 5), &sale(40, 8), 2.0, None);
-        assert!(["10.0 orders", "1.5 SEAT_TAKEN", "in 6s"].iter().all(|part| screen.contains(part)), "{screen}");
+        assert!(
+            ["10.0 orders", "1.5 SEAT_TAKEN", "700 won", "in 6s"].iter().all(|part| screen.contains(part)),
+            "{screen}"
+        );
     }
 }

@@ -92,6 +92,16 @@ impl PaymentService for Fake {
         ok(GetPaymentResponse { payment: Some(payment) })
     }
 
+    async fn list_payments(&self, request: Request<ListPaymentsRequest>) -> Answer<ListPaymentsResponse> {
+        let given = request.into_inner();
+        // The first page is empty, as after many payments that do not match.
+        if given.page_token.is_empty() {
+            return ok(ListPaymentsResponse { payments: Vec::new(), next_page_token: "more".into() });
+        }
+        let payment = decided_payment(format!("{}=order-1", given.sale_id), given.state(), RefundState::Unspecified);
+        ok(ListPaymentsResponse { payments: vec![payment], next_page_token: String::new() })
+    }
+
     async fn resolve_payment(&self, request: Request<ResolvePaymentRequest>) -> Answer<ResolvePaymentResponse> {
         let given = request.into_inner();
         refused(&given.id)?;

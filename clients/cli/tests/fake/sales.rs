@@ -1,10 +1,15 @@
 //! Sales, orders and vouchers: one of each.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use proto::sale::v1::sale_service_server::SaleService;
 use proto::sale::v1::*;
 use tonic::Request;
 
 use super::{Answer, Fake, moment, ok, refused};
+
+/// Whether another caller has changed the sale "contested". That happens just before the first put of it.
+static WAS_CHANGED: AtomicBool = AtomicBool::new(false);
 
 fn sale(id: &str) -> Sale {
     let results = Results {
@@ -59,8 +64,15 @@ fn place(state: PlaceState) -> Option<Place> {
 #[tonic::async_trait]
 impl SaleService for Fake {
     async fn put_sale(&self, request: Request<PutSaleRequest>) -> Answer<PutSaleResponse> {
-        let given = request.into_inner().sale.unwrap_or_default();
+        let PutSaleRequest { sale, expected_version, .. } = request.into_inner();
+        let given = sale.unwrap_or_default();
         refused(&given.id)?;
+        if given.id == "contested" {
+            WAS_CHANGED.store(true, Ordering::Relaxed);
+        }
+        if given.id == "busy" || (given.id == "contested" && expected_version == 2) {
+            refused("moved")?;
+        }
         ok(PutSaleResponse { sale: Some(Sale { version: 3, ..given }) })
     }
 
@@ -75,6 +87,9 @@ impl SaleService for Fake {
     async fn get_sale(&self, request: Request<GetSaleRequest>) -> Answer<GetSaleResponse> {
         let id = request.into_inner().sale_id;
         refused(&id)?;
+        if id == "contested" && WAS_CHANGED.load(Ordering::Relaxed) {
+            return ok(GetSaleResponse { sale: Some(Sale { version: 3, title: "theirs".into(), ..sale(&id) }) });
+        }
         ok(GetSaleResponse { sale: Some(sale(&id)) })
     }
 
@@ -124,7 +139,38 @@ impl SaleService for Fake {
 
     async fn list_seats(&self, _: Request<ListSeatsRequest>) -> Answer<ListSeatsResponse> {
         let blocks = vec![SeatBlock { section: "A".into(), rows: 2, seats_per_row: 2, first_row: 1 }];
-        ok(ListSeatsResponse { blocks, seats: ".hs.".into(), etag: "1".into() })
+        ok(ListSeatsResponse { blocks, seats: ".hs.".into(), etag: "1".into(), ..Default::default() })
+    }
+
+    async fn list_shows(&self, _: Request<ListShowsRequest>) -> Answer<ListShowsResponse> {
+        let show = Show { id: "sat".into(), classes: vec![PriceClass::default()], ..Show::default() };
+        ok(ListShowsResponse { title: "Tour \u{1b}[31m".into(), shows: vec![show] })
+    }
+
+    async fn quote_cancel(&self, _: Request<QuoteCancelRequest>) -> Answer<QuoteCancelResponse> {
+        ok(QuoteCancelResponse { refund_won: 4_000, fee_won: 500, vouchers: vec![1] })
+    }
+
+    async fn refund_order(&self, request: Request<RefundOrderRequest>) -> Answer<RefundOrderResponse> {
+        let request = request.into_inner();
+        ok(RefundOrderResponse { order: Some(Order { refund_won: request.amount_won, ..order(&request.order_id) }) })
+    }
+
+    async fn extend_voucher(&self, request: Request<ExtendVoucherRequest>) -> Answer<ExtendVoucherResponse> {
+        ok(ExtendVoucherResponse { order: Some(order(&request.into_inner().order_id)) })
+    }
+
+    async fn list_voucher_uses(&self, request: Request<ListVoucherUsesRequest>) -> Answer<ListVoucherUsesResponse> {
+        let first = request.into_inner().page_token.is_empty();
+        let (number, next_page_token) = if first { (2, "more".to_owned()) } else { (1, String::new()) };
+        let uses = vec![VoucherUse { number, shop: "종로점 \u{1b}[31m".into(), ..VoucherUse::default() }];
+        ok(ListVoucherUsesResponse { uses, next_page_token })
+    }
+
+    async fn list_vouchers(&self, _: Request<ListVouchersRequest>) -> Answer<ListVouchersResponse> {
+        let one =
+            UserVoucher { voucher: voucher(), item_name: "아메리카노 \u{1b}[31m".into(), ..Default::default() };
+        ok(ListVouchersResponse { vouchers: vec![one], next_page_token: String::new() })
     }
 
     async fn join_line(&self, _: Request<JoinLineRequest>) -> Answer<JoinLineResponse> {

@@ -1,5 +1,6 @@
 //! The scenarios of sales, and their rates beside those of `echo` and `schedule`.
 
+mod approval;
 mod failover;
 mod rush;
 mod seat_churn;

@@ -13,9 +13,9 @@ use proto::sale::v1::{
 };
 use tokio::task::JoinSet;
 
-use super::Run;
 use super::shop::{self, CALL_WITHIN, Shop, lock};
 use super::users::Users;
+use super::{Run, approval};
 use crate::arguments::Scenario;
 use crate::gifts::World;
 use crate::histogram::Times;
@@ -43,6 +43,7 @@ pub(super) struct Rush {
     /// Of three requests one repeats the first.
     repeats: bool,
     price_won: u64,
+    needs_approval: bool,
 }
 
 /// Where it happens: with a price there are executors and a payment provider too.
@@ -80,6 +81,7 @@ impl Rush {
                 callers: 16,
                 repeats: false,
                 price_won: arguments.price,
+                needs_approval: arguments.approval,
             },
             _ => Rush {
                 requests: 1_000_000,
@@ -89,6 +91,7 @@ impl Rush {
                 callers: 256,
                 repeats: true,
                 price_won: 0,
+                needs_approval: false,
             },
         };
         let requests = arguments.count.unwrap_or(rush.requests);
@@ -124,6 +127,7 @@ impl Rush {
             id: format!("coupon-{number}"),
             stock: self.stock,
             price_won: self.price_won,
+            approval_topic: if self.needs_approval { approval::TOPIC.into() } else { String::new() },
             ..Item::default()
         };
         shop::open_sale(id, (0..self.items).map(item).collect())
@@ -146,6 +150,8 @@ struct Told {
     /// Calls that place an order, and with a price also until it is paid.
     orders: Mutex<Times>,
     declined: AtomicU64,
+    /// Orders that the executor of the approval topic rejected.
+    rejected: AtomicU64,
     refusals: Mutex<Times>,
     /// When the last unit went, and how many requests were made until then.
     last: Mutex<Option<(Instant, u64)>>,
@@ -160,6 +166,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let sale = format!("load-{:x}", harness::clock::now_ms());
     let shop = Shop::new(&target.router, &sale);
     shop.put(rush.sale(&sale)).await?;
+    let _approver = if rush.needs_approval { Some(approval::start_executor(&target.endpoints).await?) } else { None };
     let users = Arc::new(Users::sign_up(&shop, if run.arguments.user_tokens { rush.users } else { 0 }).await?);
     run.progress.say(&format!(
         "{} requests of {} users for {} coupons",
@@ -173,14 +180,15 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let mut callers = JoinSet::new();
     for _ in 0..rush.callers {
         let (stage, told, next, sale, bar) = (stage.clone(), told.clone(), next.clone(), sale.clone(), bar.clone());
-        let users = users.clone();
+        let (users, shop) = (users.clone(), shop.clone());
         callers.spawn(async move {
             loop {
                 let number = next.fetch_add(1, Ordering::Relaxed);
                 if number >= rush.requests {
                     return;
                 }
-                want(&stage, &users, rush.request(&sale, number), number, &told).await;
+                let approver = rush.needs_approval.then_some(&shop);
+                want(&stage, &users, approver, rush.request(&sale, number), number, &told).await;
                 bar.inc(1);
             }
         });
@@ -199,8 +207,16 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// A user wants a unit: orders it, pays for it if it has a price, and asks again while others have not paid for theirs.
-async fn want(stage: &Stage, users: &Users, request: PlaceOrderRequest, number: u64, told: &Told) {
+/// Orders a unit, and asks again while other orders hold the last ones. Waits for the approval if a shop is given for
+/// that, and pays if the unit has a price.
+async fn want(
+    stage: &Stage,
+    users: &Users,
+    approver: Option<&Shop>,
+    request: PlaceOrderRequest,
+    number: u64,
+    told: &Told,
+) {
     let asked = Instant::now();
     let answer = loop {
         match place(&stage.target().router, users, &request, told).await {
@@ -215,11 +231,11 @@ async fn want(stage: &Stage, users: &Users, request: PlaceOrderRequest, number: 
             told.repeated.fetch_add(1, Ordering::Relaxed);
             false
         }
-        Ok(answer) => match (stage, answer.order.unwrap_or_default()) {
-            (Stage::Paid(world), order) if order.state() == OrderState::Pending => {
+        Ok(answer) => match (stage, approve(approver, answer.order.unwrap_or_default(), told).await) {
+            (Stage::Paid(world), Some(order)) if order.state() == OrderState::Pending => {
                 pay(world, order, number, told).await
             }
-            _ => true,
+            (_, order) => order.is_some(),
         },
         Err(problem) => {
             let is_expected = EXPECTED.contains(&problem.reason.as_str());
@@ -235,6 +251,19 @@ async fn want(stage: &Stage, users: &Users, request: PlaceOrderRequest, number: 
     }
     let times = if bought { &told.orders } else { &told.refusals };
     lock(times).add_us(i64::try_from(asked.elapsed().as_micros()).unwrap_or(i64::MAX));
+}
+
+/// Returns the order once it is approved, or at once if it needs no approval.
+async fn approve(approver: Option<&Shop>, order: Order, told: &Told) -> Option<Order> {
+    let Some(shop) = approver else { return Some(order) };
+    match approval::approved(shop, order).await {
+        Ok(Some(order)) => return Some(order),
+        Ok(None) => {
+            told.rejected.fetch_add(1, Ordering::Relaxed);
+        }
+        Err(error) => count(&told.failed, &error.to_string()),
+    }
+    None
 }
 
 async fn place(
@@ -303,6 +332,9 @@ fn judge(report: &mut Report, rush: &Rush, told: &Told, (start, end): (Instant, 
     report.add("latency_ms_of_refusals", serde_json::to_value(lock(&told.refusals).percentiles()).unwrap_or_default());
     report.add("seconds", (end - start).as_secs_f64());
     report.add("orders", won);
+    if rush.needs_approval {
+        report.add("rejected_orders", told.rejected.load(Ordering::Relaxed));
+    }
     report.add("repeats", told.repeated.load(Ordering::Relaxed));
     report.add("refusals", lock(&told.refused).values().sum::<u64>());
     let last = *lock(&told.last);
@@ -325,19 +357,24 @@ fn judge(report: &mut Report, rush: &Rush, told: &Told, (start, end): (Instant, 
 /// The statistics of the sale are what callers were told.
 async fn compare(report: &mut Report, router: &Router, told: &Told, id: &str) -> anyhow::Result<()> {
     let asked = told.asked.load(Ordering::Relaxed);
-    let (since, mut requests, mut sold) = (Instant::now(), 0, 0);
+    let (since, mut requests, mut sold, mut rejected) = (Instant::now(), 0, 0, 0);
     while since.elapsed() < COUNTED_WITHIN && requests < asked {
         let request = GetSaleRequest { sale_id: id.to_owned(), ..GetSaleRequest::default() };
         let answer = SaleServiceClient::new(router.channel(router.partition(id))).get_sale(request).await?;
         let items = answer.into_inner().sale.unwrap_or_default().items;
         sold = items.iter().map(|item| u64::from(item.sold)).sum();
         requests = items.iter().filter_map(|item| item.results.as_ref()).map(|results| results.requests).sum();
+        rejected = items.iter().filter_map(|item| item.results.as_ref()).map(|results| results.rejected).sum();
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     report.add("requests_counted_by_the_sale", requests);
     let won = lock(&told.won).len() as u64;
     if sold != won {
         report.findings.push(format!("the sale has given out {sold} units, callers were told of {won}"));
+    }
+    let seen = told.rejected.load(Ordering::Relaxed);
+    if rejected != seen {
+        report.findings.push(format!("the sale counted {rejected} rejected orders, and callers saw {seen}"));
     }
     if requests != asked && told.retried.load(Ordering::Relaxed) == 0 && report.errors.is_empty() {
         report.findings.push(format!("the sale counted {requests} of {asked} requests"));
@@ -364,7 +401,16 @@ mod tests {
     /// Red when a repeat is another order, or a user asks for another item than the one meant.
     #[test]
     fn a_third_of_a_rush_repeats() {
-        let rush = Rush { requests: 9, users: 3, items: 1, stock: 2, callers: 1, repeats: true, price_won: 0 };
+        let rush = Rush {
+            requests: 9,
+            users: 3,
+            items: 1,
+            stock: 2,
+            callers: 1,
+            repeats: true,
+            price_won: 0,
+            needs_approval: false,
+        };
         let asked: Vec<String> = (0..9).map(|number| rush.request("s", number).id).collect();
         let distinct: HashSet<&String> = asked.iter().collect();
         assert_eq!((distinct.len(), &asked[0]), (6, &asked[2]));

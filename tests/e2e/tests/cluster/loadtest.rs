@@ -101,6 +101,13 @@ async fn a_flash_sale_gives_out_exactly_a_hundred_of_each() {
     assert!(number(&report, "declined_payments") > 0, "{report}");
 }
 
+/// Fails if a rejected order keeps its unit or gets a voucher. Each item needs 111 orders to sell its 100 units.
+#[tokio::test]
+async fn a_flash_sale_sells_exactly_its_stock_when_a_tenth_is_rejected() {
+    let report = good(&["flash-sale", "--spawn", "3", "--approval"]).await;
+    assert_eq!((number(&report, "orders"), number(&report, "rejected_orders")), (400, 44), "{report}");
+}
+
 /// Turns red when a line lets too many in, a seat has two owners, or a killed leader loses an order.
 #[tokio::test]
 async fn the_scenarios_of_tickets_are_good() {

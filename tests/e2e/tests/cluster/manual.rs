@@ -1,4 +1,4 @@
-//! What the manual tells people to type, typed: README, docs/sales.md, docs/upgrade.md and docs/api-keys.md against one cluster.
+//! Runs the commands that README and the pages on sales, upgrades and API keys show, against one cluster.
 
 use std::path::Path;
 use std::process::{Output, Stdio};
@@ -76,7 +76,9 @@ async fn the_manual_works_as_written() {
     first_trigger(&terminal).await;
     recipes(&terminal).await;
     coupons(&terminal).await;
+    approval(&terminal).await;
     concert(&terminal).await;
+    gift_cards_and_wallets(&terminal).await;
     terminal.run("bosingak cluster accept-clock 0").await;
     upgrade(&terminal, &mut scene).await;
     api_keys(&terminal, &mut scene).await;
@@ -130,28 +132,50 @@ async fn recipes(terminal: &Terminal) {
 }
 
 async fn coupons(terminal: &Terminal) {
-    for mut line in sale_commands("sale put noon") {
-        if let Some((_, command)) = line.split_once(" | ") {
-            let order = terminal.json("bosingak order get noon order-1").await;
-            line = format!("echo '{}' | {command}", order["vouchers"][0]["code"].as_str().unwrap());
-        }
-        terminal.run(&line).await;
-    }
+    sale_example(terminal, "docs/sales.md", "noon").await;
     let sale = terminal.json("bosingak sale get noon").await;
-    assert_eq!([&sale["items"][0]["stock"], &sale["items"][0]["sold"]], [2, 1], "{sale}");
+    assert_eq!([&sale["items"][0]["stock"], &sale["items"][0]["sold"]], [5, 1], "{sale}");
+}
+
+async fn approval(terminal: &Terminal) {
+    sale_example(terminal, "docs/sales.md", "vip").await;
+    let sale = terminal.json("bosingak sale get vip").await;
+    assert!(sale["items"][0]["free"] == 10 && sale["items"][0]["results"]["rejected"] == "1", "{sale}");
 }
 
 async fn concert(terminal: &Terminal) {
-    for line in sale_commands("sale put bell") {
-        terminal.run(&line).await;
-    }
+    sale_example(terminal, "docs/tickets.md", "bell").await;
     let sale = terminal.json("bosingak sale get bell").await;
-    assert_eq!([&sale["items"][0]["stock"], &sale["items"][0]["sold"]], [15, 1], "{sale}");
+    assert_eq!([&sale["items"][0]["sold"], &sale["items"][1]["free"]], [1, 14], "{sale}");
+    terminal.run(&with_code(terminal, "bell", &block("docs/tickets.md", "--show sun --shop")[0]).await).await;
 }
 
-/// The commands of an example of sales, with dates that stay in the future.
-fn sale_commands(has: &str) -> Vec<String> {
-    let text = block("docs/sales.md", has).join("\n").replace("\\\n", "").replace("2030-", "2090-");
+async fn gift_cards_and_wallets(terminal: &Terminal) {
+    sale_example(terminal, "docs/vouchers.md", "cards").await;
+    assert_eq!(terminal.json("bosingak order quote cards order-1").await["refundWon"], "10000");
+    for line in commands("docs/vouchers.md", "wallet payout") {
+        terminal.run(&line).await;
+    }
+    assert_eq!(terminal.json("bosingak wallet get choi").await["balanceWon"], "0");
+}
+
+/// Runs the example that creates a sale.
+async fn sale_example(terminal: &Terminal, page: &str, sale: &str) {
+    for line in commands(page, &format!("sale put {sale}")) {
+        terminal.run(&with_code(terminal, sale, &line).await).await;
+    }
+}
+
+/// Replaces the code that a line pipes into its command with the first one of the sale's `order-1`.
+async fn with_code(terminal: &Terminal, sale: &str, line: &str) -> String {
+    let Some((_, command)) = line.split_once(" | ") else { return line.to_owned() };
+    let order = terminal.json(&format!("bosingak order get {sale} order-1")).await;
+    format!("echo '{}' | {command}", order["vouchers"][0]["code"].as_str().unwrap())
+}
+
+/// Returns the commands of an example, with dates that stay in the future.
+fn commands(page: &str, has: &str) -> Vec<String> {
+    let text = block(page, has).join("\n").replace("\\\n", "").replace("2030-", "2090-");
     text.lines().filter_map(|line| line.strip_prefix("$ ")).map(str::to_owned).collect()
 }
 

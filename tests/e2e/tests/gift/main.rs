@@ -9,4 +9,5 @@ mod import;
 mod released;
 mod restore;
 mod sales;
+mod sales_cli;
 mod story;

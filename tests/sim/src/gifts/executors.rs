@@ -51,6 +51,8 @@ pub enum Task {
     Find(Finding),
     /// Tell news: what, and the name of the work.
     News(Box<Notice>, String),
+    /// Approve or reject the order with this id, which was placed at this millisecond.
+    Approve(String, u64),
 }
 
 /// What came of a step.
@@ -111,6 +113,10 @@ fn task(delivery: &v1::Delivery) -> Option<Task> {
         }
         triggers::GIFT_SEND => Task::Send(Sending::new(SendWork::decode(payload()).ok()?)),
         triggers::GIFT_FIND => Task::Find(Finding::new(SendWork::decode(payload()).ok()?)),
+        crate::sales::APPROVAL_TOPIC => {
+            let order = domain::subject::order_of(&triggers::parse(&delivery.id)?.subject)?.1.to_owned();
+            Task::Approve(order, delivery.due.map(|due| due.seconds as u64 * 1_000 + due.nanos as u64 / 1_000_000)?)
+        }
         topic if topic.starts_with("notify.") => {
             Task::News(Box::new(Notice::decode(payload()).ok()?), format!("{}/{}", delivery.id, delivery.generation))
         }
@@ -165,6 +171,10 @@ impl World {
             }
             Task::Find(finding) => finding.next(gifts, attempt, what),
             Task::News(notice, name) => news(notice, name, what),
+            Task::Approve(order, placed_ms) => {
+                let age_ms = ((self.epoch + self.queue.now()) / 1_000).saturating_sub(*placed_ms);
+                self.sales.as_mut().expect("only sales have orders").approve(order, age_ms, &what)
+            }
         };
         let asker = Asker { worker, boot, work, step };
         let end = match next {

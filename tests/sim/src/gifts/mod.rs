@@ -35,7 +35,7 @@ use provider::Provider;
 /// Tenant of everything.
 pub const NAMESPACE: &str = "default";
 /// Topics of the gift business that executors serve.
-pub const TOPICS: [&str; 12] = [
+pub const TOPICS: [&str; 13] = [
     "payment.confirm",
     "payment.query",
     "payment.refund",
@@ -47,6 +47,7 @@ pub const TOPICS: [&str; 12] = [
     "notify.push",
     "notify.operator",
     "payment.refund-part",
+    crate::sales::APPROVAL_TOPIC,
     // The real node does these itself. Here an executor does, over the same faulty network.
     "bosingak.remote",
 ];

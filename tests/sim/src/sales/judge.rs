@@ -1,41 +1,79 @@
-//! The sale as the protocol would show it, and what its checkers say.
+//! Records what callers and payers saw of the sales, and runs their checkers.
 
-use checkers::sales::{self, Snapshot};
-use domain::sale::{self, Order, Stocked};
-use domain::{Reply, ledger, wallet};
+use checkers::sales::{self, Seen, Snapshot};
+use domain::sale;
+use domain::{Refusal, Reply, keys, ledger, subject, wallet};
 use prost::Message as _;
+use proto::payment::v1::Balance;
 use proto::sale::v1;
-use scheduler::reply::Reply as Answer;
-use scheduler::store::Read;
+use scheduler::reply::{Refusal as Refused, Reply as Answer};
+use scheduler::store::{Read, Write};
 use scheduler::time::Timestamp;
 
-use super::{CHARGE_WON, SALE, USERS, user};
+use super::shop::{BUYERS, SHOP, buyer};
+use super::{Asked, CHARGE_WON, READ, SALE, USERS, user, view};
+use crate::coverage::Coverage;
 use crate::gifts::NAMESPACE;
+use crate::gifts::provider::Provider;
 use crate::world::{Said, World};
 
-/// A panic is a finding of the run.
-const READ: &str = "the rows of the sale can be read";
-
 impl World {
-    /// A call about the sale has ended.
-    pub fn sale_answered(&mut self, answer: &Result<Said, client::Error>) {
-        if let (Some(sales), Ok(Said::Decided(Answer::Business(body)))) = (&mut self.sales, answer) {
-            let answered = Reply::decode(body.clone()).and_then(Reply::own::<sale::Sales>).expect("an answer of sales");
-            if let Some(order) = answered.answer.order {
-                sales.seen.order(&shown(order, Timestamp::MIN));
+    /// Records the end of a call about a sale.
+    pub fn sale_answered(&mut self, asked: Asked, invoked_us: i64, answer: &Result<Said, client::Error>) {
+        let ended_us = self.recorded_us();
+        let Some(sales) = &mut self.sales else { return };
+        let answer = match answer {
+            Ok(Said::Decided(Answer::Business(body))) => {
+                Some(Ok(Reply::decode(body.clone()).and_then(Reply::own::<sale::Sales>).expect("an answer of sales")))
             }
+            Ok(Said::Decided(Answer::Refused(Refused::Business(body)))) => {
+                Some(Err(Refusal::decode(body.clone()).expect("a refusal of sales")))
+            }
+            _ => None,
+        };
+        if let Asked::Card(sent) = asked {
+            let call = sales.shop.cards.ended(sent, (invoked_us, ended_us), answer.as_ref());
+            sales.shop.seen.card_calls.push(call);
+        }
+        let Some(answer) = answer else { return };
+        match (asked, &answer) {
+            (Asked::Card(sent), _) => sent.count(&answer, &mut self.coverage),
+            (Asked::FullRefundOfCard, Ok(done)) if !done.replayed => self.coverage.cards_refunded_in_full += 1,
+            (Asked::SeatOfOtherClass, Err(refusal)) if refusal.name == "SEAT_TAKEN" => {
+                self.coverage.seats_taken_in_other_class += 1;
+            }
+            _ => {}
+        }
+        if let Some(order) = answer.ok().and_then(|done| done.answer.order) {
+            let seen = if order.sale == SHOP { &mut sales.shop.seen } else { &mut sales.seen };
+            seen.order(&view::order(order, Timestamp::MIN));
         }
     }
 
-    /// A replica has applied up to this entry. The first to get there is looked at.
-    pub fn watch_sale(&mut self, node: usize, index: u64) {
+    /// Returns the ids of the sales whose rows these writes change.
+    #[must_use]
+    pub fn changed_sales(&self, writes: &[Write]) -> Vec<&'static str> {
+        let changes = |id: &&str| {
+            let tables = [keys::ITEM, keys::COUNTS, keys::ORDER, keys::PLACE];
+            let (starts, line) = (tables.map(|tag| keys::within_sale(tag, NAMESPACE, id).0), keys::line(NAMESPACE, id));
+            let is_own = |key: &[u8]| key == line || starts.iter().any(|start| key.starts_with(start));
+            writes.iter().any(|write| matches!(write, Write::Put { key, .. } if is_own(key)))
+        };
+        [SALE, SHOP].into_iter().filter(|_| self.sales.is_some()).filter(changes).collect()
+    }
+
+    /// Checks the changed sales of the first replica that has applied up to this entry.
+    pub fn watch_sales(&mut self, node: usize, index: u64, changed: &[&str]) {
         let Some(sales) = self.sales.as_mut().filter(|sales| sales.checked < index) else { return };
         sales.checked = index;
         let (rows, now) = (&self.nodes[node].store, self.nodes[node].machine.watermark());
-        for found in sales::check_moment(&snapshot(rows, now)) {
+        for found in changed.iter().flat_map(|id| sales::check_moment(&view::snapshot(rows, id, now))) {
             if sales.broken.iter().all(|known| known.promise != found.promise) {
                 sales.broken.push(found);
             }
+        }
+        if !changed.contains(&SALE) {
+            return;
         }
         for standing in
             (0..USERS).filter_map(|number| sale::standing(rows, NAMESPACE, SALE, &user(number)).expect(READ))
@@ -47,92 +85,78 @@ impl World {
         }
     }
 
-    /// What is broken when everything has come to rest.
+    /// Returns what is broken when everything has come to rest.
     pub fn judge_sale(&mut self, leader: usize) -> Vec<(String, String)> {
         let (Some(sales), Some(gifts)) = (&mut self.sales, &self.gifts) else { return Vec::new() };
         let (rows, now) = (&self.nodes[leader].store, self.nodes[leader].machine.watermark());
-        let (end, seen) = (snapshot(rows, now), &mut sales.seen);
-        let captures = gifts.provider.captures.iter().map(|one| (&one.gift.id, one.won as i64));
-        for (payment, won) in captures.chain(gifts.provider.refunds.iter().map(|one| (&one.gift.id, -(one.won as i64))))
-        {
-            *seen.kept.entry(payment.clone()).or_default() += won;
+        let (mut found, mut in_wallets) = (sales.broken.clone(), 0);
+        let concert = (SALE, &mut sales.seen, (0..USERS).map(user).collect::<Vec<_>>());
+        for (id, seen, users) in [concert, (SHOP, &mut sales.shop.seen, (0..BUYERS).map(buyer).collect())] {
+            read_provider(&gifts.provider, id, seen);
+            in_wallets += users.iter().map(|user| read_wallet(rows, user, seen)).sum::<i64>();
+            let end = view::snapshot(rows, id, now);
+            count(&mut self.coverage, &end, seen);
+            found.extend([sales::check(&end, seen), sales::check_settled(&end)].concat());
+            found.extend([sales::check_cards(&end, seen), sales::check_approvals(&end, seen)].concat());
         }
-        let wallets = (0..USERS).map(|number| wallet::get(rows, NAMESPACE, &user(number)).expect(READ));
-        let mut in_wallets = 0;
-        for wallet in wallets.filter(|wallet| !wallet.movements.is_empty()) {
-            in_wallets += wallet.balance_won as i64;
-            seen.kept.insert(wallet.user, CHARGE_WON as i64 - wallet.balance_won as i64);
-        }
-        let count = |is: &dyn Fn(&v1::Order) -> bool| end.orders.iter().filter(|order| is(order)).count() as u64;
-        self.coverage.line_entered += end.sale.line.as_ref().map_or(0, |line| line.entered);
-        self.coverage.orders_paid += count(&|order| !order.vouchers.is_empty());
-        self.coverage.orders_from_wallets +=
-            count(&|order| !order.vouchers.is_empty() && seen.from_wallet.contains(&order.id));
-        self.coverage.orders_failed += count(&|order| order.state() == v1::OrderState::Failed);
-        self.coverage.orders_refunded += count(&|order| order.refund_won > 0);
-        let found = [sales.broken.clone(), sales::check(&end, seen), sales::check_settled(&end)].concat();
-        let mut found: Vec<_> = found.into_iter().map(|one| (one.promise.to_owned(), one.detail)).collect();
-        let (books, kept) = (ledger::report(rows, NAMESPACE, now).expect(READ), seen.kept.values().sum::<i64>());
-        if (books.difference(), books.wallet, books.delivered) != (0, in_wallets, kept) {
-            found.push((
-                sales::MONEY.to_owned(),
-                format!("{kept} won were kept and {in_wallets} are in wallets: {books:?}"),
-            ));
-        }
-        found
+        let report = ledger::report(rows, NAMESPACE, now).expect(READ);
+        let balance = Balance {
+            captured_won: report.captured,
+            held_won: report.held,
+            in_transit_won: report.in_transit,
+            delivered_won: report.delivered,
+            refunded_won: report.refunded,
+            wallet_won: report.wallet,
+        };
+        found.extend(sales::check_ledger(&balance, &[&sales.seen, &sales.shop.seen], in_wallets));
+        found.into_iter().map(|one| (one.promise.to_owned(), format!("{}: {}", one.trigger, one.detail))).collect()
     }
 }
 
-fn snapshot(rows: &dyn Read, now: Timestamp) -> Snapshot {
-    let found = sale::get(rows, NAMESPACE, SALE).expect(READ).unwrap_or_default();
-    let counters = found.line.unwrap_or_default();
-    let line = found.sale.and_then(|sale| sale.line).map(|terms| v1::Line {
-        active_max: terms.active_max,
-        waiting: counters.waiting() as u32,
-        offered: counters.offers() as u32,
-        active: counters.active as u32,
-        entered: counters.entered,
-        ..v1::Line::default()
-    });
-    let orders = sale::orders(rows, NAMESPACE, SALE, "", usize::MAX).expect(READ);
-    Snapshot {
-        sale: v1::Sale { line, items: found.items.into_iter().map(item).collect(), ..v1::Sale::default() },
-        orders: orders.into_iter().map(|order| shown(order, now)).collect(),
+/// Records the captures and refunds of a sale's payments.
+fn read_provider(provider: &Provider, sale: &str, seen: &mut Seen) {
+    let is_own = |payment: &str| subject::order_of(payment).is_some_and(|(of, _)| of == sale);
+    for capture in provider.captures.iter().filter(|one| is_own(&one.gift.id)) {
+        *seen.kept.entry(capture.gift.id.clone()).or_default() += capture.won.cast_signed();
+    }
+    for refund in provider.refunds.iter().filter(|one| is_own(&one.gift.id)) {
+        *seen.kept.entry(refund.gift.id.clone()).or_default() -= refund.won.cast_signed();
+        *seen.refunded.entry(refund.gift.id.clone()).or_default() += refund.won;
     }
 }
 
-fn item(stocked: Stocked) -> v1::Item {
-    let (sale::Item { id, stock, user_limit, .. }, counts) =
-        (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
-    v1::Item {
-        id,
-        stock,
-        user_limit,
-        free: counts.free(stock),
-        held: counts.held,
-        sold: counts.sold,
-        ..v1::Item::default()
+/// Records what a wallet has paid and got back, and returns its balance.
+fn read_wallet(rows: &dyn Read, user: &str, seen: &mut Seen) -> i64 {
+    let movements = wallet::history(rows, NAMESPACE, user, wallet::Cursor::START, usize::MAX).expect(READ);
+    let balance_won = wallet::get(rows, NAMESPACE, user).expect(READ).balance_won.cast_signed();
+    if !movements.is_empty() {
+        seen.kept.insert(user.to_owned(), CHARGE_WON.cast_signed() - balance_won);
     }
+    for (_, refund) in movements.into_iter().filter(|(_, movement)| movement.kind() == wallet::Kind::Refund) {
+        *seen.refunded.entry(refund.reference).or_default() += refund.won;
+    }
+    balance_won
 }
 
-fn shown(order: Order, now: Timestamp) -> v1::Order {
-    let voucher = |one: &sale::Voucher| {
-        let state = if one.revoked == 0 { v1::VoucherState::Issued } else { v1::VoucherState::Revoked };
-        v1::Voucher { state: state.into(), ..v1::Voucher::default() }
-    };
-    let state = v1::OrderState::from_str_name(&format!("ORDER_STATE_{}", order.state_at(now).name()));
-    v1::Order {
-        state: state.unwrap_or_default().into(),
-        vouchers: order.vouchers.iter().filter(|_| order.has_vouchers()).map(voucher).collect(),
-        payment_order_id: order.subject(),
-        id: order.id,
-        item_id: order.item,
-        user_id: order.user,
-        units: order.units,
-        seats: order.seats,
-        price_won: order.price_won,
-        refund_won: order.refund_won,
-        attention: order.attention,
-        ..v1::Order::default()
+fn count(coverage: &mut Coverage, end: &Snapshot, seen: &Seen) {
+    let orders = |is: &dyn Fn(&v1::Order) -> bool| end.orders.iter().filter(|order| is(order)).count() as u64;
+    let is_paid = |order: &v1::Order| !order.vouchers.is_empty() && order.price_won > 0;
+    let is_failed = |order: &v1::Order| order.state() == v1::OrderState::Failed;
+    coverage.line_entered += end.sale.line.as_ref().map_or(0, |line| line.entered);
+    coverage.orders_paid += orders(&is_paid);
+    coverage.orders_from_wallets += orders(&|order| is_paid(order) && seen.from_wallet.contains(&order.id));
+    coverage.orders_failed += orders(&is_failed);
+    coverage.orders_refunded += orders(&|order| order.refund_won > 0);
+    coverage.orders_approved += orders(&|order| seen.approved.contains(&order.id) && !order.vouchers.is_empty());
+    coverage.orders_rejected += orders(&|order| !order.rejection.is_empty());
+    coverage.orders_undecided +=
+        orders(&|order| order.price_won == 0 && is_failed(order) && order.rejection.is_empty());
+    coverage.orders_approved_too_late +=
+        orders(&|order| seen.approved.contains(&order.id) && order.price_won == 0 && is_failed(order));
+    for voucher in end.orders.iter().flat_map(|order| &order.vouchers) {
+        let is_revoked = voucher.state() == v1::VoucherState::Revoked;
+        coverage.used_units_cancelled += u64::from(is_revoked && voucher.used_at.is_some());
+        coverage.cards += u64::from(voucher.value_won > 0);
+        coverage.cards_with_forfeit += u64::from(voucher.forfeited_won > 0);
     }
 }

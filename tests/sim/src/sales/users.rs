@@ -9,35 +9,41 @@ use domain::secret::Secret;
 use domain::{Own, payment, wallet};
 use scheduler::command::{Business, Kind as Proposed};
 use scheduler::store::Read;
+use scheduler::upgrade::LEVEL_CONTROL;
 
-use super::{CHARGE_WON, SALE, Sales, USERS, user};
+use super::shop::{BUYERS, buyer};
+use super::{Asked, CHARGE_WON, SALE, Sales, USERS, user};
 use crate::gifts::{NAMESPACE, encoded};
+use crate::rng::Rng;
 use crate::swarm::NODES;
 use crate::world::{About, Ask, World};
 
 const SEATS: u32 = 8;
-const YEAR_MS: u64 = 365 * 86_400_000;
+/// The time for which an order holds its units.
+pub(super) const HOLD_MS: u64 = 10_000;
+pub(super) const YEAR_MS: u64 = 365 * 86_400_000;
 
 impl World {
     /// A caller's next call, in a run with a sale.
     pub fn invent_purchase(&mut self) -> Option<(Ask, About)> {
         let (sales, began_ms) = (self.sales.as_mut()?, self.gifts.as_ref()?.began_ms);
-        let rows = &self.nodes[sales.rng.below(NODES as u64) as usize].store;
-        let own = if sales.rng.chance(80_000) {
-            let (user, kind) = (user(sales.rng.below(USERS)), wallet::Kind::Charge.into());
-            Own::of::<wallet::Wallets>(&wallet::Command {
-                kind,
-                user,
-                id: "once".into(),
-                won: CHARGE_WON,
-                ..Default::default()
-            })
+        let node = &self.nodes[sales.rng.below(NODES as u64) as usize];
+        // The server too proposes the shop's commands and fields only at this level.
+        let at_shop = sales.rng.coin() && node.machine.level() >= LEVEL_CONTROL;
+        let (own, about) = if sales.rng.chance(80_000) {
+            let user = if at_shop { buyer(sales.rng.below(BUYERS)) } else { user(sales.rng.below(USERS)) };
+            let (kind, id) = (wallet::Kind::Charge.into(), "once".into());
+            let charge = wallet::Command { kind, user, id, won: CHARGE_WON, ..Default::default() };
+            (Own::of::<wallet::Wallets>(&charge), About::Nothing)
         } else {
-            let kind = (0..20).find_map(|_| sales.wish(rows)).filter(|_| !sales.rng.chance(20_000));
-            Own::of::<sale::Sales>(&sale::Command { kind: Some(kind.unwrap_or_else(|| sales.put(began_ms))) })
+            let (kind, asked) = if at_shop {
+                sales.shop.wish(&node.store, began_ms)
+            } else {
+                let kind = (0..20).find_map(|_| sales.wish(&node.store)).filter(|_| !sales.rng.chance(20_000));
+                (kind.unwrap_or_else(|| sales.put(began_ms)), Asked::Other)
+            };
+            (Own::of::<sale::Sales>(&sale::Command { kind: Some(kind) }), About::Sale(asked))
         };
-        let about =
-            if own.business == <sale::Sales as domain::Business>::NUMBER { About::Sale } else { About::Nothing };
         let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(domain::Kind::Own(own)) };
         Some((Ask::Decide(Proposed::Business(business)), about))
     }
@@ -54,14 +60,14 @@ impl Sales {
             on_sale: true,
             valid_days: 30,
             price_won: self.rng.between(900, 1_100),
-            pay_within: 10_000,
+            pay_within: HOLD_MS,
             ..Item::default()
         };
         let seats = vec![Block { seats_per_row: SEATS, ..Block::default() }];
         let refund_steps = vec![RefundStep { days_before: 1, percent: 90 }];
         let show = Item { id: "show".into(), stock: SEATS, seats, starts_at: closes_at, refund_steps, ..mug.clone() };
         let sale = Some(Sale { id: SALE.into(), opens_at, closes_at, line, ..Sale::default() });
-        Kind::Put(PutSale { sale, items: vec![mug, show], expected_version: 0 })
+        Kind::Put(PutSale { sale, items: vec![mug, show], ..PutSale::default() })
     }
 
     /// What some user wants; `None`: nothing.
@@ -77,7 +83,9 @@ impl Sales {
                 (3..5, ..) => Move::Join,
                 (5..7, ..) => Move::Enter,
                 (7..10, Some(order), ..) | (70.., _, Some(order), _) => return Some(self.cancel(order)),
-                (10..70, Some(order), ..) if order.paying_since == 0 => return Some(self.pay(order)),
+                (10..70, Some(order), ..) if order.paying_since == 0 => {
+                    return Some(pay(&mut self.rng, order, self.seen.from_wallet.contains(&order.id)));
+                }
                 (.., PlaceState::Active) => return Some(self.order(user)),
                 (.., PlaceState::Waiting) if standing.line.position(&place) > 0 => return None,
                 (.., PlaceState::Waiting) => Move::Enter,
@@ -111,25 +119,8 @@ impl Sales {
         })
     }
 
-    fn pay(&mut self, order: &Order) -> Kind {
-        let (provider, payment_key) = match self.seen.from_wallet.contains(&order.id) {
-            true => (payment::WALLET, order.user.clone()),
-            false => {
-                ("money", format!("key-{}{}", order.id, if order.number.is_multiple_of(10) { "-declined" } else { "" }))
-            }
-        };
-        let payment = payment::Ask {
-            provider: provider.into(),
-            payment_key,
-            order_id: order.subject(),
-            amount_won: order.price_won,
-        };
-        let codes = (0..order.units).map(|_| Secret { hash: self.random(), sealed: Bytes::new() }).collect();
-        Kind::PayOrder(PayOrder { sale: SALE.into(), order: order.id.clone(), payment: Some(payment), codes })
-    }
-
     fn cancel(&mut self, order: &Order) -> Kind {
-        let (units, request) = (self.rng.below(2) as u32, self.random());
+        let (units, request) = (self.rng.below(2) as u32, request_id(&mut self.rng));
         Kind::CancelOrder(CancelOrder {
             sale: SALE.into(),
             order: order.id.clone(),
@@ -138,8 +129,27 @@ impl Sales {
             ..CancelOrder::default()
         })
     }
+}
 
-    fn random(&mut self) -> Bytes {
-        [self.rng.draw().to_be_bytes(), self.rng.draw().to_be_bytes()].concat().into()
-    }
+/// Returns the command that pays an order. Every tenth card is declined.
+pub(super) fn pay(rng: &mut Rng, order: &Order, from_wallet: bool) -> Kind {
+    let (provider, payment_key) = match from_wallet {
+        true => (payment::WALLET, order.user.clone()),
+        false => {
+            let end = if order.number.is_multiple_of(10) { "-declined" } else { "" };
+            ("money", format!("key-{}{end}", order.subject()))
+        }
+    };
+    let payment =
+        payment::Ask { provider: provider.into(), payment_key, order_id: order.subject(), amount_won: order.price_won };
+    let codes = (0..order.units).map(|_| code(rng)).collect();
+    Kind::PayOrder(PayOrder { sale: order.sale.clone(), order: order.id.clone(), payment: Some(payment), codes })
+}
+
+pub(super) fn code(rng: &mut Rng) -> Secret {
+    Secret { hash: request_id(rng), sealed: Bytes::new() }
+}
+
+pub(super) fn request_id(rng: &mut Rng) -> Bytes {
+    [rng.draw().to_be_bytes(), rng.draw().to_be_bytes()].concat().into()
 }

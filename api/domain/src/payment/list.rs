@@ -1,0 +1,66 @@
+//! Lists the payments of a partition by id.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use scheduler::store::{Read, StoreError};
+
+use super::{Payment, get};
+use crate::{keys, stored, subject};
+
+/// Returns at most `max` payments whose ids follow `after`. With `sale`, only those of its orders.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn list(
+    rows: &dyn Read,
+    namespace: &str,
+    sale: Option<&str>,
+    after: &str,
+    max: usize,
+) -> Result<Vec<Payment>, StoreError> {
+    let prefix = keys::payment(namespace, &sale.map(subject::of_sale).unwrap_or_default());
+    // No text has this byte.
+    let to = [&prefix[..], &[0xff]].concat();
+    let from = prefix.max([&keys::payment(namespace, after)[..], &[0]].concat());
+    if from >= to { Ok(Vec::new()) } else { stored::scan(rows, "payment", &from, &to, max) }
+}
+
+/// Like [`list`], but reads only the payments that an index names as possibly UNKNOWN. The caller checks their state.
+///
+/// The index of gifts begins with feature level 3. A gift's payment that became UNKNOWN earlier enters it with its
+/// next query, or waits for an operator and is found in that list.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn list_possibly_unknown(
+    rows: &dyn Read,
+    namespace: &str,
+    sale: Option<&str>,
+    after: &str,
+    max: usize,
+) -> Result<Vec<Payment>, StoreError> {
+    let ranges = match sale {
+        Some(sale) => vec![keys::within_sale(keys::ORDER_UNKNOWN, namespace, sale)],
+        None => [keys::ORDER_UNKNOWN, keys::GIFT_UNKNOWN, keys::ATTENTION]
+            .map(|table| keys::namespace_range(table, namespace))
+            .to_vec(),
+    };
+    // The indexes are small, and that of orders is not sorted by payment id.
+    let mut ids = BTreeSet::new();
+    for (from, to) in ranges {
+        rows.scan(&from, &to, &mut |key, _| {
+            let (first, order) = keys::pair_of(key);
+            let id = if order.is_empty() { first } else { subject::of_order(&first, &order) };
+            if id.as_str() > after && ids.insert(id) && ids.len() > max {
+                ids.pop_last();
+            }
+            ControlFlow::Continue(())
+        })?;
+    }
+    // A missing row must not shorten the list, which would end it.
+    let read = |id: String| Ok(get(rows, namespace, &id)?.unwrap_or(Payment { id, ..Payment::default() }));
+    ids.into_iter().map(read).collect()
+}

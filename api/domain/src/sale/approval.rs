@@ -1,0 +1,76 @@
+//! Orders that the seller's executor approves or rejects while their units are held.
+
+use scheduler::domain::DomainError;
+use scheduler::lane::Class;
+
+use super::command::{Answer, DecideOrder};
+use super::record::{Item, Order, OrderState};
+use super::{change, news, read, unpaid, voucher};
+use crate::business::Answered;
+use crate::context::Context;
+use crate::secret::Secret;
+use crate::text::cut;
+use crate::triggers::{self, Planned, Purpose};
+
+/// The length to which the reason of a rejection is cut.
+const REASON_CHARS_MAX: usize = 256;
+
+/// Schedules the request for approval of a new order. An order without a price keeps the codes for its vouchers.
+pub(super) fn ask(
+    cx: &mut Context<'_, '_, '_, '_>,
+    order: &mut Order,
+    item: &Item,
+    codes: Vec<Secret>,
+) -> Result<(), DomainError> {
+    if order.price_won == 0 {
+        order.vouchers = voucher::drawn(cx, order, codes, 0)?;
+    }
+    let planned = Planned {
+        subject: &order.subject(),
+        purpose: Purpose::Approve,
+        topic: &item.approval_topic,
+        due: cx.now(),
+        local: None,
+        payload: news::payload(order)?,
+        class: Class::Normal,
+        // A user waits, so the pauses stay short. The end of the order aborts the trigger.
+        retry: triggers::retry(100, 500, 30_000),
+    };
+    order.approval_trigger = triggers::plan(cx, planned)?;
+    Ok(())
+}
+
+/// Applies the executor's decision. A decision that comes after the end of the hold changes nothing.
+pub(super) fn decide(cx: &mut Context<'_, '_, '_, '_>, command: DecideOrder) -> Result<Answered<Answer>, DomainError> {
+    let now = cx.now();
+    let found = read::order(cx, cx.namespace(), &command.sale, &command.order)?;
+    let Some(mut order) = found.filter(|order| order.awaits_approval && order.state_at(now) == OrderState::Pending)
+    else {
+        return Ok(Answered::again(Answer::default()));
+    };
+    order.awaits_approval = false;
+    if command.approved && order.price_won > 0 {
+        change::announce(cx, &mut order, "approved, to be paid")?;
+    } else {
+        unpaid::let_go(cx, &order)?;
+        unpaid::settled(cx, &order)?;
+        if command.approved { complete(cx, &mut order) } else { reject(cx, &mut order, command.reason) }?;
+    }
+    change::save(cx, &mut order)?;
+    Ok(Answered::now(Answer::default()))
+}
+
+fn complete(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
+    let ends = change::item(cx, order)?.voucher_ends(cx.now());
+    if ends <= cx.now().as_millis() {
+        return unpaid::give_up(cx, order, OrderState::Failed, "approved too late to use its vouchers");
+    }
+    order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = ends);
+    change::go(cx, order, OrderState::Completed, "approved")
+}
+
+fn reject(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, reason: String) -> Result<(), DomainError> {
+    order.rejection = if reason.is_empty() { "no reason given".to_owned() } else { cut(reason, REASON_CHARS_MAX) };
+    change::count(cx, order, |counts| counts.rejected += 1)?;
+    unpaid::give_up(cx, order, OrderState::Failed, "rejected")
+}

@@ -1,0 +1,74 @@
+//! Request ids: a repeat never acts twice, and an id with other content is rejected.
+
+use domain::Kind;
+use domain::gift::{Cancel, Edit, Redeem};
+use domain::payment::{Outcome, RefundOutcome, RefundState, RetryRefund};
+use domain::triggers::Purpose;
+
+use crate::world::*;
+
+fn edit(number: u8) -> Edit {
+    let message = Some(format!("message {number}"));
+    Edit { gift: "g1".into(), request: request(number), message, checksum: number.into(), ..Edit::default() }
+}
+
+#[test]
+fn an_old_edit_does_not_undo_newer_ones() {
+    let mut world = World::default();
+    world.paid("g1");
+    (1..=20).for_each(|number| drop(world.ask(Kind::Edit(edit(number))).expect("edited")));
+    // The server fills these in anew for a repeat.
+    let repeat = Edit { expected_version: world.gift("g1").version, draw: Some(world.draw()), ..edit(1) };
+    assert!(world.ask(Kind::Edit(repeat)).expect("a repeat").replayed);
+    assert_eq!(world.gift("g1").message, "message 20");
+    let other = Edit { request: request(1), ..edit(21) };
+    assert_eq!(world.ask(Kind::Edit(other)).expect_err("other content").field, "request_id");
+}
+
+#[test]
+fn another_shop_with_the_same_request_id_is_not_told_of_success() {
+    let mut world = World::default();
+    world.accepted("g1");
+    let code = world.code("g1");
+    let redeem = |shop: &str| {
+        Kind::Redeem(Redeem { code: code.clone(), request: request(1), shop: shop.into(), ..Redeem::default() })
+    };
+    assert_eq!([(); 2].map(|()| world.ask(redeem("jongno")).expect("used").replayed), [false, true]);
+    assert_eq!(world.ask(redeem("gangnam")).expect_err("other content").field, "request_id");
+}
+
+#[test]
+fn an_old_retry_of_a_refund_does_not_call_the_provider_again() {
+    let mut world = World::default();
+    world.paid("g1");
+    world.ask(Kind::Cancel(Cancel { gift: "g1".into(), ..Cancel::default() })).expect("cancelled");
+    let retry = |number| Kind::RetryRefund(RetryRefund { request: request(number), ..retry_refund("g1") });
+    for number in 1..=10 {
+        world.refund("g1", RefundOutcome::Refused);
+        world.ask(retry(number)).expect("retried");
+    }
+    world.refund("g1", RefundOutcome::Refused);
+    assert!(world.ask(retry(1)).expect("a repeat").replayed);
+    assert_eq!(world.payment("g1").refund(), RefundState::Failed);
+}
+
+#[test]
+fn a_request_from_before_the_upgrade_is_still_known() {
+    let mut world = World::at_level(2);
+    world.paid("g1");
+    world.ask(Kind::Edit(edit(1))).expect("edited");
+    world.level = 3;
+    (2..=20).for_each(|number| drop(world.ask(Kind::Edit(edit(number))).expect("edited")));
+    assert!(world.ask(Kind::Edit(edit(1))).expect("a repeat").replayed);
+}
+
+#[test]
+fn a_withdrawn_gift_leaves_no_request_behind() {
+    let mut world = World::default();
+    let cancel = Kind::Cancel(Cancel { gift: "g1".into(), request: request(1), ..Cancel::default() });
+    world.reserved("g1");
+    world.ask(cancel.clone()).expect("cancelled");
+    world.provider(Purpose::Pay, Outcome::NotReached, 0);
+    world.paid("g1");
+    assert!(!world.ask(cancel).expect("cancelled").replayed);
+}

@@ -1,0 +1,41 @@
+//! Payments of gifts that get no result: operators can find and resolve them.
+
+use domain::gift::State;
+use domain::payment::{self, Outcome};
+use domain::triggers::Purpose;
+use domain::{Kind, Reason};
+
+use crate::world::*;
+
+#[test]
+fn a_payment_that_no_executor_works_on_can_be_resolved_after_a_day() {
+    for is_unknown in [false, true] {
+        let mut world = World::at_level(2);
+        world.reserved("g1");
+        if is_unknown {
+            world.provider(Purpose::Pay, Outcome::Unknown, 0);
+        }
+        world.pass(DAY);
+        let not_captured = Kind::ResolvePayment(resolve("g1", false, 0));
+        assert_eq!(world.ask(not_captured.clone()).expect_err("as released").reason(), Reason::WrongState);
+        world.level = 3;
+        world.ask(not_captured).expect("resolved");
+        assert_eq!((world.state("g1"), world.money()), (State::Failed, [0; 4]));
+    }
+}
+
+#[test]
+fn unknown_payments_are_listed_without_reading_the_others() {
+    let mut world = World::default();
+    for (id, outcome) in [("g3", Outcome::Unknown), ("g2", Outcome::Declined), ("g1", Outcome::Unknown)] {
+        world.reserved(id);
+        world.provider(Purpose::Pay, outcome, 0);
+    }
+    let listed = |world: &World, after: &str, max: usize| {
+        let found = payment::list_possibly_unknown(&world.store, SHOP, None, after, max).expect("read");
+        found.into_iter().map(|payment| payment.id).collect::<Vec<_>>()
+    };
+    assert_eq!([listed(&world, "", 1), listed(&world, "g1", 5)], [["g1"], ["g3"]]);
+    world.ask(settle("g1", Outcome::Captured, PRICE)).expect("captured");
+    assert_eq!(listed(&world, "", 5), ["g3"]);
+}

@@ -1,0 +1,79 @@
+//! The history of a wallet, and an operator's debits.
+
+use domain::wallet::{self, Command, Cursor, Kind, Wallets};
+use domain::{Kind as Asked, Own, ledger};
+use prost::Message;
+use scheduler::command::{Business, Kind as Proposed};
+use scheduler::time::Timestamp;
+
+use crate::world::*;
+
+fn moving(kind: Kind, id: &str, won: u64) -> Asked {
+    let command = Command { kind: kind.into(), user: "kim".into(), id: id.into(), reference: id.into(), won, part: 0 };
+    Asked::Own(Own::of::<Wallets>(&command))
+}
+
+fn proposed(kind: Asked) -> Proposed {
+    let body = domain::Command { kind: Some(kind) }.encode_to_vec().into();
+    Proposed::Business(Business { namespace: SHOP.into(), body })
+}
+
+/// Returns the references of the whole history, read in pages of this size.
+fn listed(world: &World, size: usize) -> Vec<String> {
+    let (mut after, mut found) = (Cursor::START, Vec::new());
+    loop {
+        let page = wallet::history(&world.store, SHOP, "kim", after, size).expect("read");
+        let Some((last, _)) = page.last() else { return found };
+        after = Cursor::parse(&last.to_string()).expect("a cursor");
+        found.extend(page.into_iter().map(|(_, movement)| movement.reference));
+    }
+}
+
+#[test]
+fn the_history_has_every_movement_from_before_and_after_the_upgrade() {
+    let (mut world, mut expected) = (World::at_level(2), Vec::new());
+    for level in [2, 3] {
+        world.level = level;
+        // The ids sort against the order of time, also within an entry.
+        for entry in (0..20).rev() {
+            let ids = ["z", "y", "x"].map(|name| format!("{level}-{entry:02}-{name}"));
+            let commands = [
+                moving(Kind::Charge, &ids[0], 100),
+                moving(Kind::Debit, &ids[1], 30),
+                moving(Kind::Debit, &format!("rejected-{}", ids[1]), 1_000_000),
+                moving(Kind::Charge, &ids[2], 7),
+            ];
+            world.apply(commands.map(proposed).to_vec()).expect("applied");
+            ids.into_iter().for_each(|id| expected.insert(0, id));
+        }
+        for size in [1, 7, 60, 1_000] {
+            assert_eq!(listed(&world, size), expected, "level {level}, pages of {size}");
+        }
+    }
+}
+
+#[test]
+fn corrections_and_payouts_act_once_and_keep_the_ledger_balanced() {
+    let mut world = World::default();
+    world.command(moving(Kind::Charge, "a", 5_000)).expect("charged");
+    for (kind, id, won) in [(Kind::Correction, "a", 1_000), (Kind::Payout, "b", 1_500)] {
+        assert_eq!([(); 2].map(|()| world.command(moving(kind, id, won)).expect("debited").replayed), [false, true]);
+    }
+    for (kind, id, won, why) in [
+        (Kind::Correction, "a", 999, "debit"),
+        (Kind::Payout, "a", 1_000, "debit"),
+        (Kind::Payout, "c", 0, "amount_won"),
+    ] {
+        assert_eq!(refused(world.command(moving(kind, id, won))), why);
+    }
+    let refusal = world.command(moving(Kind::Payout, "c", 2_501)).expect_err("too much");
+    assert_eq!(reason(&refusal, "balanceWon"), ("INSUFFICIENT_BALANCE", "2500".into()));
+    let report = ledger::report(&world.store, SHOP, Timestamp::from_millis(world.now)).expect("read");
+    assert_eq!((report.captured, report.refunded, report.wallet, report.difference()), (4_000, 1_500, 2_500, 0));
+    assert_eq!(wallet::totals(&world.store).expect("read"), [(SHOP.to_owned(), 2_500)]);
+}
+
+#[test]
+fn a_payout_halts_below_its_level_as_on_an_older_node() {
+    assert!(World::at_level(2).apply(vec![proposed(moving(Kind::Payout, "a", 1))]).is_err());
+}

@@ -1,0 +1,52 @@
+//! The dead letters of orders can be requeued and dropped, one by one and in bulk.
+
+use proto::v1;
+use proto::v1::delivery_outcome::Outcome;
+use serde_json::json;
+use server::clock::Clock;
+
+use super::{SALES, client, open, order, start};
+use crate::http::support::Http;
+use crate::support::outcome;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_event_of_an_order_is_requeued_and_dropped() {
+    let one = start(Clock::real()).await;
+    let (http, client) = (Http::of(&one).await, client(&one).await);
+    let mut sale = open(2);
+    sale["items"][0]["topic"] = json!("orders");
+    assert_eq!(http.put(&format!("{SALES}/spring"), sale).await.status, 200);
+    let mut streams = one.work("shop", "orders").await;
+    // Fails the next event, and returns its id once it is a dead letter.
+    let mut fail = async || {
+        let waiting = streams.iter_mut().map(|stream| Box::pin(stream.deliveries()));
+        let (deliveries, place, others) = futures::future::select_all(waiting).await;
+        drop(others);
+        let failure = Outcome::Fail(v1::Failure { error: "HTTP 400".into(), retry_after: None });
+        streams[place].report(vec![outcome(&deliveries[0], failure)]).await;
+        streams[place].results().await;
+        deliveries[0].id.clone()
+    };
+    let bulk = async |action: v1::BulkAction| {
+        let filter = Some(v1::TriggerFilter { topic: "orders".into(), ..Default::default() });
+        let change = Some(v1::BulkChange { action: action.into(), filter, ..Default::default() });
+        let preview = v1::PreviewBulkRequest { change: change.clone(), ..Default::default() };
+        let token = client.send(preview).await.expect("previewed").token;
+        client.send(v1::ApplyBulkRequest { change, token, ..Default::default() }).await.expect("applied").changed
+    };
+
+    client.send(order("order-1", "kim")).await.expect("placed");
+    let id = fail().await;
+    let requeue = v1::RequeueDeadLetterRequest { id: id.clone(), ..Default::default() };
+    client.requeue_dead_letter(requeue).await.expect("requeued");
+    assert_eq!(fail().await, id);
+    assert_eq!(bulk(v1::BulkAction::Requeue).await, 1);
+    assert_eq!(fail().await, id);
+    client.drop_dead_letter(v1::DropDeadLetterRequest { id, ..Default::default() }).await.expect("dropped");
+
+    client.send(order("order-2", "lee")).await.expect("placed");
+    fail().await;
+    assert_eq!(bulk(v1::BulkAction::Drop).await, 1);
+    assert_eq!(http.get("/v1/namespaces/default/dead-letters").await.json["triggers"], json!([]));
+    one.stop().await;
+}

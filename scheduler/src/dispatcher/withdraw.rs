@@ -1,0 +1,53 @@
+//! Withdraws fired work that no executor has ever received, and applies a business command in its place.
+
+use bytes::Bytes;
+
+use super::Dispatcher;
+use super::types::RowSource;
+use crate::command::{Complete, Kind, Report};
+use crate::lane::Generation;
+use crate::store::StoreError;
+
+/// The executor's name in the receipt of a withdrawn trigger.
+const EXECUTOR: &str = "bosingak.withdrawn";
+
+/// A request to withdraw a trigger. The trigger must never have been requeued, because the dispatcher knows nothing
+/// about the deliveries of earlier generations.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Withdrawal {
+    /// The trigger's namespace.
+    pub namespace: String,
+    /// The trigger's id.
+    pub id: String,
+    /// The trigger's generation.
+    pub generation: Generation,
+    /// The business command to apply with the completion.
+    pub business: Bytes,
+}
+
+impl Withdrawal {
+    /// Returns whether a proposal is a withdrawal. It must not enter the log in a later term than its dispatcher's.
+    pub fn is_proposal(command: &Kind) -> bool {
+        let Kind::Complete(Complete { report: Some(report), .. }) = command else { return false };
+        report.token.is_none() && report.executor == EXECUTOR
+    }
+}
+
+impl Dispatcher {
+    /// Proposes the completion of a trigger if no leader has delivered it, and withholds it until the log has decided.
+    /// Returns false, and does nothing, if an executor may have received it.
+    ///
+    /// # Errors
+    ///
+    /// The source could not be read. Nothing was proposed.
+    pub fn withdraw(&mut self, withdrawal: Withdrawal, source: &dyn RowSource) -> Result<bool, StoreError> {
+        let Withdrawal { namespace, id, generation, business } = withdrawal;
+        let located = source.locate(&namespace, &[(&id, generation)])?.pop().flatten();
+        let Some(row) = located.filter(|row| self.is_undelivered(row)) else { return Ok(false) };
+        self.withhold(&id, row);
+        let (attempt, executor) = (row.attempt, EXECUTOR.to_owned());
+        let report = Some(Report { namespace, id, generation: generation.number(), token: None, attempt, executor });
+        self.propose_single(Kind::Complete(Complete { report, business }), Some(generation), None);
+        Ok(true)
+    }
+}

@@ -1,0 +1,63 @@
+//! Withdrawal: only work that no executor can have received.
+
+use scheduler::dispatcher::{Config, Done, Withdrawal};
+use scheduler::lane::{Class, Generation};
+
+use super::world::{REFUSED, World, ids, of, retry};
+
+fn fired() -> (World, Generation) {
+    let mut w = World::new(Config::default());
+    let topic = w.topic("shop", "pay");
+    let generation = w.schedule(topic, Class::High, 2_000, "a", "");
+    w.advance(2_000);
+    (w, generation)
+}
+
+fn withdraw(w: &mut World, generation: Generation, business: &'static [u8]) -> bool {
+    let withdrawal = Withdrawal { namespace: "shop".into(), id: "a".into(), generation, business: business.into() };
+    w.d.withdraw(withdrawal, &w.store).unwrap()
+}
+
+#[test]
+fn undelivered_work_is_withheld_until_the_log_has_completed_it() {
+    let (mut w, generation) = fired();
+    assert!(withdraw(&mut w, generation, b"nothing"));
+    w.open("e", "shop", &["pay"], 4);
+    assert!(w.poll().is_empty());
+    assert!(Withdrawal::is_proposal(&w.proposals[0].1));
+    w.refuse();
+    w.wait(100);
+    assert!(w.settle().is_empty());
+    assert_eq!((w.status().held, &w.store.completed), (0, &vec![generation]));
+}
+
+#[test]
+fn work_that_was_ever_delivered_is_not_withdrawn() {
+    for outcome in [None, Some(Done::Release), Some(retry())] {
+        let (mut w, generation) = fired();
+        let session = w.open("e", "shop", &["pay"], 1);
+        let delivered = of(&w.poll(), session);
+        if let Some(outcome) = outcome {
+            w.report(session, &delivered, outcome);
+        }
+        w.d.close(session);
+        w.settle();
+        assert!(!withdraw(&mut w, generation, b"nothing"));
+    }
+}
+
+#[test]
+fn work_that_fired_under_an_earlier_leader_is_not_withdrawn() {
+    let (mut w, generation) = fired();
+    w.new_term();
+    assert!(!withdraw(&mut w, generation, b"nothing"));
+}
+
+#[test]
+fn work_whose_withdrawal_is_rejected_is_delivered() {
+    let (mut w, generation) = fired();
+    assert!(withdraw(&mut w, generation, REFUSED));
+    w.settle();
+    w.open("e", "shop", &["pay"], 4);
+    assert_eq!(ids(&w.poll()), ["a"]);
+}
