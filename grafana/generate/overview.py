@@ -1,6 +1,18 @@
 """Overview: is everything on time, is the cluster whole, what comes next, what is wrong."""
 
-from panels import CLUSTER, NODES, bars, dashboard, graph, number, quantiles, query, row
+from panels import (
+    ALERTS_FIRING,
+    CLUSTER,
+    NODES,
+    bars,
+    dashboard,
+    graph,
+    number,
+    quantiles,
+    query,
+    row,
+    with_all_leaders,
+)
 
 LATENESS = "bosingak_trigger_lateness_seconds"
 
@@ -31,16 +43,16 @@ PUNCTUALITY = [
     number(
         "Overdue",
         "short",
-        """Triggers that fired and have not ended, as far as dispatchers have read: those that wait and those executors work on. Normal is
+        """Triggers that fired and have not ended: those that wait and those executors work on. Normal is
         what is under way, and a hump after a burst. Growing: compare with the executors' slots below.""",
-        f"sum(bosingak_overdue_triggers{{{NODES}}})",
+        with_all_leaders(f"sum(bosingak_overdue_triggers{{{NODES}}})"),
     ),
     number(
         "Oldest overdue",
         "s",
         """By how much the oldest of them is late. Normal is below a second, or as long as executors take. Above a minute with work waiting
         BosingakOldestOverdue fires.""",
-        f"max(bosingak_oldest_overdue_seconds{{{NODES}}})",
+        with_all_leaders(f"max(bosingak_oldest_overdue_seconds{{{NODES}}})"),
         width=5,
         red_from=60,
     ),
@@ -49,7 +61,9 @@ PUNCTUALITY = [
         "s",
         """The worst partition's age of the newest canary that completed: a trigger the cluster makes for itself every ten seconds. Normal
         is below 20 s. Above a minute BosingakCanaryStale fires: what happens to canaries happens to triggers.""",
-        f"max(bosingak_canary_age_seconds{{{NODES}}} and on (cluster, node, partition) bosingak_raft_is_leader{{{NODES}}} == 1)",
+        with_all_leaders(
+            f"max(bosingak_canary_age_seconds{{{NODES}}} and on (cluster, node, partition) bosingak_raft_is_leader{{{NODES}}} == 1)"
+        ),
         width=5,
         red_from=60,
     ),
@@ -119,9 +133,8 @@ QUORUM = [
     number(
         "Alerts firing",
         "short",
-        """How many of our alerts fire now. Normal is 0. Each has a page in docs/runbooks. Also 0 where the rules of grafana/rules are not loaded.""",
-        # No alert is no series.
-        'sum(ALERTS{alertname=~"Bosingak.*", alertstate="firing", cluster=~"$cluster|"}) or vector(0)',
+        """How many of our alerts fire now. Normal is 0. Each has a page in docs/runbooks. No data: the rules of grafana/rules are not loaded.""",
+        ALERTS_FIRING,
         red_from=1,
     ),
 ]
@@ -228,7 +241,7 @@ PROBLEMS = [
     graph(
         "Waiting to be handed out, by cause",
         "short",
-        """Triggers that fired and no executor has yet. Normal is none but for bursts. no_executor: nobody asks for the topic. no_credit: executors
+        """Triggers that are due and not handed out yet. Normal is none but for bursts. no_executor: nobody asks for the topic. no_credit: executors
         are busy. paused, rate_limit, concurrency: as the topic asks. undecided: the log is slow.""",
         query(f"sum by (cause) (bosingak_waiting_triggers{{{NODES}}})", "{{cause}}"),
         width=6,

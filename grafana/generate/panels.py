@@ -26,6 +26,17 @@ CLUSTER = 'cluster="$cluster"'
 
 COLUMNS = 24
 
+# No alert is no series. The recorded term exists only while the rules are loaded and a node is scraped.
+ALERTS_FIRING = f"""sum(ALERTS{{alertname=~"Bosingak.*", alertstate="firing", cluster=~"$cluster|"}})
+    or 0 * count(cluster_partition:bosingak_raft_term:max{{{CLUSTER}}})"""
+
+
+def with_all_leaders(expr: str) -> str:
+    """Returns no value unless the leader of every partition reports. A sum without one of them would look too good."""
+    is_leader = f"bosingak_raft_is_leader{{{CLUSTER}}}"
+    reporting = f"bosingak_overdue_triggers{{{CLUSTER}}} and on (node, partition) {is_leader} == 1"
+    return f"({expr}) unless on () (max by (partition) ({is_leader}) unless on (partition) ({reporting}))"
+
 
 def query(expr: str, legend: str = "", instant: bool = False) -> Json:
     """One expression; `legend` in Grafana's form, as in `{{node}}`."""
@@ -147,23 +158,27 @@ def number(
     green_from: float | None = None,
     decimals: int | None = None,
 ) -> Json:
-    """One number of now, green or red."""
+    """One number of now, green or red. Without a value now it shows "No data" in orange, never an earlier value."""
+    if "[$__range]" in expr:
+        # A range still holds samples after the last node has stopped answering.
+        expr = f"({expr}) and on () bosingak_build_info{{{NODES}}}"
     steps = [{"color": "blue", "value": None}]
     if red_from is not None:
         steps = _steps(None, red_from)
     if green_from is not None:
         steps = _steps(green_from, None, bad_is_low=True)
-    defaults: Json = {"thresholds": {"mode": "absolute", "steps": steps}}
+    missing = {"type": "special", "options": {"match": "null+nan", "result": {"text": "No data", "color": "orange"}}}
+    defaults: Json = {"thresholds": {"mode": "absolute", "steps": steps}, "mappings": [missing]}
     if decimals is not None:
         defaults["decimals"] = decimals
     options = {
-        "reduceOptions": {"calcs": ["lastNotNull"], "fields": "", "values": False},
+        "reduceOptions": {"calcs": ["last"], "fields": "", "values": False},
         "colorMode": "value",
-        "graphMode": "area",
+        "graphMode": "none",
         "justifyMode": "auto",
         "textMode": "value",
     }
-    return _panel("stat", title, unit, about, [query(expr)], width, height, defaults, options)
+    return _panel("stat", title, unit, about, [query(expr, instant=True)], width, height, defaults, options)
 
 
 def bars(title: str, unit: str, about: str, expr: str, by: str, width: int = 8, height: int = 8) -> Json:

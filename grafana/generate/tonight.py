@@ -1,8 +1,8 @@
-"""Tonight: the work of each topic, and what became of the gifts. It always shows the whole cluster."""
+"""Tonight: the health of the cluster, the gifts, and the work of each topic. It always shows the whole cluster."""
 
 from typing import Any
 
-from panels import CLUSTER, Json, bars, dashboard, graph, number, query, row
+from panels import ALERTS_FIRING, CLUSTER, Json, bars, dashboard, graph, number, query, row, with_all_leaders
 
 GIFT_SEND = f'{CLUSTER}, topic="gift.send"'
 
@@ -48,6 +48,51 @@ def count(title: str, about: str, expr: str, **named: Any) -> Json:
 COMPLETED = f"bosingak_topic_completed_total{{{CLUSTER}}}"
 
 PANELS = [
+    row("Cluster"),
+    number(
+        "Nodes up",
+        "percentunit",
+        "The share of nodes that answered the last scrape. Normal is 100 %. Otherwise see BosingakMembersDown.",
+        f'avg(up{{job="bosingak", {CLUSTER}}})',
+        width=5,
+        green_from=1,
+        decimals=0,
+    ),
+    number(
+        "Partitions with a leader",
+        "percentunit",
+        "Normal is 100 %. The triggers of a partition without a leader do not fire; see BosingakNoLeader.",
+        f"avg(max by (partition) (bosingak_raft_has_leader{{{CLUSTER}}}))",
+        width=5,
+        green_from=1,
+        decimals=0,
+    ),
+    count(
+        "Executors",
+        """Executors of any topic, in the partition that has the fewest. Normal is the number that you run.
+        `bosingak executor list` shows their topics.""",
+        with_all_leaders(f"min(max by (partition) (bosingak_executor_connected{{{CLUSTER}}}))"),
+        green_from=1,
+    ),
+    count(
+        "Topics without an executor",
+        """Topics that have work due within the hour and no executor, except paused ones. Normal is 0. Otherwise see
+        BosingakExecutorMissing.""",
+        with_all_leaders(
+            f"""count(sum by (namespace, topic) (bosingak_unserved_triggers{{{CLUSTER}}}))
+            or 0 * sum(bosingak_overdue_triggers{{{CLUSTER}}})"""
+        ),
+        width=5,
+        red_from=1,
+    ),
+    count(
+        "Alerts firing",
+        """Normal is 0. Each alert has a page in docs/runbooks. No data means that no node is scraped, or that the
+        rules of grafana/rules are not loaded.""",
+        ALERTS_FIRING,
+        width=5,
+        red_from=1,
+    ),
     row("Gifts"),
     count(
         "Gifts due",
@@ -57,7 +102,7 @@ PANELS = [
     count(
         "Gifts waiting",
         """Gifts whose time has come and that are being sent. Normal is 0 a minute after midnight. Otherwise `bosingak cluster status` says why.""",
-        f"sum({waiting(GIFT_SEND)}) or 0 * sum({waiting(CLUSTER)})",
+        with_all_leaders(f"sum({waiting(GIFT_SEND)}) or 0 * sum({waiting(CLUSTER)})"),
     ),
     count(
         "Gifts sent",

@@ -107,7 +107,7 @@ DELIVERY = [
     graph(
         "Waiting to be handed out, by cause",
         "short",
-        """Triggers that fired and no executor has yet, as far as dispatchers have read. Normal is none but for bursts. `bosingak topic list` shows
+        """Triggers that are due and not handed out yet. Normal is none but for bursts. `bosingak topic list` shows
         which topics are paused or limited, `bosingak executor list` who is connected for what.""",
         query(f"sum by (cause) (bosingak_waiting_triggers{{{NODES}}})", "{{cause}}"),
         stack=True,

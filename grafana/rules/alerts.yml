@@ -319,6 +319,21 @@ groups:
             In partition {{ $labels.partition }} at least {{ $value }} triggers fired whose topic no executor asks for.
           runbook_url: docs/runbooks/BosingakNoExecutor.md
 
+      - alert: BosingakExecutorMissing
+        # Nodes leave out paused topics, their own topics, and topics that a worker polled in the last ten minutes.
+        # The wait outlasts a deployment, and lets a new leader see each polling worker.
+        expr: >-
+          sum by (cluster, namespace, topic) (
+            max by (cluster, namespace, topic, partition) (bosingak_unserved_triggers)
+          ) > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.topic }} has no executor in cluster {{ $labels.cluster }}"
+          description: "{{ $value }} triggers are due within the hour, and will wait until an executor connects."
+          runbook_url: docs/runbooks/BosingakExecutorMissing.md
+
       - alert: BosingakLeaseExpiryStorm
         expr: >-
           sum by (cluster) (rate(bosingak_lease_expired_total[5m]))

@@ -57,7 +57,6 @@ pub(crate) fn metrics_router(node: Node, metrics: PrometheusHandle) -> Router {
 }
 
 async fn metrics_page(State(admin): State<Admin>) -> Response {
-    metrics_process::Collector::default().collect();
     let mut page = admin.metrics.render();
     page.push_str(&crate::scrape::page(&admin.node).await);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page).into_response()

@@ -2,7 +2,6 @@
 //!
 //! The dispatcher knows of what it has read, and it reads no topic that nobody asks for. Of those the rows themselves tell.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use scheduler::dispatcher::{self, Cause, LaneStatus};
@@ -36,10 +35,6 @@ pub async fn standing(partition: &Partition) -> Option<Standing> {
 pub struct Backlog {
     /// Handed out and not ended.
     pub held: usize,
-    /// Read and not handed out.
-    pub ready: usize,
-    /// How many wait, by why. At least one where rows were not read.
-    pub waiting: BTreeMap<Cause, usize>,
     /// How long the oldest that fired and has not ended is due.
     pub oldest: Option<Delay>,
     /// The same of what waits and is not held back on purpose: by a pause, a rate or a limit of concurrency.
@@ -57,12 +52,10 @@ impl Backlog {
         for lane in status.lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE) {
             let first = first_waiting(lane, &unread);
             backlog.held += lane.held;
-            backlog.ready += lane.ready;
             let due = |position: Position| now.since(position.due);
             let first = first.map(due);
             backlog.oldest = backlog.oldest.max(lane.overdue(now)).max(first);
             let Some(cause) = lane.cause else { continue };
-            *backlog.waiting.entry(cause).or_default() += lane.ready.max(usize::from(first.is_some()));
             if !matches!(cause, Cause::Paused | Cause::RateLimit | Cause::Concurrency) {
                 backlog.oldest_waiting = backlog.oldest_waiting.max(first);
             }
@@ -144,10 +137,8 @@ mod tests {
     #[test]
     fn a_topic_that_nobody_asks_for_waits_only_with_something_due() {
         let idle = backlog(vec![lane(Cause::NoExecutor)], None);
-        assert_eq!(idle.waiting, [(Cause::NoExecutor, 0)].into());
         assert_eq!((idle.oldest, idle.oldest_waiting), (None, None));
         let due = backlog(vec![lane(Cause::NoExecutor)], Some(at(4_000)));
-        assert_eq!(due.waiting, [(Cause::NoExecutor, 1)].into());
         let late = Some(Delay::from_millis(6_000));
         assert_eq!((due.oldest, due.oldest_waiting), (late, late));
     }
@@ -164,8 +155,7 @@ mod tests {
             ..lane(Cause::RateLimit)
         };
         let found = backlog(vec![works, limited], None);
-        assert_eq!((found.held, found.ready), (1, 3));
-        assert_eq!(found.waiting, [(Cause::RateLimit, 3)].into());
+        assert_eq!(found.held, 1);
         assert_eq!((found.oldest, found.oldest_waiting), (Some(Delay::from_millis(9_000)), None));
     }
 

@@ -2,12 +2,11 @@
 //!
 //! Units are in the names. Durations are histograms with buckets, so that they can be added up over nodes.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
-use scheduler::dispatcher::{Cause, Delivery, LateCause, Noted, OutcomeResult, Verdict};
+use scheduler::dispatcher::{Delivery, LateCause, Noted, OutcomeResult, Verdict};
 use scheduler::reply::Outcome;
 use scheduler::time::Timestamp;
 
@@ -91,7 +90,7 @@ pub const LEADER_CHANGES: &str = "bosingak_raft_leader_changes_total";
 pub const EXECUTORS: &str = "bosingak_executor_connected";
 /// Deliveries under lease, by `partition`.
 pub const IN_FLIGHT: &str = "bosingak_executor_in_flight";
-/// Triggers that fired and have not ended, as far as the dispatcher has read, by `partition`.
+/// Triggers that fired and have not ended, by `partition`.
 pub const OVERDUE: &str = "bosingak_overdue_triggers";
 /// Seconds by which the oldest of them is late, by `partition`.
 pub const OLDEST_OVERDUE: &str = "bosingak_oldest_overdue_seconds";
@@ -101,8 +100,10 @@ pub const OLDEST_WAITING: &str = "bosingak_oldest_waiting_seconds";
 pub const PAST_TARGET: &str = "bosingak_past_target_seconds";
 /// First attempts that were handed out, by `partition` and `result`: they met or missed the target of their topic.
 pub const TARGET_TRIGGERS: &str = "bosingak_target_triggers_total";
-/// Triggers that fired and wait to be handed out, as far as the dispatcher has read, by `partition` and `cause`.
+/// Triggers that are due and wait to be handed out, by `partition` and `cause`.
 pub const WAITING: &str = "bosingak_waiting_triggers";
+/// Triggers that are due now or within an hour and have no executor, by `namespace`, `topic` and `partition`.
+pub const UNSERVED: &str = "bosingak_unserved_triggers";
 /// How far another node's clock is ahead of this one's, by `peer`.
 pub const CLOCK_OFFSET: &str = "bosingak_clock_offset_seconds";
 /// Round trip of the clock question, by `peer`.
@@ -203,16 +204,6 @@ fn describe() {
     let gauges = [
         (PENDING, "Triggers waiting for their due time"),
         (HAS_LEADER, "1 where a leader is known"),
-        (EXECUTORS, "Executors connected"),
-        (IN_FLIGHT, "Deliveries under lease"),
-        (OVERDUE, "Triggers that fired and have not ended, as far as the dispatcher has read"),
-        (OLDEST_OVERDUE, "Seconds by which the oldest trigger is late that fired and has not ended"),
-        (
-            OLDEST_WAITING,
-            "Seconds by which the oldest trigger is late that waits to be handed out and is not held back on purpose",
-        ),
-        (PAST_TARGET, "Seconds by which the oldest waiting trigger has missed the target of its topic"),
-        (WAITING, "Triggers that fired and wait to be handed out, as far as the dispatcher has read, by cause"),
         (CLOCK_OFFSET, "How far another node's clock is ahead of this one's"),
         (CLOCK_HELD, "1 while replicated time is held"),
         (DISK_FREE, "Free bytes of the file system that holds the data"),
@@ -429,15 +420,6 @@ pub fn of_partition(name: &'static str, partition: u32, value: f64) {
     gauge!(name, "partition" => partition.to_string()).set(value);
 }
 
-/// Sets how many triggers wait in a partition, and why; causes that are not given are set to none.
-pub fn waiting(partition: u32, waiting: &BTreeMap<Cause, usize>) {
-    use Cause::{Concurrency, Grace, NoCredit, NoExecutor, Paused, Queued, RateLimit, Undecided};
-    for cause in [NoExecutor, NoCredit, Paused, RateLimit, Concurrency, Grace, Undecided, Queued] {
-        let count = waiting.get(&cause).copied().unwrap_or_default();
-        gauge!(WAITING, "partition" => partition.to_string(), "cause" => cause_text(cause)).set(count as f64);
-    }
-}
-
 /// Sets the gauges of the process.
 pub fn of_process(disk_free_bytes: u64, tzdb: &str) {
     // Not measured yet: exported, it would look like a disk that fills within seconds.
@@ -450,19 +432,6 @@ pub fn of_process(disk_free_bytes: u64, tzdb: &str) {
         && let Ok(bytes) = tikv_jemalloc_ctl::stats::allocated::read()
     {
         gauge!(ALLOCATED).set(bytes as f64);
-    }
-}
-
-fn cause_text(cause: Cause) -> &'static str {
-    match cause {
-        Cause::NoExecutor => "no_executor",
-        Cause::NoCredit => "no_credit",
-        Cause::Paused => "paused",
-        Cause::RateLimit => "rate_limit",
-        Cause::Concurrency => "concurrency",
-        Cause::Grace => "grace",
-        Cause::Undecided => "undecided",
-        Cause::Queued => "queued",
     }
 }
 

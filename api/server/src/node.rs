@@ -9,7 +9,6 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::backlog::{self, Backlog};
 use crate::clock::Clock;
 use crate::config::{Config, MemberAddress};
 use crate::disk::DiskGuard;
@@ -30,7 +29,7 @@ use crate::sealing::Keyring;
 use crate::secure::Tls;
 use crate::vault::Vault;
 use crate::warnings::{self, Reports};
-use crate::{admin, alarms, canary, grpc, peers, remote, routing, services};
+use crate::{admin, alarms, grpc, peers, remote, routing, services};
 
 /// How often figures that nobody pushes are collected.
 const FIGURES_EVERY: Duration = Duration::from_secs(2);
@@ -557,31 +556,8 @@ async fn figures(node: Node) {
             let number = partition.number();
             m::of_partition(m::PENDING, number, partition.feed().pending() as f64);
             m::of_partition(m::CLOCK_HELD, number, f64::from(u8::from(partition.clock_hold().is_some())));
-            let (mut executors, mut found, mut past_target) = (0, Backlog::default(), None);
-            // One that does not answer in time has no figures; the other partitions have theirs.
-            if let Some(standing) = backlog::standing(partition).await {
-                let sessions = &standing.status.sessions;
-                executors = sessions.iter().filter(|session| !canary::is_session(session)).count();
-                let now = node.clock().wall();
-                found = Backlog::of_partition(partition, &standing.status, now);
-                past_target = standing
-                    .status
-                    .lanes
-                    .iter()
-                    .map(|lane| backlog::past_target(partition, &standing, lane, now))
-                    .max();
-            }
-            let seconds =
-                |delay: Option<scheduler::time::Delay>| delay.map_or(0.0, |delay| delay.as_millis() as f64 / 1_000.0);
-            m::of_partition(m::EXECUTORS, number, executors as f64);
-            m::of_partition(m::IN_FLIGHT, number, found.held as f64);
-            m::of_partition(m::OVERDUE, number, (found.ready + found.held) as f64);
-            m::waiting(number, &found.waiting);
-            m::of_partition(m::PAST_TARGET, number, seconds(past_target));
             // There from the start, so that the first burst is an increase.
             m::targets(number, (0, 0));
-            m::of_partition(m::OLDEST_OVERDUE, number, seconds(found.oldest));
-            m::of_partition(m::OLDEST_WAITING, number, seconds(found.oldest_waiting));
         }
     }
 }

@@ -9,7 +9,6 @@ use scheduler::read;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
-use crate::backlog;
 use crate::canary;
 use crate::metrics as m;
 use crate::node::Node;
@@ -25,7 +24,8 @@ pub async fn page(node: &Node) -> String {
     canaries(&mut page, &led);
     forecast(&mut page, &led, node.clock().wall());
     dead_letters(&mut page, &led);
-    capacity(&mut page, &led).await;
+    process(&mut page);
+    crate::work::delivery_metrics(&mut page, node).await;
     crate::work::figures(&mut page, node).await;
     crate::gift::figures(&mut page, node);
     sale::figures(&mut page, &led);
@@ -79,15 +79,28 @@ fn dead_letters(page: &mut Page, led: &[&Partition]) {
     }
 }
 
-async fn capacity(page: &mut Page, led: &[&Partition]) {
-    let credits = led.iter().map(|partition| async {
-        let sessions = backlog::standing(partition).await?.status.sessions;
-        let credits = sessions.iter().filter(|session| !canary::is_session(session));
-        Some(credits.map(|session| u64::from(session.credit)).sum::<u64>())
-    });
-    let credits = futures::future::join_all(credits).await;
-    page.gauge(m::CAPACITY, "Deliveries that the executors connected to this node still allow");
-    page.value(&[], credits.into_iter().flatten().sum::<u64>() as f64);
+/// Writes the standard metrics of a process. The recorder has only integer counters, which would round the CPU time.
+fn process(page: &mut Page) {
+    let process = metrics_process::collector::collect();
+    if let Some(seconds) = process.cpu_seconds_total {
+        page.counter("process_cpu_seconds_total", "User and system CPU time");
+        page.value(&[], seconds);
+    }
+    let gauges = [
+        ("process_open_fds", "Open file descriptors", process.open_fds),
+        ("process_max_fds", "Limit on open file descriptors", process.max_fds),
+        ("process_virtual_memory_bytes", "Size of the address space", process.virtual_memory_bytes),
+        ("process_virtual_memory_max_bytes", "Limit on the address space", process.virtual_memory_max_bytes),
+        ("process_resident_memory_bytes", "Resident memory", process.resident_memory_bytes),
+        ("process_start_time_seconds", "Start of the process, since the Unix epoch", process.start_time_seconds),
+        ("process_threads", "Threads of the process", process.threads),
+    ];
+    for (name, help, value) in gauges {
+        if let Some(value) = value {
+            page.gauge(name, help);
+            page.value(&[], value as f64);
+        }
+    }
 }
 
 /// A page being written.

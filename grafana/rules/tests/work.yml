@@ -25,6 +25,32 @@ tests:
               summary: 'Work is due in cluster c and nobody is connected to do it'
               description: 'In partition 0 at least 3 triggers fired whose topic no executor asks for.'
               runbook_url: 'docs/runbooks/BosingakNoExecutor.md'
+  - name: 'mail has no executor for half an hour, while a leader moves; that of sms is deployed in five minutes'
+    interval: 1m
+    input_series:
+      - series: 'bosingak_unserved_triggers{cluster="c", node="1", partition="0", namespace="shop", topic="mail"}'
+        values: '120x12 stale'
+      - series: 'bosingak_unserved_triggers{cluster="c", node="2", partition="0", namespace="shop", topic="mail"}'
+        values: '_x12 120x18 stale'
+      - series: 'bosingak_unserved_triggers{cluster="c", node="2", partition="1", namespace="shop", topic="mail"}'
+        values: '80x30 stale'
+      - series: 'bosingak_unserved_triggers{cluster="c", node="1", partition="0", namespace="shop", topic="sms"}'
+        values: '_x7 9x5 stale'
+    alert_rule_test:
+      - eval_time: 9m
+        alertname: BosingakExecutorMissing
+        exp_alerts: []
+      - eval_time: 12m
+        alertname: BosingakExecutorMissing
+        exp_alerts:
+          - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'mail', severity: 'critical'}
+            exp_annotations:
+              summary: 'shop/mail has no executor in cluster c'
+              description: '200 triggers are due within the hour, and will wait until an executor connects.'
+              runbook_url: 'docs/runbooks/BosingakExecutorMissing.md'
+      - eval_time: 32m
+        alertname: BosingakExecutorMissing
+        exp_alerts: []
   - name: 'one delivery in ten runs out of its lease'
     interval: 1m
     input_series:

@@ -9,6 +9,10 @@ use scheduler::lane::{LaneId, Position};
 
 /// A worker counts as connected for this long after its last poll or renewal, also while a virtual clock stands still.
 const CONNECTED_FOR: Duration = Duration::from_secs(5);
+/// A topic counts as served for this long after its last poll or renewal, because workers may pause between polls.
+const SERVED_FOR: Duration = Duration::from_secs(600);
+/// The number of served topics that are remembered. Further ones count only while their worker is connected.
+const SERVED_MAX: usize = 4_096;
 /// The number of workers that are remembered. A new one replaces the one that has been silent for the longest time.
 const POLLERS_MAX: usize = 1_024;
 /// The number of topics that are remembered for each worker. One poll may name as many.
@@ -32,6 +36,9 @@ pub struct PollerName {
     pub executor: Arc<str>,
 }
 
+/// A namespace and the name of a topic.
+pub type TopicName = (Arc<str>, Arc<str>);
+
 /// A call that shows that a worker is alive.
 #[derive(Clone, Debug)]
 pub enum Activity {
@@ -49,6 +56,8 @@ pub(super) struct Pollers {
     /// The worker that received each row. The row may have ended since.
     delivered: HashMap<(LaneId, Position), PollerName>,
     prune_at: usize,
+    /// The time of the last poll or renewal of each topic.
+    served: HashMap<TopicName, Instant>,
 }
 
 #[derive(Debug)]
@@ -67,6 +76,7 @@ impl Pollers {
         {
             self.known.remove(&oldest);
         }
+        let namespace = name.namespace.clone();
         let poller = self.known.entry(name).or_insert_with(|| Poller { seen: now, topics: BTreeMap::new() });
         poller.seen = now;
         let topics = match activity {
@@ -77,10 +87,20 @@ impl Pollers {
             Activity::Renewal(topic) => Vec::from_iter(topic),
         };
         for topic in topics {
+            let served = (namespace.clone(), topic.clone());
+            if self.served.len() < SERVED_MAX || self.served.contains_key(&served) {
+                self.served.insert(served, now);
+            }
             if poller.topics.len() < TOPICS_MAX || poller.topics.contains_key(&topic) {
                 poller.topics.insert(topic, now);
             }
         }
+    }
+
+    /// Returns the topics that were polled in the last ten minutes, and forgets the others.
+    pub fn served(&mut self, now: Instant) -> Vec<TopicName> {
+        self.served.retain(|_, polled| now.saturating_duration_since(*polled) < SERVED_FOR);
+        self.served.keys().cloned().collect()
     }
 
     /// Records the session of a poll.
@@ -236,6 +256,21 @@ mod tests {
         pollers.add_to(&mut status, now, |_, _| true);
         let causes: Vec<Cause> = status.lanes.iter().filter_map(|lane| lane.cause).collect();
         assert_eq!(causes, [Cause::NoCredit, Cause::NoExecutor, Cause::NoExecutor]);
+    }
+
+    #[test]
+    fn a_topic_is_served_for_ten_minutes_after_a_poll() {
+        let (start, mut pollers) = (Instant::now(), Pollers::default());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        pollers.see(at(0), name("w"), poll(&["a"]));
+        pollers.see(at(60), name("w"), poll(&["b"]));
+        assert_eq!(pollers.served(at(599)).len(), 2);
+        let only_b: TopicName = ("shop".into(), "b".into());
+        assert_eq!(pollers.served(at(600)), [only_b]);
+        for number in 0..2 * SERVED_MAX {
+            pollers.see(at(601), name("w"), poll(&[&format!("topic-{number}")]));
+        }
+        assert_eq!(pollers.served(at(601)).len(), SERVED_MAX);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use scheduler::dispatcher::{Cause, Status};
 use scheduler::time::Timestamp;
 
 use super::Runner;
+use super::pollers::TopicName;
 use crate::lateness::Lateness;
 use crate::work::target::Targets;
 
@@ -15,6 +16,8 @@ use crate::work::target::Targets;
 pub struct Standing {
     /// Its sessions and lanes. Each connected polling worker has one session.
     pub status: Status,
+    /// The topics that a worker has polled in the last ten minutes.
+    pub polled: Vec<TopicName>,
     /// The lateness of its deliveries.
     pub lateness: Lateness,
     /// How late the work of each topic may be.
@@ -48,6 +51,7 @@ impl Runner {
         self.pollers.add_to(&mut status, Instant::now(), |namespace, topic| names.contains(&(namespace, topic)));
         Standing {
             status,
+            polled: self.pollers.served(Instant::now()),
             lateness: self.lateness.clone(),
             targets: self.targets.clone(),
             index: self.index,

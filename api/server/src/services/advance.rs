@@ -281,7 +281,19 @@ mod tests {
             let states = entries.map(|next| {
                 let [status] = standing(0, 0, 0);
                 let (lateness, targets) = Default::default();
-                (Standing { status, lateness, targets, index: 1, is_proposing: false, renewals: 0, wake: None }, next)
+                (
+                    Standing {
+                        status,
+                        polled: Vec::new(),
+                        lateness,
+                        targets,
+                        index: 1,
+                        is_proposing: false,
+                        renewals: 0,
+                        wake: None,
+                    },
+                    next,
+                )
             });
             next_stop(states.into(), NOW, Duration::ZERO, &mut Absent::default())
         };

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proto::v1;
+use proto::v1::topic_service_client::TopicServiceClient;
 
 use crate::support::{One, Work, after, outcome, page, until};
 
@@ -17,12 +18,14 @@ const GAUGES: &[Expected] = &[
     ("bosingak_dead_letters", "partition=\"0\"", |count| count == 1.0),
     ("bosingak_canary_age_seconds", "partition=\"0\"", |age| (0.0..35.0).contains(&age)),
     ("bosingak_raft_snapshot_age_seconds", "partition=\"0\"", |age| (0.0..60.0).contains(&age)),
+    ("process_resident_memory_bytes", "", |bytes| bytes > 0.0),
     ("bosingak_rocksdb_block_cache_bytes", "", |bytes| bytes > 0.0),
     ("bosingak_rocksdb_compaction_pending_bytes", "", |bytes| bytes >= 0.0),
     ("bosingak_rocksdb_write_stopped", "", |stopped| stopped == 0.0),
 ];
 
 const COUNTERS: &[Expected] = &[
+    ("process_cpu_seconds_total", "", |seconds| seconds.fract() > 0.0),
     ("bosingak_lease_expired_total", "", |count| count >= 1.0),
     ("bosingak_late_triggers_total", "cause=\"executor\"", |count| count >= 0.0),
     ("bosingak_late_triggers_total", "cause=\"no_leader\"", |count| count >= 0.0),
@@ -94,5 +97,85 @@ async fn what_prometheus_is_told_is_described_and_so() {
     let late = late.filter_map(|line| line.rsplit_once(' ')?.1.parse::<f64>().ok());
     assert!(late.sum::<f64>() >= 1.0, "{metrics}");
     assert!(!metrics.contains(" summary\n"), "a summary cannot be added up over nodes");
+    one.stop().await;
+}
+
+/// Returns the sum of a metric's series that have this label.
+fn sum(metrics: &str, name: &str, label: &str) -> f64 {
+    let lines = metrics.lines().filter(|line| line.starts_with(&format!("{name}{{")) && line.contains(label));
+    lines.map(|line| line.rsplit_once(' ').expect("a value").1.parse::<f64>().expect("a number")).sum()
+}
+
+/// Waits until each metric, with its label, has the expected sum.
+async fn shows(one: &One, expected: &[(&str, &str, f64)]) {
+    let mut reported = Vec::new();
+    until(async || {
+        let metrics = page(one.server.addresses().admin, "/metrics").await;
+        let found: Vec<_> =
+            expected.iter().map(|&(name, label, _)| (name, label, sum(&metrics, name, label))).collect();
+        if found != reported {
+            eprintln!("{found:?}");
+        }
+        reported = found;
+        (reported == expected).then_some(())
+    })
+    .await;
+}
+
+async fn schedule(one: &One, topic: &str, count: u32, minutes: u64) {
+    let calls = (0..count).map(|number| async move {
+        let request = after(&format!("{topic}-{minutes}-{number}"), topic, Duration::from_secs(60 * minutes));
+        one.scheduler().schedule(request).await.expect("scheduled");
+    });
+    futures::future::join_all(calls).await;
+}
+
+async fn pause(one: &One, topic: &str) {
+    let request = v1::PauseTopicRequest { name: topic.into(), ..Default::default() };
+    TopicServiceClient::new(one.channel.clone()).pause_topic(request).await.expect("paused");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overdue_and_waiting_include_triggers_that_the_dispatcher_has_not_read() {
+    const OVERDUE: &str = "bosingak_overdue_triggers";
+    const WAITING: &str = "bosingak_waiting_triggers";
+    let one = One::start_with(|config| config.partitions = 1).await;
+    schedule(&one, "mail", 150, 0).await;
+    schedule(&one, "mail", 3, 30).await;
+    shows(&one, &[(OVERDUE, "", 150.0), (WAITING, "", 150.0), (WAITING, "no_executor", 150.0)]).await;
+
+    // This executor takes 100 triggers and completes none.
+    let _work = Work::open(one.executor(), "worker", "mail", 0, Vec::new()).await;
+    shows(&one, &[(OVERDUE, "", 150.0), (WAITING, "", 50.0), (WAITING, "no_executor", 0.0)]).await;
+
+    // Triggers that a pause holds back have not fired.
+    schedule(&one, "held", 1, 30).await;
+    pause(&one, "held").await;
+    schedule(&one, "held", 7, 0).await;
+    shows(&one, &[(OVERDUE, "", 150.0), (WAITING, "paused", 7.0)]).await;
+    one.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn work_is_unserved_if_it_is_due_within_the_hour_and_its_topic_needs_an_executor() {
+    const UNSERVED: &str = "bosingak_unserved_triggers";
+    let one = One::start().await;
+    for topic in ["forgotten", "streamed", "polled", "paused"] {
+        schedule(&one, topic, 4, 50).await;
+    }
+    schedule(&one, "forgotten", 2, 0).await;
+    schedule(&one, "forgotten", 1, 70).await;
+    schedule(&one, "later", 1, 70).await;
+    shows(&one, &[(UNSERVED, "", 18.0)]).await;
+
+    let streams = one.work("worker", "streamed").await;
+    let poll =
+        v1::PollRequest { executor: "poller".into(), topics: vec!["polled".into()], max: 9, ..Default::default() };
+    one.executor().poll(poll).await.expect("polled");
+    pause(&one, "paused").await;
+    shows(&one, &[(UNSERVED, "", 6.0), (UNSERVED, r#"namespace="default",topic="forgotten""#, 6.0)]).await;
+
+    drop(streams);
+    shows(&one, &[(UNSERVED, "", 10.0), (UNSERVED, "streamed", 4.0)]).await;
     one.stop().await;
 }

@@ -63,6 +63,12 @@ impl Dashboard {
     }
 }
 
+/// Returns the expression of a panel, named as in `tonight: Executors`, with its variables filled in.
+pub fn expression(panel: &str) -> String {
+    let mut expressions = all().into_iter().flat_map(|dashboard| dashboard.expressions());
+    substitute(&expressions.find(|(title, _)| title == panel).expect(panel).1)
+}
+
 /// As Grafana fills in variables: one cluster, all nodes.
 pub fn substitute(expression: &str) -> String {
     let filled = expression

@@ -4,7 +4,7 @@ use e2e::{Scene, in_ms};
 use harness::record;
 
 use crate::prometheus::Prometheus;
-use crate::rules;
+use crate::{dashboards, rules};
 
 /// The expression of an alert, as Prometheus has it.
 async fn expression(prometheus: &Prometheus, alert: &str) -> String {
@@ -16,10 +16,23 @@ async fn expression(prometheus: &Prometheus, alert: &str) -> String {
     found["query"].as_str().unwrap().to_owned()
 }
 
+/// Waits until each panel shows a value that passes its comparison.
+async fn shows(prometheus: &mut Prometheus, panels: &[(&str, &str)]) {
+    for (panel, comparison) in panels {
+        prometheus.until(panel, &format!("({}) {comparison}", dashboards::expression(panel))).await;
+    }
+}
+
+async fn shows_no_data(prometheus: &mut Prometheus, panels: &[&str]) {
+    for panel in panels {
+        prometheus.until(panel, &format!("absent({})", dashboards::expression(panel))).await;
+    }
+}
+
 /// Work for a topic nobody asks for is told as such, though an executor of another topic is there; a node that was
 /// killed is told as down; two of three gone, what they led is told to have no leader.
 ///
-/// Turns red when `figures` in api/server/src/node.rs leaves out lanes whose rows were not read.
+/// Turns red when `Delivery` leaves out lanes whose rows were not read, or a panel shows a number that is unknown.
 #[tokio::test]
 async fn real_faults_are_what_alerts_look_at() {
     let mut scene = Scene::three().await.unwrap();
@@ -30,10 +43,26 @@ async fn real_faults_are_what_alerts_look_at() {
     scene.finished().await.unwrap();
     assert_eq!(prometheus.query(&nobody).await.unwrap(), Vec::<serde_json::Value>::new());
 
+    let healthy = [
+        ("tonight: Nodes up", "== 1"),
+        ("tonight: Partitions with a leader", "== 1"),
+        ("tonight: Executors", "== 1"),
+        ("tonight: Topics without an executor", "== 0"),
+        ("tonight: Alerts firing", ">= 0"),
+        ("overview: Overdue", "== 0"),
+    ];
+    shows(&mut prometheus, &healthy).await;
+
+    scene.session(1).schedule(record::request("soon-0", "soon", in_ms(1_800_000))).await.unwrap();
+    let missing = expression(&prometheus, "BosingakExecutorMissing").await;
+    let seen = prometheus.until("sight of work that will be unserved", &missing).await;
+    assert!(seen.len() == 1 && seen[0]["metric"]["topic"] == "soon", "{seen:?}");
+
     scene.session(1).schedule(record::request("unserved-0", "unserved", in_ms(0))).await.unwrap();
     let partition = harness::route::partition("default", "unserved-0", 4).to_string();
     let seen = prometheus.until("sight of unserved work", &nobody).await;
     assert_eq!(seen[0]["metric"]["partition"], *partition, "{seen:?}");
+    shows(&mut prometheus, &[("tonight: Topics without an executor", "== 2"), ("overview: Overdue", "== 1")]).await;
 
     let down = expression(&prometheus, "BosingakMembersDown").await;
     scene.cluster.kill(3).unwrap();
@@ -44,4 +73,10 @@ async fn real_faults_are_what_alerts_look_at() {
     let leaderless = expression(&prometheus, "BosingakNoLeader").await;
     scene.cluster.kill(2).unwrap();
     prometheus.until("sight of partitions without leader", &leaderless).await;
+    shows(&mut prometheus, &[("tonight: Nodes up", "< 0.5"), ("tonight: Partitions with a leader", "== 0")]).await;
+    shows_no_data(&mut prometheus, &["overview: Overdue", "tonight: Executors", "tonight: Gifts waiting"]).await;
+
+    scene.cluster.kill(1).unwrap();
+    shows(&mut prometheus, &[("tonight: Nodes up", "== 0")]).await;
+    shows_no_data(&mut prometheus, &["tonight: Partitions with a leader", "overview: Handed out on time"]).await;
 }

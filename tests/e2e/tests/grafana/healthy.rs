@@ -23,6 +23,7 @@ const EMPTY: &[(&str, &str)] = &[
     ("bosingak_wheel_recount_seconds", "a coarse slot is counted when its time comes near, hours ahead"),
     ("bosingak_raft_checkpoint_seconds", "a checkpoint is made after five minutes or many bytes"),
     ("bosingak_orders_attention", "no order waits for a human"),
+    ("bosingak_unserved_triggers", "every topic has an executor; faults.rs has one without"),
     ("bosingak_gifts_total", "there are no gifts; tonight.rs has some"),
     ("bosingak_certificate_remaining_seconds", "this cluster has no TLS"),
     ("bosingak_gift_sends_total", "executors of gifts tell it, and there is none"),

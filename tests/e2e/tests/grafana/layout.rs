@@ -40,6 +40,19 @@ fn panels_have_numbers_places_units_and_explanations() {
     }
 }
 
+/// A query over the time shown would leave the last value on the screen, in green, after the data has stopped.
+#[test]
+fn numbers_are_of_now_and_show_missing_data() {
+    for dashboard in dashboards::all() {
+        for panel in dashboard.panels().filter(|panel| panel["type"] == "stat") {
+            let title = format!("{}: {}", dashboard.name, string(&panel["title"]));
+            assert!(panel["targets"][0]["instant"] == true && panel["targets"][0]["range"] == false, "{title}");
+            let missing = &panel["fieldConfig"]["defaults"]["mappings"][0]["options"];
+            assert!(missing["match"] == "null+nan" && missing["result"]["color"] == "orange", "{title}");
+        }
+    }
+}
+
 /// Whatever asks a data source asks the one chosen, for the cluster chosen.
 ///
 /// Turns red when a panel names a data source, or a selector of an expression leaves out `$cluster`.

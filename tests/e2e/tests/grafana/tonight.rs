@@ -7,7 +7,7 @@ use gifts::{Midnight, World};
 use harness::wait;
 use jiff::Timestamp;
 
-use crate::dashboards::{self, substitute};
+use crate::dashboards;
 use crate::prometheus::Prometheus;
 
 /// The nodes' clocks start a day behind, so that they can be moved on.
@@ -18,9 +18,7 @@ const RETRY: Duration = Duration::from_secs(80);
 
 /// An expression that returns a series when the panel shows the number.
 fn shows(panel: &str, number: usize) -> String {
-    let mut expressions = dashboards::all().into_iter().flat_map(|dashboard| dashboard.expressions());
-    let (_, expression) = expressions.find(|(title, _)| *title == format!("tonight: {panel}")).expect(panel);
-    format!("({}) == {number}", substitute(&expression))
+    format!("({}) == {number}", dashboards::expression(&format!("tonight: {panel}")))
 }
 
 /// Ten of the gifts have no working channel. `TONIGHT_GIFTS=1000` runs it with more gifts.
