@@ -4,13 +4,25 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use client::Client;
+use client::retry::Policy;
+use crossterm::cursor::MoveTo;
+use crossterm::terminal::{Clear, ClearType};
 use proto::sale::v1::{Item, Results, Sale, SaleState};
 use serde_json::json;
+use unicode_width::UnicodeWidthStr;
 
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::table::{Table, clean};
+use crate::table::{Table, clean, cut};
+use crate::top::fit;
 use crate::{duration, json, moment, top};
+
+/// The live view reports an outage after this time, or after one interval if that is longer.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// Columns of the names of facts, with the space after them.
+const INDENT: usize = 13;
+/// Columns that remain of an item's id, however narrow the terminal is.
+const ITEM_COLUMNS_MIN: usize = 8;
 
 /// Which sale. Where standard output is no terminal, or with -o, one snapshot is printed, which takes one interval.
 #[derive(clap::Args)]
@@ -30,6 +42,24 @@ struct Staff {
     executors: usize,
 }
 
+/// The room for a screen.
+#[derive(Clone, Copy, Debug)]
+struct Size {
+    columns: usize,
+    lines: usize,
+}
+
+impl Size {
+    const UNLIMITED: Size = Size { columns: usize::MAX, lines: usize::MAX };
+
+    /// Returns the size of the terminal, less the line of the cursor. A terminal without a size counts as 80 by 24.
+    fn of_terminal() -> Size {
+        let known = crossterm::terminal::size().ok().filter(|(columns, lines)| *columns > 0 && *lines > 0);
+        let (columns, lines) = known.unwrap_or((80, 24));
+        Size { columns: columns.into(), lines: usize::from(lines) - 1 }
+    }
+}
+
 pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
     if options.interval < Duration::from_millis(100) {
         return Err(Failure::usage("--interval", "expected at least 100ms", "--interval 2s"));
@@ -37,15 +67,20 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
     let Context { client, out, namespace, .. } = context;
     let is_live = top::is_live(out.format);
     let (mut before, mut looked) = (super::get(client, &options.id).await?, Instant::now());
+    let policy = client.policy();
+    let total = if is_live { policy.total.min(PATIENCE.max(options.interval)) } else { policy.total };
+    // Half of the time is left for another node, if the first one hangs.
+    let attempt = if is_live { policy.attempt.min(total / 2) } else { policy.attempt };
+    let client = &client.with_policy(Policy { total, attempt, ..policy });
+    let top_left = format!("{}{}", MoveTo(0, 0), Clear(ClearType::FromCursorDown));
     loop {
         tokio::time::sleep(options.interval).await;
         let sale = match super::get(client, &options.id).await {
             Ok(sale) => sale,
             // An outage is when the screen is needed most.
             Err(error) if is_live => {
-                out.line(
-                    &out.alarming(&format!("the figures above are {} old: {error}", duration::show(looked.elapsed()))),
-                )?;
+                let screen = outage(&options.id, looked.elapsed(), &error.to_string(), Size::of_terminal());
+                out.bytes(format!("{top_left}{}", out.alarming(&screen)).as_bytes())?;
                 out.flush()?;
                 continue;
             }
@@ -60,12 +95,10 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
                 .json(&json!({ "sale": sale, "perSecond": rates, "leader": leader, "paymentExecutors": executors }))
                 .map(|()| 0);
         }
-        let screen = screen(&before, &sale, seconds, staff);
         if !is_live {
-            return out.bytes(screen.as_bytes()).map(|()| 0);
+            return out.bytes(screen(&before, &sale, seconds, staff, Size::UNLIMITED).as_bytes()).map(|()| 0);
         }
-        let clear = crossterm::terminal::Clear(crossterm::terminal::ClearType::FromCursorDown);
-        out.line(&format!("{}{clear}{screen}", crossterm::cursor::MoveTo(0, 0)))?;
+        out.bytes(format!("{top_left}{}", screen(&before, &sale, seconds, staff, Size::of_terminal())).as_bytes())?;
         out.flush()?;
         before = sale;
     }
@@ -112,7 +145,7 @@ fn rates(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String, f64> {
     counters(sale).iter().map(|(name, count)| (name.clone(), rate(name, *count))).collect()
 }
 
-fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>) -> String {
+fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>, size: Size) -> String {
     let when = match sale.state() {
         SaleState::Scheduled => format!("opens {}", moment::relative(sale.opens_at)),
         SaleState::Open => format!("is open, and closes {}", moment::relative(sale.closes_at)),
@@ -141,13 +174,53 @@ fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>) -> Str
         ),
         ("CLUSTER", staff.unwrap_or("the leader does not answer".to_owned())),
     ];
-    let mut items = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "USED", "SPENT", "RUNS OUT"]);
-    for item in &sale.items {
-        let [free, held, sold, used] = [item.free, item.held, item.sold, item.used].map(|count| count.to_string());
-        items.row([item.id.clone(), free, held, sold, used, super::view::spent(item), runs_out(before, item, seconds)]);
+    let mut lines = fact_lines(facts.into_iter().chain(approval), size.columns);
+    lines.push(String::new());
+    // The header of the items takes one line.
+    let room = size.lines.saturating_sub(lines.len() + 1);
+    let shown = if sale.items.len() > room { room.saturating_sub(1) } else { sale.items.len() };
+    lines.extend(item_lines(before, &sale.items[..shown], seconds, size.columns));
+    if shown < sale.items.len() {
+        lines.push(format!("and {} more items: see `bosingak sale get`", sale.items.len() - shown));
     }
-    let facts = facts.into_iter().chain(approval).map(|(name, text)| format!("{name:<12} {}\n", clean(&text)));
-    format!("{}\n{items}", facts.collect::<Vec<_>>().concat())
+    fitted(&lines, size)
+}
+
+/// Returns the screen that replaces the figures while the sale cannot be read.
+fn outage(sale: &str, since: Duration, error: &str, size: Size) -> String {
+    let since = duration::show(Duration::from_secs(since.as_secs().max(1)));
+    let facts = [("SALE", format!("{sale} is unknown: no answer for {since}")), ("ERROR", error.to_owned())];
+    fitted(&fact_lines(facts.into_iter(), size.columns), size)
+}
+
+fn fitted(lines: &[String], size: Size) -> String {
+    lines.iter().take(size.lines).map(|line| cut(line, size.columns) + "\n").collect()
+}
+
+fn fact_lines(facts: impl Iterator<Item = (&'static str, String)>, columns: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (name, text) in facts {
+        for (at, line) in fit::wrap(&clean(&text), " ", columns.saturating_sub(INDENT)).into_iter().enumerate() {
+            lines.push(format!("{:<INDENT$}{line}", if at == 0 { name } else { "" }));
+        }
+    }
+    lines
+}
+
+/// Returns the table of items. Their ids are cut if the figures need the room.
+fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Vec<String> {
+    let table = |id_columns: usize| -> Vec<String> {
+        let mut table = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "USED", "SPENT", "RUNS OUT"]);
+        for item in items {
+            let [free, held, sold, used] = [item.free, item.held, item.sold, item.used].map(|count| count.to_string());
+            let id = cut(&item.id, id_columns);
+            table.row([id, free, held, sold, used, super::view::spent(item), runs_out(before, item, seconds)]);
+        }
+        table.to_string().lines().map(str::to_owned).collect()
+    };
+    let id_columns = items.iter().map(|item| item.id.width()).max().unwrap_or(0);
+    let excess = table(id_columns).iter().map(|line| line.width().saturating_sub(columns)).max().unwrap_or(0);
+    table(id_columns.saturating_sub(excess).max(ITEM_COLUMNS_MIN))
 }
 
 /// At the rate since the look before.
@@ -180,10 +253,44 @@ mod tests {
                 ..Sale::default()
             }
         };
-        let screen = screen(&sale(20, 5), &sale(40, 8), 2.0, None);
+        let screen = screen(&sale(20, 5), &sale(40, 8), 2.0, None, Size::UNLIMITED);
         assert!(
             ["10.0 orders", "1.5 SEAT_TAKEN", "700 won", "in 6s"].iter().all(|part| screen.contains(part)),
             "{screen}"
         );
+    }
+
+    const SMALL: Size = Size { columns: 80, lines: 23 };
+
+    fn assert_fits(screen: &str) {
+        assert!(screen.lines().count() <= SMALL.lines, "{screen}");
+        assert!(screen.lines().all(|line| line.width() <= SMALL.columns), "{screen}");
+    }
+
+    #[test]
+    fn a_large_sale_fits_a_small_terminal() {
+        let reasons = ["SOLD_OUT", "SEAT_TAKEN", "LIMIT_REACHED", "NOT_IN_LINE", "SALE_NOT_OPEN"];
+        let results = Results { refused: reasons.map(|name| (name.to_owned(), 123_456)).into(), ..Results::default() };
+        let item = |number| Item {
+            id: format!("{number}-{}", "long-name".repeat(6)),
+            free: 1_000_000,
+            sold: 2_000_000,
+            results: Some(results.clone()),
+            ..Item::default()
+        };
+        let sale = Sale { items: (0..40).map(item).collect(), ..Sale::default() };
+        let small = screen(&Sale::default(), &sale, 2.0, None, SMALL);
+        assert_fits(&small);
+        assert!(reasons.iter().chain(&["RUNS OUT\n", "in 1s\n"]).all(|part| small.contains(part)), "{small}");
+        let hidden = 40 - small.matches("in 1s").count();
+        assert!(small.contains(&format!("and {hidden} more items")), "{small}");
+        assert!(screen(&Sale::default(), &sale, 2.0, None, Size::UNLIMITED).contains(&sale.items[39].id));
+    }
+
+    #[test]
+    fn an_outage_replaces_the_figures() {
+        let screen = outage("noon", Duration::from_millis(7_400), &"no majority answers ".repeat(9), SMALL);
+        assert_fits(&screen);
+        assert!(screen.starts_with("SALE         noon is unknown: no answer for 7s\nERROR  "), "{screen}");
     }
 }

@@ -10,17 +10,42 @@ use ratatui::text::{Line, Span as Piece};
 use ratatui::widgets::{Block, Clear, Paragraph, Sparkline};
 use unicode_width::UnicodeWidthStr;
 
-use super::round::{Health, Picture};
+use super::fit;
+use super::round::{Health, Partition, Picture, if_known};
 use super::view::{Span, View};
 use crate::duration;
 use crate::table::{clean, cut};
 
 /// Lines for what a person should know first; what is more than that is counted.
 const NOTES_MAX: usize = 4;
+/// Lines that one note may fill.
+const NOTE_LINES_MAX: usize = 2;
+/// Partitions that get their lines before the executors and the forecast do.
+const PARTITIONS_MIN: usize = 4;
+/// Lines of the forecast, with its title.
+const FORECAST_LINES: u16 = 4;
 /// Lines of executors, with their header.
 const EXECUTORS_MAX: u16 = 8;
 /// A screen lower than this has no room for the forecast.
 const FORECAST_FROM_HEIGHT: u16 = 16;
+
+/// The columns of the partitions: the title, and the title on a narrow terminal. The short titles fill 80 columns.
+const PARTITION_COLUMNS: [(&str, &str); 12] = [
+    ("PARTITION", "PART"),
+    ("LEADER", "NODE"),
+    ("TERM", "TERM"),
+    ("APPLIED", "APPLIED"),
+    ("LAG", "LAG"),
+    ("PENDING", "PENDING"),
+    ("OVERDUE", "OVERDUE"),
+    ("OLDEST", "OLDEST"),
+    ("IN FLIGHT", "BUSY"),
+    ("FIRED/S", "FIRED/S"),
+    ("DONE/S", "DONE/S"),
+    ("HEALTH", "HEALTH"),
+];
+/// Columns that give way to the others below 80 columns, in this order.
+const DISPENSABLE: [&str; 6] = ["APPLIED", "TERM", "LAG", "FIRED/S", "BUSY", "DONE/S"];
 
 const HELP: &str = " q, Esc      leave
  p, space    pause: nothing is asked until pressed again
@@ -34,13 +59,16 @@ const HELP: &str = " q, Esc      leave
  overdue     fired and not ended, handed out or not
  lateness    due until handed out, first attempts of the last
              interval; upper bounds
- HEARSAY     the leader does not answer: figures of another node";
+ NODE, BUSY  on a narrow terminal: the leader; in flight
+ HEARSAY     the leader does not answer: figures of another node
+ ? as figure unknown: there is no leader, or it does not answer";
 
 /// Draws everything.
 pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     let style = Styles { colour };
     let area = frame.area();
-    let notes = notes(view);
+    let width = usize::from(area.width);
+    let notes = notes(view, width);
     let Some(picture) = &view.picture else {
         let waiting = if view.silent.is_empty() { "asking the nodes" } else { "no node answers" };
         let mut lines = vec![Line::from(format!("bosingak top: {waiting}"))];
@@ -49,18 +77,23 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
         frame.render_widget(Paragraph::new(lines), area);
         return;
     };
-    let forecast = if area.height >= FORECAST_FROM_HEIGHT { 4 } else { 0 };
-    let executors = u16::try_from(picture.executors.len()).unwrap_or(u16::MAX).saturating_add(2).min(EXECUTORS_MAX);
+    let header = header(view, picture, &style, width);
+    let height = |lines: usize| u16::try_from(lines).unwrap_or(u16::MAX);
+    let taken = header.len() + notes.len() + picture.partitions.len().min(PARTITIONS_MIN) + 2;
+    let room = area.height.saturating_sub(height(taken));
+    let executors = height(picture.executors.len() + 2).min(EXECUTORS_MAX).min(room);
+    let has_forecast = area.height >= FORECAST_FROM_HEIGHT && room - executors >= FORECAST_LINES;
+    let forecast = if has_forecast { FORECAST_LINES } else { 0 };
     let [head, note, chart, partitions, workers, foot] = Layout::vertical([
-        Constraint::Length(3),
-        Constraint::Length(u16::try_from(notes.len()).unwrap_or(u16::MAX)),
+        Constraint::Length(height(header.len())),
+        Constraint::Length(height(notes.len())),
         Constraint::Length(forecast),
-        Constraint::Min(3),
+        Constraint::Fill(1),
         Constraint::Length(executors),
         Constraint::Length(1),
     ])
     .areas(area);
-    frame.render_widget(Paragraph::new(header(view, picture, &style)), head);
+    frame.render_widget(Paragraph::new(header), head);
     let notes: Vec<Line<'_>> = notes.into_iter().map(|note| Line::styled(note, style.alarm())).collect();
     frame.render_widget(Paragraph::new(notes), note);
     if forecast > 0 {
@@ -69,7 +102,7 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     let (lines, place) = partition_lines(view, &style, partitions);
     frame.render_widget(Paragraph::new(lines), partitions);
     frame.render_widget(Paragraph::new(executor_lines(picture, &style, workers)), workers);
-    frame.render_widget(Paragraph::new(footer(view, &place, &style)), foot);
+    frame.render_widget(Paragraph::new(footer(view, &place, &style, width)), foot);
     if view.help {
         draw_help(frame, area);
     }
@@ -99,54 +132,69 @@ impl Styles {
     }
 }
 
-fn notes(view: &View) -> Vec<String> {
-    let mut notes: Vec<String> = view.picture.as_ref().map(Picture::notes).unwrap_or_default();
-    if !view.silent.is_empty() {
-        notes.insert(0, format!("no node answers; figures are old: {}", view.silent));
-        if view.picture.is_none() {
-            notes[0] = view.silent.clone();
-        }
-    }
+fn notes(view: &View, width: usize) -> Vec<String> {
+    let mut notes = match &view.picture {
+        Some(picture) if view.silent.is_empty() => picture.notes(),
+        Some(_) => vec![format!("no node answers: {}", view.silent)],
+        None => Vec::from_iter(Some(view.silent.clone()).filter(|why| !why.is_empty())),
+    };
     let more = notes.len().saturating_sub(NOTES_MAX);
     if more > 0 {
         notes.truncate(NOTES_MAX - 1);
         notes.push(format!("and {} more", more + 1));
     }
-    notes.iter().map(|note| format!("! {}", clean(note))).collect()
+    let width = width.saturating_sub(2);
+    let mut lines = Vec::new();
+    for note in notes {
+        let mut wrapped = fit::wrap(&clean(&note), " ", width);
+        if wrapped.len() > NOTE_LINES_MAX {
+            let rest = wrapped.split_off(NOTE_LINES_MAX - 1).join(" ");
+            wrapped.push(cut(&rest, width));
+        }
+        lines
+            .extend(wrapped.iter().enumerate().map(|(at, line)| format!("{} {line}", if at == 0 { '!' } else { ' ' })));
+    }
+    lines
 }
 
-fn header<'a>(view: &View, picture: &Picture, style: &Styles) -> Vec<Line<'a>> {
+fn header<'a>(view: &View, picture: &Picture, style: &Styles, width: usize) -> Vec<Line<'a>> {
     let state = if view.paused { "PAUSED".to_owned() } else { format!("every {}", duration::show(view.interval)) };
     let answering = if view.silent.is_empty() { picture.answering() } else { 0 };
     let nodes = format!("{answering} of {} nodes answer", picture.nodes.len());
-    let cluster = clean(&picture.cluster);
-    let oldest = picture.oldest().map_or_else(String::new, |oldest| format!(", the oldest for {}", brief(oldest)));
+    let details = format!("  version {}  {state}", clean(&picture.version));
+    let room = width.saturating_sub(format!("bosingak top    {nodes}{details}").width());
+    let cluster = cut(&clean(&picture.cluster), room);
+
+    let (current, led) = (picture.is_current(), picture.is_from_leaders());
+    let sum = |of: fn(&Partition) -> u64| if_known(current, grouped(picture.sum(of)));
+    let rate = |of: fn(&Partition) -> Option<f64>| if_known(current, per_second(picture.rate(of)));
+    let oldest = picture.oldest().filter(|_| led).map(|oldest| format!(", the oldest for {}", brief(oldest)));
+    let counts = format!(
+        "pending {}  overdue {}{}  dead {}  fired {}/s  completed {}/s",
+        sum(|one| one.pending),
+        sum(|one| one.overdue),
+        oldest.unwrap_or_default(),
+        sum(|one| one.dead),
+        rate(|one| one.fired_per_s),
+        rate(|one| one.completed_per_s),
+    );
     let lateness = match (picture.lateness.count, picture.lateness.p50, picture.lateness.p99) {
         (0, ..) => "-".to_owned(),
         (_, p50, p99) => format!("p50 {}  p99 {}", bound(p50), bound(p99)),
     };
-    let in_flight: u64 = picture.executors.iter().map(|executor| executor.in_flight).sum();
-    let credit: u64 = picture.executors.iter().map(|executor| executor.credit).sum();
-    vec![
-        Line::from(vec![
-            Piece::styled(format!("bosingak top  {cluster}  {nodes}"), style.bold()),
-            Piece::styled(format!("  version {}  {state}", clean(&picture.version)), style.faint()),
-        ]),
-        Line::from(format!(
-            "pending {}  overdue {}{oldest}  dead {}  fired {}/s  completed {}/s",
-            grouped(picture.sum(|one| one.pending)),
-            grouped(picture.sum(|one| one.overdue)),
-            grouped(picture.sum(|one| one.dead)),
-            per_second(picture.rate(|one| one.fired_per_s)),
-            per_second(picture.rate(|one| one.completed_per_s)),
-        )),
-        Line::from(format!(
-            "lateness {lateness}  executors {}  in flight {}  credit {}",
-            picture.executors.len(),
-            grouped(in_flight),
-            grouped(credit)
-        )),
-    ]
+    let delivery = format!(
+        "lateness {}  executors {}  in flight {}  credit {}",
+        if_known(led, lateness),
+        if_known(led, picture.executors.len().to_string()),
+        if_known(led, grouped(picture.executors.iter().map(|executor| executor.in_flight).sum::<u64>())),
+        if_known(led, grouped(picture.executors.iter().map(|executor| executor.credit).sum::<u64>())),
+    );
+    let title = Line::from(vec![
+        Piece::styled(format!("bosingak top  {cluster}  {nodes}"), style.bold()),
+        Piece::styled(details, style.faint()),
+    ]);
+    let figures = [counts, delivery].into_iter().flat_map(|text| fit::wrap(&text, "  ", width));
+    std::iter::once(title).chain(figures.map(Line::from)).collect()
 }
 
 fn draw_forecast(view: &View, picture: &Picture, style: &Styles, frame: &mut Frame<'_>, area: Rect) {
@@ -154,6 +202,7 @@ fn draw_forecast(view: &View, picture: &Picture, style: &Styles, frame: &mut Fra
         Span::Hour => ("hour", &picture.hour),
         Span::Day => ("day", &picture.day),
     };
+    let cells: &[u64] = if picture.is_current() { cells } else { &[] };
     let largest = cells.iter().max().copied().unwrap_or(0);
     let total: u64 = cells.iter().sum();
     let each = match view.span {
@@ -161,7 +210,7 @@ fn draw_forecast(view: &View, picture: &Picture, style: &Styles, frame: &mut Fra
         Span::Day => "quarter of an hour",
     };
     let title = match cells.is_empty() {
-        true => format!("due in the next {name}: no answer"),
+        true => format!("due in the next {name}: unknown"),
         false => format!("due in the next {name}: {}, at most {} a {each}", grouped(total), grouped(largest)),
     };
     let [top, chart] = Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
@@ -187,42 +236,10 @@ fn resampled(cells: &[u64], columns: usize) -> Vec<u64> {
 
 /// The lines that fit, and which they are when there are others.
 fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>>, String) {
-    let header = [
-        "PARTITION",
-        "LEADER",
-        "TERM",
-        "APPLIED",
-        "LAG",
-        "PENDING",
-        "OVERDUE",
-        "OLDEST",
-        "IN FLIGHT",
-        "FIRED/S",
-        "DONE/S",
-        "HEALTH",
-    ];
     let partitions = view.partitions();
-    let rows: Vec<Vec<String>> = partitions
-        .iter()
-        .map(|one| {
-            vec![
-                one.partition.to_string(),
-                if one.leader == 0 { "-".into() } else { one.leader.to_string() },
-                one.term.to_string(),
-                one.applied.to_string(),
-                one.lag.to_string(),
-                grouped(one.pending),
-                grouped(one.overdue),
-                one.oldest.map_or_else(|| "-".into(), brief),
-                grouped(one.in_flight),
-                per_second(one.fired_per_s),
-                per_second(one.completed_per_s),
-                clean(&one.health.word()),
-            ]
-        })
-        .collect();
+    let table = partition_table(&partitions, usize::from(area.width));
     let unwell = |at: usize| partitions[at].health > Health::Good;
-    let mut lines = columns(&header, &rows, header.len() - 1, style, unwell);
+    let mut lines = styled(table, style, unwell);
     let shown = usize::from(area.height).saturating_sub(1);
     // Never scrolled so far that lines stay empty.
     let first = view.scrolled.min(partitions.len().saturating_sub(shown));
@@ -236,17 +253,78 @@ fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>
     (lines, place)
 }
 
+/// Returns the header and a line for each partition, in the fullest form that fits.
+fn partition_table(partitions: &[&Partition], width: usize) -> Vec<String> {
+    let fits = |lines: &[String]| lines.iter().all(|line| line.width() <= width);
+    let rows: Vec<Vec<String>> = partitions.iter().map(|one| partition_cells(one, false)).collect();
+    let wide = columns(&PARTITION_COLUMNS.map(|(title, _)| title), &rows, "  ");
+    if fits(&wide) {
+        return wide;
+    }
+    let mut header = PARTITION_COLUMNS.map(|(_, title)| title).to_vec();
+    let mut rows: Vec<Vec<String>> = partitions.iter().map(|one| partition_cells(one, true)).collect();
+    for title in DISPENSABLE {
+        if fits(&columns(&header, &rows, " ")) {
+            break;
+        }
+        let Some(at) = header.iter().position(|one| *one == title) else { continue };
+        header.remove(at);
+        rows.iter_mut().for_each(|row| drop(row.remove(at)));
+    }
+    columns(&header, &rows, " ")
+}
+
+/// Returns the cells in the order of [`PARTITION_COLUMNS`]. Narrow cells are no wider than their short titles, but
+/// the lag has four columns and the health has nine.
+fn partition_cells(one: &Partition, is_narrow: bool) -> Vec<String> {
+    let number = |value: u64, columns: usize| if is_narrow { fit::count(value, columns) } else { value.to_string() };
+    let count = |value: u64, columns: usize| match grouped(value) {
+        text if is_narrow && text.len() > columns => fit::count(value, columns),
+        text => text,
+    };
+    let rate = |rate: Option<f64>, columns: usize| match rate {
+        #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "rates are not negative")]
+        Some(rate) if rate >= 10.0 => count(rate.round() as u64, columns),
+        rate => per_second(rate),
+    };
+    let oldest = match one.oldest.map_or_else(|| "-".to_owned(), brief) {
+        text if is_narrow && text.len() > 6 => text.split(' ').next().unwrap_or_default().to_owned(),
+        text => text,
+    };
+    let health = match &one.health {
+        Health::Held(_) if is_narrow => "TIME HELD".to_owned(),
+        health => clean(&health.word()),
+    };
+    let answered = one.health != Health::Unknown;
+    vec![
+        one.partition.to_string(),
+        if_known(answered, if one.leader == 0 { "-".into() } else { one.leader.to_string() }),
+        if_known(answered, number(one.term, 4)),
+        if_known(answered, number(one.applied, 7)),
+        if_known(one.is_from_leader, number(one.lag, 4)),
+        if_known(one.is_current, count(one.pending, 7)),
+        if_known(one.is_current, count(one.overdue, 7)),
+        if_known(one.is_from_leader, oldest),
+        if_known(one.is_from_leader, count(one.in_flight, 4)),
+        if_known(one.is_current, rate(one.fired_per_s, 7)),
+        if_known(one.is_current, rate(one.completed_per_s, 6)),
+        health,
+    ]
+}
+
 fn executor_lines<'a>(picture: &Picture, style: &Styles, area: Rect) -> Vec<Line<'a>> {
     if picture.executors.is_empty() {
-        return vec![Line::from(""), Line::styled("no executor is connected", style.faint())];
+        let text = if picture.is_from_leaders() { "no executor is connected" } else { "executors are unknown" };
+        return vec![Line::from(""), Line::styled(text, style.faint())];
     }
+    let width = usize::from(area.width);
     let rows: Vec<Vec<String>> = picture
         .executors
         .iter()
         .map(|one| {
             let topics: Vec<&str> = one.topics.iter().map(String::as_str).collect();
             vec![
-                cut(&clean(&one.executor), 32),
+                cut(&clean(&one.executor), (width / 3).min(32)),
                 one.partitions.to_string(),
                 grouped(one.in_flight),
                 grouped(one.credit),
@@ -255,10 +333,11 @@ fn executor_lines<'a>(picture: &Picture, style: &Styles, area: Rect) -> Vec<Line
         })
         .collect();
     let mut lines = vec![Line::from("")];
-    lines.extend(columns(&["EXECUTOR", "PARTITIONS", "IN FLIGHT", "CREDIT", "TOPICS"], &rows, 4, style, |_| false));
+    let table = columns(&["EXECUTOR", "PARTITIONS", "IN FLIGHT", "CREDIT", "TOPICS"], &rows, "  ");
+    lines.extend(styled(table.iter().map(|line| cut(line, width)).collect(), style, |_| false));
     let room = usize::from(area.height);
     if lines.len() > room {
-        let more = lines.len() - room + 1;
+        let more = (lines.len() - room + 1).min(picture.executors.len());
         lines.truncate(room.saturating_sub(1));
         lines.push(Line::styled(format!("and {more} more"), style.faint()));
     }
@@ -266,13 +345,8 @@ fn executor_lines<'a>(picture: &Picture, style: &Styles, area: Rect) -> Vec<Line
 }
 
 /// Lines of columns: numbers to the right, the last column, and the first of executors, to the left.
-fn columns<'a>(
-    header: &[&str],
-    rows: &[Vec<String>],
-    last: usize,
-    style: &Styles,
-    alarming: impl Fn(usize) -> bool,
-) -> Vec<Line<'a>> {
+fn columns(header: &[&str], rows: &[Vec<String>], gap: &str) -> Vec<String> {
+    let last = header.len() - 1;
     let width = |column: usize| {
         let cells = rows.iter().map(|row| row[column].width());
         cells.max().unwrap_or(0).max(header[column].width())
@@ -284,7 +358,7 @@ fn columns<'a>(
         for (column, cell) in cells.enumerate() {
             let pad = " ".repeat(widths[column].saturating_sub(cell.width()));
             if column > 0 {
-                text.push_str("  ");
+                text.push_str(gap);
             }
             match left(column) {
                 true if column == last => text.push_str(cell),
@@ -294,17 +368,25 @@ fn columns<'a>(
         }
         text
     };
-    let mut lines = vec![Line::styled(line(&mut header.iter().copied()), style.bold())];
-    for (at, row) in rows.iter().enumerate() {
-        let text = line(&mut row.iter().map(String::as_str));
-        lines.push(if alarming(at) { Line::styled(text, style.alarm()) } else { Line::from(text) });
-    }
+    let mut lines = vec![line(&mut header.iter().copied())];
+    lines.extend(rows.iter().map(|row| line(&mut row.iter().map(String::as_str))));
     lines
 }
 
-fn footer<'a>(view: &View, place: &str, style: &Styles) -> Line<'a> {
-    let order = if view.reversed { ", reversed" } else { "" };
-    let text = format!("q quit  p pause  s sort: {}{order}  f hour/day  ? help{place}", view.sort.name());
+/// Highlights the header of a table, and the rows that are alarming.
+fn styled<'a>(table: Vec<String>, style: &Styles, alarming: impl Fn(usize) -> bool) -> Vec<Line<'a>> {
+    let line = |(at, text): (usize, String)| match at.checked_sub(1) {
+        None => Line::styled(text, style.bold()),
+        Some(row) if alarming(row) => Line::styled(text, style.alarm()),
+        Some(_) => Line::from(text),
+    };
+    table.into_iter().enumerate().map(line).collect()
+}
+
+fn footer<'a>(view: &View, place: &str, style: &Styles, width: usize) -> Line<'a> {
+    let sort = format!("s sort: {}{}", view.sort.name(), if view.reversed { ", reversed" } else { "" });
+    let full = format!("q quit  p pause  {sort}  f hour/day  ? help{place}");
+    let text = if full.width() <= width { full } else { format!("q quit  {sort}  ? help{place}") };
     Line::styled(text, style.faint())
 }
 

@@ -82,7 +82,7 @@ fn a_node_is_down() {
     same_as("node_down.txt", &frame(&after([answered(round()), answered(second)]), (100, 24)));
 }
 
-/// Turns red when old figures are shown without a word, or nothing is.
+/// Turns red when old figures are shown, or the reason is not.
 #[test]
 fn nobody_answers() {
     let silent = || Round {
@@ -123,6 +123,50 @@ fn many_partitions_scroll() {
     let end = after([answered(many), page(), page(), page(), page(), page()]);
     let shown = frame(&end, (100, 20));
     assert!(shown.contains("of 40") && shown.contains("\n       39 "), "{shown}");
+}
+
+/// Applies a change to every node's status of every partition.
+fn changed(mut round: Round, change: impl Fn(&mut proto::admin::v1::PartitionStatus)) -> Round {
+    let statuses = round.answers.iter_mut().filter_map(|(_, answer)| answer.as_mut().ok());
+    statuses.flat_map(|status| &mut status.partitions).for_each(change);
+    round
+}
+
+#[test]
+fn every_column_fits_80_by_24_with_large_numbers_and_many_alarms() {
+    let mut busy = changed(next_round(), |one| {
+        (one.term, one.applied_index, one.in_flight) = (12_345, 98_765_432_100, 123_456);
+        (one.scheduled, one.fired, one.completed_total) = (123_456_789, 12_345_678, 9_876_543);
+        one.lag.insert(3, 54_321);
+        one.oldest_overdue = Some(prost_types::Duration { seconds: 3_599, nanos: 0 });
+        one.clock_hold = "the clock of the leader jumped ahead".into();
+    });
+    let alarm = |number| format!("alarm {number}: {}", "a long explanation, ".repeat(5));
+    busy.answers[0].1.as_mut().unwrap().alarms.extend((1..=6).map(alarm));
+    let view = after([answered(round()), answered(busy)]);
+    let shown = frame(&view, (80, 24));
+    for (_, title) in PARTITION_COLUMNS {
+        assert!(shown.contains(title), "{title}:\n{shown}");
+    }
+    assert_eq!(shown.matches("TIME HELD\n").count(), 3, "{shown}");
+    assert!(shown.contains("completed 14,799,815/s") && shown.contains("seat-worker"), "{shown}");
+    same_as("narrow.txt", &shown);
+    assert_eq!(frame(&view, (60, 24)).matches("TIME HELD\n").count(), 3);
+}
+
+#[test]
+fn figures_are_unknown_without_a_quorum() {
+    let mut alone = changed(next_round(), |one| one.leader = 0);
+    for (_, answer) in &mut alone.answers[1..] {
+        *answer = Err("Connection refused".into());
+    }
+    let mut view = after([answered(round()), answered(alone)]);
+    let shown = frame(&view, (80, 24));
+    assert!(shown.contains("pending ?  overdue ?") && !shown.contains("398,800"), "{shown}");
+    same_as("no_quorum.txt", &shown);
+
+    view.on(answered(Round { at: Duration::from_secs(14), ..next_round() }));
+    assert!(frame(&view, (80, 24)).contains("pending 1,196,400"));
 }
 
 /// Turns red when a small terminal makes it panic.

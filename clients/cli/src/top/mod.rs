@@ -1,6 +1,7 @@
 //! `bosingak top`: the cluster as it goes, on a terminal or as data. Asks by the public protocol, every node for itself.
 
 mod draw;
+pub mod fit;
 #[cfg(test)]
 mod fixture;
 mod poll;

@@ -6,19 +6,22 @@ use client::amount::grouped;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 
-use super::round::{Executor, Node, Partition, Picture};
+use super::round::{Executor, Node, Partition, Picture, if_known};
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::table::{Table, clean};
 use crate::{duration, moment};
 
 /// One document. Counts are numbers, times are in milliseconds, `null` is what nobody knows.
+///
+/// Counts stay numbers when they are old or incomplete; `current` is false then.
 pub fn json(picture: &Picture, now_s: i64) -> Value {
     json!({
         "at": moment::show(Some(Timestamp { seconds: now_s, nanos: 0 })),
         "cluster": picture.cluster,
         "version": picture.version,
         "intervalMs": ms(picture.interval),
+        "current": picture.is_current(),
         "pending": picture.sum(|one| one.pending),
         "overdue": picture.sum(|one| one.overdue),
         "oldestOverdueMs": ms(picture.oldest()),
@@ -60,6 +63,7 @@ fn partition(one: &Partition) -> Value {
         "term": one.term,
         "appliedIndex": one.applied,
         "lag": one.lag,
+        "current": one.is_current,
         "pending": one.pending,
         "overdue": one.overdue,
         "oldestOverdueMs": ms(one.oldest),
@@ -96,15 +100,16 @@ pub fn text(picture: &Picture, out: &mut Output) -> Result<(), Failure> {
     let length = |length: Option<Duration>| length.map_or_else(|| "-".to_owned(), duration::show);
     let rate = |rate: Option<f64>| rate.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.1}"));
     let mut sums = Table::new(&["PENDING", "OVERDUE", "OLDEST", "DEAD", "FIRED/S", "DONE/S", "LATE P50", "LATE P99"]);
+    let (current, led) = (picture.is_current(), picture.is_from_leaders());
     sums.row([
-        grouped(picture.sum(|one| one.pending)),
-        grouped(picture.sum(|one| one.overdue)),
-        length(picture.oldest()),
-        grouped(picture.sum(|one| one.dead)),
-        rate(picture.rate(|one| one.fired_per_s)),
-        rate(picture.rate(|one| one.completed_per_s)),
-        length(picture.lateness.p50),
-        length(picture.lateness.p99),
+        if_known(current, grouped(picture.sum(|one| one.pending))),
+        if_known(current, grouped(picture.sum(|one| one.overdue))),
+        if_known(led, length(picture.oldest())),
+        if_known(current, grouped(picture.sum(|one| one.dead))),
+        if_known(current, rate(picture.rate(|one| one.fired_per_s))),
+        if_known(current, rate(picture.rate(|one| one.completed_per_s))),
+        if_known(led, length(picture.lateness.p50)),
+        if_known(led, length(picture.lateness.p99)),
     ]);
     let mut partitions = Table::new(&["PARTITION", "LEADER", "TERM", "APPLIED", "LAG", "PENDING", "OVERDUE", "HEALTH"]);
     for one in &picture.partitions {
@@ -113,9 +118,9 @@ pub fn text(picture: &Picture, out: &mut Output) -> Result<(), Failure> {
             one.leader.to_string(),
             one.term.to_string(),
             one.applied.to_string(),
-            one.lag.to_string(),
-            grouped(one.pending),
-            grouped(one.overdue),
+            if_known(one.is_from_leader, one.lag.to_string()),
+            if_known(one.is_current, grouped(one.pending)),
+            if_known(one.is_current, grouped(one.overdue)),
             one.health.word(),
         ]);
     }

@@ -95,6 +95,10 @@ pub struct Partition {
     pub completed_per_s: Option<f64>,
     /// How it is.
     pub health: Health,
+    /// The counts come from a running replica that has a leader. Otherwise they are old, or zero for lack of data.
+    pub is_current: bool,
+    /// The leader answered. Only the leader knows the lag, the oldest trigger, the executors and what is in flight.
+    pub is_from_leader: bool,
     /// Completed since the partition began.
     completed_total: u64,
     /// Of the leader, in its term.
@@ -119,6 +123,8 @@ pub enum Health {
     Halted,
     /// Nobody leads it.
     Leaderless,
+    /// No node answers.
+    Unknown,
 }
 
 /// One executor, all its streams together.
@@ -164,6 +170,7 @@ impl Health {
             Health::Down => "DOWN".into(),
             Health::Halted => "HALTED".into(),
             Health::Leaderless => "NO LEADER".into(),
+            Health::Unknown => "UNKNOWN".into(),
         }
     }
 }
@@ -242,6 +249,8 @@ impl Round {
         best.into_values()
             .map(|(node, status)| {
                 let halted = halted.contains(&status.partition);
+                let is_running = matches!(status.health(), ReplicaHealth::Running | ReplicaHealth::Unspecified);
+                let is_current = status.leader != 0 && is_running;
                 Partition {
                     partition: status.partition,
                     leader: status.leader,
@@ -254,6 +263,8 @@ impl Round {
                     in_flight: status.in_flight,
                     dead: status.dead_lettered,
                     health: health(status, node, halted),
+                    is_current,
+                    is_from_leader: is_current && status.leader == node,
                     completed_total: status.completed_total,
                     lateness: status.lateness.clone().unwrap_or_default(),
                     ..Partition::default()
@@ -350,7 +361,8 @@ impl Picture {
         for partition in &mut self.partitions {
             let Some(was) = before.partitions.iter().find(|was| was.partition == partition.partition) else { continue };
             // A replica that is behind the one asked before, or a dead letter that was dropped: nothing, not less.
-            let rate = |now: u64, then: u64| Some(now.saturating_sub(then) as f64 / interval.as_secs_f64());
+            let is_known = partition.is_current && was.is_current;
+            let rate = |now: u64, then: u64| is_known.then(|| now.saturating_sub(then) as f64 / interval.as_secs_f64());
             partition.completed_per_s = rate(partition.completed_total, was.completed_total);
             partition.fired_per_s = rate(partition.ever_fired(), was.ever_fired());
             if partition.term == was.term && partition.lateness.counts.is_empty() {
@@ -376,6 +388,25 @@ impl Picture {
         let count = lateness.values().sum::<u64>() + beyond;
         self.lateness =
             Lateness { count, p50: percentile(&lateness, count, 50), p99: percentile(&lateness, count, 99) };
+    }
+
+    /// Marks everything as unknown, after a round that no node answered.
+    pub fn expire(&mut self) {
+        for partition in &mut self.partitions {
+            (partition.is_current, partition.is_from_leader) = (false, false);
+            (partition.leader, partition.health) = (0, Health::Unknown);
+        }
+        self.executors.clear();
+    }
+
+    /// Returns whether sums over all partitions are current.
+    pub fn is_current(&self) -> bool {
+        self.partitions.iter().all(|partition| partition.is_current)
+    }
+
+    /// Returns whether the leaders of all partitions answered.
+    pub fn is_from_leaders(&self) -> bool {
+        self.partitions.iter().all(|partition| partition.is_from_leader)
     }
 
     /// Over all partitions.
@@ -416,6 +447,11 @@ impl Partition {
     fn ever_fired(&self) -> u64 {
         self.completed_total + self.overdue + self.dead
     }
+}
+
+/// Returns the text of a figure, or a question mark if the figure is not known.
+pub fn if_known(is_known: bool, text: String) -> String {
+    if is_known { text } else { "?".to_owned() }
 }
 
 /// The bound below which `percent` of 100 lie.

@@ -140,7 +140,9 @@ impl View {
 
     fn take(&mut self, round: &Round) {
         if !round.is_answered() {
-            // What was known stays on the screen, under the news that nobody answers.
+            if let Some(picture) = &mut self.picture {
+                picture.expire();
+            }
             let why = round.answers.iter().filter_map(|(_, answer)| answer.as_ref().err()).next();
             self.silent = why.cloned().unwrap_or_else(|| "nobody was asked".into());
             return;
