@@ -119,6 +119,7 @@ businesses!(
     recovery::Recovery,
     debounce::Debounces,
     series::Recurring,
+    gift::Privacy,
     gift::Moves
 );
 

@@ -97,6 +97,10 @@ pub const WALLET_HISTORY: u8 = 0xb0;
 pub const GIFT_UNKNOWN: u8 = 0xb1;
 /// (namespace, sale, queue, block) → the numbers of users who left the line before their turn.
 pub const LEAVERS: u8 = 0xb4;
+/// (namespace) → the days that ended gifts are kept. In partition 0.
+pub const GIFT_RETENTION: u8 = 0xb8;
+/// (namespace, payment) → the amounts of a captured payment that was deleted.
+pub const ARCHIVED_PAYMENT: u8 = 0xb9;
 
 fn table(tag: u8, namespace: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(64);
@@ -466,6 +470,16 @@ pub fn within_wallet(tag: u8, namespace: &str, user: &str) -> (Vec<u8>, Vec<u8>)
 /// Returns the key that marks a gift's payment as UNKNOWN.
 pub fn gift_unknown(namespace: &str, id: &str) -> Vec<u8> {
     named(GIFT_UNKNOWN, namespace, id.as_bytes())
+}
+
+/// Returns the key of a namespace's retention of ended gifts.
+pub fn gift_retention(namespace: &str) -> Vec<u8> {
+    table(GIFT_RETENTION, namespace)
+}
+
+/// Returns the key of a deleted payment's summary.
+pub fn archived_payment(namespace: &str, id: &str) -> Vec<u8> {
+    named(ARCHIVED_PAYMENT, namespace, id.as_bytes())
 }
 
 /// What is in all wallets.

@@ -7,7 +7,10 @@ use crate::{business, keys, subject};
 /// Calls with the key of each.
 pub(crate) fn of(kind: &Kind, namespace: &str, mut call: impl FnMut(Vec<u8>)) {
     match kind {
-        Kind::Reserve(command) => call(keys::gift(namespace, &command.gift)),
+        Kind::Reserve(command) => {
+            call(keys::gift(namespace, &command.gift));
+            call(keys::archived_payment(namespace, &command.gift));
+        }
         Kind::SettlePayment(command) => {
             call(keys::payment(namespace, &command.payment));
             if let Some((sale, order)) = subject::order_of(&command.payment) {

@@ -1,8 +1,11 @@
 //! Requests that are repeated: they change nothing more, and get the receipt of the first time, whoever asks and whenever.
 
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
+use scheduler::store::Read;
 use sha2::{Digest, Sha256};
 
 use crate::context::Context;
@@ -108,6 +111,18 @@ impl Request {
     pub fn remember_in_record(&self, cx: &Context<'_, '_, '_, '_>, listed: &mut Vec<Bytes>) -> Result<(), Refusal> {
         remember(cx, listed, self.asked, &self.id)
     }
+}
+
+/// Deletes up to `max` of a record's request rows, and returns their number. `max` must not be 0.
+pub(crate) fn forget(cx: &mut Context<'_, '_, '_, '_>, subject: &str, max: usize) -> Result<usize, DomainError> {
+    let (from, to) = keys::within_sale(keys::REQUEST, cx.namespace(), subject);
+    let mut found = Vec::new();
+    cx.scan(&from, &to, &mut |key, _| {
+        found.push(key.to_vec());
+        if found.len() < max { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    found.iter().try_for_each(|key| cx.delete(key))?;
+    Ok(found.len())
 }
 
 /// Where this request has changed a record already, if it has: these are the newest that did.

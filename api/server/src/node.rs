@@ -388,6 +388,7 @@ impl Server {
             until_closing(Box::pin(remote::run(services.clone(), partition.clone())));
             until_closing(Box::pin(crate::series::run(node.clone(), partition.clone())));
             until_closing(Box::pin(crate::users::run(services.clone(), partition.clone())));
+            until_closing(Box::pin(crate::gift::delete_ended(services.clone(), partition.clone())));
         }
         let (raft, clock) = (node.raft().clone(), node.clock().clone());
         until_closing(Box::pin(peers::ask(raft, clock, node.partitions().to_vec(), node.drained().clone())));

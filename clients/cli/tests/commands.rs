@@ -153,6 +153,9 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("gift watch", &["gift-1", "--count", "1"], 0, "/state"),
     ("gift open", &["http://127.0.0.1:7300/g/AbC"], 0, "/code"),
     ("gift redeem", &["ABCD", "--shop", "종로점"], 0, "/gift/product/priceWon"),
+    ("gift erase", &["--recipient", "010-1234-5678", "--yes"], 0, "/pending"),
+    ("gift retention", &[], 0, "/keepDays"),
+    ("gift retention", &["--keep-days", "30", "--yes"], 0, "/keepDays"),
     ("gift attention", &[], 0, "/gifts/0/trouble"),
     ("gift resolve", &["gift-1", "--not-sent", "--operator", "lee", "--yes"], 0, "/state"),
     ("shop put", &["jongno", "--name", "종로점"], 0, "/version"),
@@ -267,6 +270,12 @@ fn every_command_speaks_to_people() {
         assert!(!stdout.is_empty() || !stderr.is_empty(), "{words:?}");
         assert!(!stdout.contains('\x1b'), "{words:?}: neither colour on a pipe nor the tricks of a payload");
     }
+}
+
+#[test]
+fn an_erasure_of_gifts_goes_through_all_pages() {
+    let output = run(&["gift", "erase", "--sender", "kim", "--yes"]);
+    assert_eq!(text(&output.stdout), "gifts erased: 4; gifts that will be erased when they end: 2\n");
 }
 
 #[test]

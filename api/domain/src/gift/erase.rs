@@ -1,26 +1,77 @@
-//! The gifts of an erased user. They are paid for, so they are still delivered and can be used.
+//! Erases a sender or a recipient from gifts. The gifts are paid for, so they are still delivered and can be used: an
+//! erasure marks them, and `save` overwrites a marked gift once it has ended.
 
 use scheduler::domain::DomainError;
 
-use super::read::list_of_sender;
+use super::Gift;
+use super::read::{get, list_of_sender};
 use super::store::save;
 use crate::context::Context;
+use crate::refusal::Refusal;
 
-/// Gifts that one command overwrites.
-const GIFTS_MAX: usize = 100;
+/// The most gifts that one command overwrites.
+pub const ERASE_GIFTS_MAX: usize = 100;
 
-/// Marks gifts that were made before the command with this number (0: the newest), and says where to go on (0: none are left). `save`
-/// overwrites a marked gift once it has ended.
-pub(crate) fn erase_of_sender(cx: &mut Context<'_, '_, '_, '_>, sender: &str, before: u64) -> Result<u64, DomainError> {
-    let gifts = list_of_sender(cx, cx.namespace(), sender, before, GIFTS_MAX)?;
-    let next = gifts.last().map_or(0, |last| last.made);
-    for mut gift in gifts.into_iter().filter(|gift| !gift.erased) {
-        gift.erased = true;
-        // The recipient's address is still needed for reminders.
-        if gift.state().is_held() {
-            gift.erase_sender();
+/// Erases one person from gifts: from all of them, or from none if one has changed since the leader read it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Erase {
+    /// True if the person is the recipient of these gifts, false if the sender.
+    #[prost(bool, tag = "1")]
+    pub recipient: bool,
+    /// At most [`ERASE_GIFTS_MAX`] gifts.
+    #[prost(message, repeated, tag = "2")]
+    pub gifts: Vec<GiftVersion>,
+}
+
+/// A gift as the leader read it. Another version may have another recipient.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct GiftVersion {
+    /// The gift's id.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// The gift's version.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+}
+
+pub(super) fn erase(cx: &mut Context<'_, '_, '_, '_>, command: &Erase) -> Result<bool, DomainError> {
+    if command.gifts.len() > ERASE_GIFTS_MAX {
+        return Err(Refusal::invalid("gifts", format!("at most {ERASE_GIFTS_MAX}")).into());
+    }
+    let mut gifts = Vec::new();
+    for read in &command.gifts {
+        match get(cx, cx.namespace(), &read.id)? {
+            Some(gift) if gift.version == read.version => gifts.push(gift),
+            _ => return Ok(false),
+        }
+    }
+    for mut gift in gifts {
+        if command.recipient {
+            gift.recipient_erased = true;
+        } else {
+            mark_sender(&mut gift);
         }
         save(cx, &mut gift)?;
     }
+    Ok(true)
+}
+
+/// Marks an erased user's gifts that were made before the command with this number (0: the newest). Returns the number
+/// at which to continue, or 0 if none are left.
+pub(crate) fn erase_of_sender(cx: &mut Context<'_, '_, '_, '_>, sender: &str, before: u64) -> Result<u64, DomainError> {
+    let gifts = list_of_sender(cx, cx.namespace(), sender, before, ERASE_GIFTS_MAX)?;
+    let next = gifts.last().map_or(0, |last| last.made);
+    for mut gift in gifts.into_iter().filter(|gift| !gift.erased) {
+        mark_sender(&mut gift);
+        save(cx, &mut gift)?;
+    }
     Ok(next)
+}
+
+fn mark_sender(gift: &mut Gift) {
+    gift.erased = true;
+    // The recipient's address is still needed for reminders.
+    if gift.state().is_held() {
+        gift.erase_sender();
+    }
 }

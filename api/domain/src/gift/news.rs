@@ -24,6 +24,12 @@ pub(super) fn tell_otherwise(
     if gift.erased && gift.has_ended() && news != News::Attention {
         return Ok(false);
     }
+    let overwritten = (gift.recipient_erased && gift.has_ended()).then(|| {
+        let mut copy = Box::new(gift.clone());
+        copy.erase_recipient();
+        copy
+    });
+    let gift = overwritten.as_deref().unwrap_or(gift);
     let to = match news {
         News::Arrived | News::ExpiresSoon => Some(gift.recipient().clone()),
         News::Attention | News::TerminalLocked | News::Unspecified => None,

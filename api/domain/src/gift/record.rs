@@ -151,7 +151,7 @@ pub struct Gift {
     /// When it was reserved.
     #[prost(uint64, tag = "18")]
     pub created: u64,
-    /// Of the request that reserved it, as it was sent.
+    /// The hash of the request that reserved it, as it was sent; 0 after an erasure.
     #[prost(fixed64, tag = "19")]
     pub fingerprint: u64,
     /// The trigger that sends it.
@@ -190,6 +190,9 @@ pub struct Gift {
     /// When a restore found it due and not sent: the lost cluster may have sent it before this time. 0: never.
     #[prost(uint64, tag = "40")]
     pub restored_at: u64,
+    /// Whether its recipient was erased. The recipient's data is overwritten when the gift ends.
+    #[prost(bool, tag = "42")]
+    pub recipient_erased: bool,
 }
 
 impl Gift {
@@ -223,6 +226,18 @@ impl Gift {
         let name = if self.recipient().language == "en" { "A former user" } else { "탈퇴한 회원" };
         self.sender = Some(Party { name: name.to_owned(), ..self.sender().erased() });
         self.message.clear();
+    }
+
+    /// Overwrites the recipient, the message, and the errors of sending, in which a provider may quote the address.
+    pub(super) fn erase_recipient(&mut self) {
+        self.recipient = Some(Party { id: String::new(), ..self.recipient().erased() });
+        self.message.clear();
+        if let Some(sending) = &mut self.sending {
+            sending.rejected.iter_mut().for_each(|attempt| attempt.error.clear());
+            if !self.attention {
+                self.trouble.clear();
+            }
+        }
     }
 
     pub(crate) fn price(&self) -> u64 {

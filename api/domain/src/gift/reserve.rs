@@ -37,6 +37,10 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
             false => Err(Refusal::already_exists("gift").into()),
         };
     }
+    // The provider would confirm a deleted gift's payment again, and the new gift would cost nothing.
+    if cx.has_control_level() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
+        return Err(Refusal::already_exists("gift").into());
+    }
     check::reserve(&command, cx.now())?;
     let product = command.product.ok_or_else(|| Refusal::invalid("product", "present"))?;
     product::check(&product)?;

@@ -25,15 +25,33 @@ pub(super) fn find_by(cx: &Context<'_, '_, '_, '_>, key: &[u8], what: &str) -> R
 /// Writes the gift as this command leaves it, and tells watchers.
 pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     gift.version = cx.generation().number();
-    if gift.erased && gift.has_ended() {
-        gift.erase_sender();
-        gift.recipient = Some(gift.recipient().erased());
-        crate::notification::erase_readers(cx, &gift.id)?;
+    if gift.erased || gift.recipient_erased {
+        overwrite(cx, gift)?;
     }
     let key = keys::gift(cx.namespace(), &gift.id);
     cx.put(&key, gift)?;
     cx.changed(&watched(&gift.id));
     Ok(())
+}
+
+/// Removes the personal data that a gift no longer needs after an erasure.
+fn overwrite(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
+    if cx.has_control_level() {
+        // The hash has no key, so trying all phone numbers against it would reveal an erased one.
+        gift.fingerprint = 0;
+    }
+    if !gift.has_ended() {
+        return Ok(());
+    }
+    if gift.erased {
+        gift.erase_sender();
+    }
+    if cx.has_control_level() {
+        gift.erase_recipient();
+    } else {
+        gift.recipient = Some(gift.recipient().erased());
+    }
+    crate::notification::erase_readers(cx, &gift.id)
 }
 
 /// What watchers are told about a change of a gift: no trigger has such an id.

@@ -10,7 +10,7 @@ mod record;
 pub use channel::Channel;
 pub use news::News;
 pub use record::{Fate, KEPT_MAX, Notification, Told, Way, list};
-pub(crate) use record::{erase_readers, given_up, may_have_brought_link, not_delivered, told};
+pub(crate) use record::{delete_all, erase_readers, given_up, may_have_brought_link, not_delivered, told};
 
 use prost::Message;
 use scheduler::domain::DomainError;

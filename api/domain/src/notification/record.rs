@@ -7,6 +7,7 @@ use scheduler::store::{Read, StoreError};
 use crate::context::Context;
 use crate::reply::Reply;
 use crate::text::cut;
+use crate::triggers::{self, Purpose};
 use crate::{keys, stored};
 
 use super::{Channel, News};
@@ -219,6 +220,19 @@ pub(crate) fn erase_readers(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Res
         news.ways.iter_mut().for_each(|way| way.address.clear());
     }
     cx.put(&key, &found)
+}
+
+/// Deletes the notifications of a gift, and ends their triggers, whose payloads hold names and addresses.
+pub(crate) fn delete_all(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result<(), DomainError> {
+    for news in list(cx, cx.namespace(), gift)? {
+        if matches!(news.fate(), Fate::Open | Fate::Dead) {
+            // A dead letter may have been requeued, so the fate does not show which of the two applies.
+            let trigger = triggers::id(gift, Purpose::Notify, news.number);
+            cx.drop_dead_letter(&trigger)?;
+            cx.abort_trigger(&trigger)?;
+        }
+    }
+    cx.delete(&keys::notifications(cx.namespace(), gift))
 }
 
 /// The newest [`KEPT_MAX`] pieces of news about a gift, in order.

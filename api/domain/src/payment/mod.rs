@@ -4,6 +4,7 @@
 //! said arrives here as a command with the completion of the trigger that made them ask. Where that leads nowhere, an operator
 //! decides.
 
+mod archive;
 mod given_up;
 mod list;
 mod owner;
@@ -12,6 +13,8 @@ mod refund;
 mod resolve;
 mod settle;
 
+pub use archive::archived;
+pub(crate) use archive::{archive, is_settled};
 pub(crate) use given_up::given_up;
 pub use list::{list, list_possibly_unknown};
 pub(crate) use owner::Owner;

@@ -121,7 +121,7 @@ fn sweep_order(cx: &mut Context<'_, '_, '_, '_>, mut order: Order, keep_ms: u64)
         return Ok(false);
     }
     voucher::forget(cx, &mut order)?;
-    cx.delete(&keys::payment(namespace, &order.subject()))?;
+    payment::archive(cx, &order.subject())?;
     cx.delete(&keys::buyer(namespace, &order.sale, &order.pool(), &order.user))?;
     cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.made)))?;
     cx.delete(&keys::order(namespace, &order.sale, &order.id))?;

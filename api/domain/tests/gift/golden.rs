@@ -81,6 +81,7 @@ fn gift() -> Gift {
         unpaid: false,
         untold: false,
         erased: false,
+        recipient_erased: false,
         restored_at: 0,
     }
 }

@@ -72,7 +72,8 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
         assert!(before.get(id) == Some(gift) || gift.version > version, "{id} changed and kept its version");
     }
     for (id, gift) in before {
-        assert!(after.contains_key(id) || gift.state() == State::PendingPayment, "{id} is gone, it was {gift:?}");
+        let may_go = gift.state() == State::PendingPayment || gift.has_ended() && !gift.attention;
+        assert!(after.contains_key(id) || may_go, "{id} is gone, it was {gift:?}");
     }
 }
 
@@ -100,6 +101,10 @@ fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMa
         let paid = payment.state() == PaymentState::Done;
         assert!(!paid || payment.captured_won == payment.amount_won, "{payment:?}");
         assert_eq!(payment.is_open(), gift.state() == State::PendingPayment, "{payment:?}");
+    }
+    for deleted in records::<Payment>(store, keys::ARCHIVED_PAYMENT).values() {
+        refunded += deleted.refunded_won() as i64;
+        delivered += (deleted.captured_won - deleted.refunded_won()) as i64;
     }
     let said = [report.held, report.in_transit, report.delivered, report.refunded];
     assert_eq!(said, [held, in_transit, delivered, refunded], "the ledger, and the sum over gifts");

@@ -14,6 +14,7 @@ mod manage;
 mod moves;
 mod notification;
 mod payment;
+mod privacy;
 mod random;
 mod receive;
 mod refusals;

@@ -64,6 +64,7 @@ fn orders_go_when_they_are_old_and_nothing_is_owed() {
         assert_eq!(tables.map(|table| rows(&world, table)), [left; 4]);
     }
     assert_eq!((rows(&world, keys::BUYER), world.sold()), (0, 24));
+    assert_eq!(rows(&world, keys::ARCHIVED_PAYMENT), 24, "`payment compare` still finds the amounts");
 }
 
 #[test]

@@ -28,7 +28,7 @@ const OK: &str = "OK";
 pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: Call) -> bool {
     let is_for_all = declared.service.ends_with(".TopicService")
         || declared.service.ends_with(".NamespaceService")
-        || matches!(declared.name, "ApplyBulk" | "BlockUser" | "EraseUser")
+        || matches!(declared.name, "ApplyBulk" | "BlockUser" | "EraseUser" | "EraseGiftData" | "SetGiftRetention")
         || matches!(declared.name, "ReturnVoucher" | "RefundOrder" | "ExtendVoucher" | "DebitWallet");
     let is_wanted = match caller {
         // An executor that was given an operator's key would write two entries for each gift.

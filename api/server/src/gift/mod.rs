@@ -3,14 +3,17 @@
 mod calendar;
 mod convert;
 mod deliver;
+mod erasure;
 mod link;
 mod list;
 mod manage;
 mod people;
+mod person;
 mod receive;
 mod reserve;
 mod restored;
 mod results;
+mod retention;
 mod summary;
 mod watch;
 
@@ -27,6 +30,7 @@ pub use people::Directory;
 pub(crate) use people::{Contact, contact};
 pub(crate) use reserve::gift_id;
 pub(crate) use results::done;
+pub(crate) use retention::run as delete_ended;
 
 use crate::error::Error;
 use crate::keys::Caller;

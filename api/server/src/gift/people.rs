@@ -34,7 +34,7 @@ impl Directory {
         Ok(Directory(Some(Arc::new(entries))))
     }
 
-    fn resolve(&self, id: &str) -> Result<String, String> {
+    pub(super) fn resolve(&self, id: &str) -> Result<String, String> {
         let Some(entries) = &self.0 else {
             return Err("expected no Kakao id: this cluster has no directory of them (gift.kakao_directory)".to_owned());
         };

@@ -7,6 +7,7 @@ mod resolve;
 use domain::ledger::{self, Report};
 use domain::payment;
 use proto::payment::v1;
+use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
 pub(crate) use convert::{settle, settle_refund, shown};
@@ -23,7 +24,11 @@ impl Lead<v1::GetPaymentRequest> for Services {
         let mut v = Violations::new();
         v.id("id", &message.id);
         v.finish(())?;
-        let found = at.partition.find(|rows| payment::get(rows, at.namespace, &message.id)).await?;
+        let read = |rows: &dyn Read| match payment::get(rows, at.namespace, &message.id)? {
+            None => payment::archived(rows, at.namespace, &message.id),
+            found => Ok(found),
+        };
+        let found = at.partition.find(read).await?;
         let found = found.ok_or_else(|| not_found(at.partition.number(), "payment"))?;
         Ok(v1::GetPaymentResponse { payment: Some(shown(found)) })
     }

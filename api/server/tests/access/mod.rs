@@ -1,6 +1,7 @@
 //! Who may do what: keys with limits, the audit log, and users.
 
 mod audit;
+mod erasure;
 mod scopes;
 mod shops;
 mod users;

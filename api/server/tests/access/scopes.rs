@@ -93,7 +93,9 @@ async fn every_method_checks_the_namespace(nodes: &Guarded) {
             );
         }
         // A pause would hold up the cases that follow, and only nodes erase gifts.
-        if about(method.input(), "shop").is_some() && !["PauseNamespace", "EraseGifts"].contains(&method.name()) {
+        if about(method.input(), "shop").is_some()
+            && !["PauseNamespace", "EraseGifts", "EraseGiftDataStep"].contains(&method.name())
+        {
             assert_ne!(probe(nodes, "tenant.s", method, "shop").await, Code::PermissionDenied, "{}", method.name());
         }
     }

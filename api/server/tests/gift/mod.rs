@@ -3,6 +3,7 @@
 mod notifications;
 mod over_http;
 mod payments;
+mod privacy;
 mod refusals;
 mod requests;
 mod shops;

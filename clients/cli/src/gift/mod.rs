@@ -1,6 +1,7 @@
 //! `bosingak gift`: gifts, for who gives, who sells, and who looks after them.
 
 mod people;
+mod privacy;
 mod redeem;
 mod reserve;
 pub mod show;
@@ -100,6 +101,10 @@ pub enum Verb {
         #[command(flatten)]
         confirm: Confirm,
     },
+    /// Erases a sender or a recipient from all gifts. Gifts that have not ended are erased when they end.
+    Erase(privacy::EraseOptions),
+    /// Shows or sets how long ended gifts are kept.
+    Retention(privacy::RetentionOptions),
 }
 
 impl Verb {
@@ -202,6 +207,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             Ok(0)
         }
         Verb::Watch { id, sender, count } => watch(context, id, sender, count).await,
+        Verb::Erase(options) => privacy::erase(context, options).await,
+        Verb::Retention(options) => privacy::retention(context, options).await,
         Verb::Open { link } => open(context, &link).await,
         Verb::Redeem(options) => redeem::run(context, options).await,
         Verb::Attention { limit } => {

@@ -141,6 +141,19 @@ impl PaymentService for Fake {
 
 #[tonic::async_trait]
 impl GiftService for Fake {
+    async fn erase_gift_data(&self, request: Request<EraseGiftDataRequest>) -> Answer<EraseGiftDataResponse> {
+        let next_page_token = if request.into_inner().page_token.is_empty() { "1." } else { "" };
+        ok(EraseGiftDataResponse { erased: 2, pending: 1, next_page_token: next_page_token.into() })
+    }
+
+    async fn get_gift_retention(&self, _: Request<GetGiftRetentionRequest>) -> Answer<GetGiftRetentionResponse> {
+        ok(GetGiftRetentionResponse { keep_days: 365 })
+    }
+
+    async fn set_gift_retention(&self, request: Request<SetGiftRetentionRequest>) -> Answer<SetGiftRetentionResponse> {
+        ok(SetGiftRetentionResponse { keep_days: request.into_inner().keep_days })
+    }
+
     async fn summarize_gifts(&self, _: Request<SummarizeGiftsRequest>) -> Answer<SummarizeGiftsResponse> {
         ok(SummarizeGiftsResponse { sent: 3, ..Default::default() })
     }

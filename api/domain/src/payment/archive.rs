@@ -1,0 +1,53 @@
+//! The ledger's summary of a captured payment whose owner was deleted: its id, amounts and times.
+//!
+//! Without it, a comparison with the provider would advise a refund of the payment, and the same payment could pay for
+//! a new gift with the same id.
+
+use scheduler::domain::DomainError;
+use scheduler::store::{Read, StoreError};
+
+use super::{Payment, get};
+use crate::context::Context;
+use crate::{keys, stored};
+
+/// Returns whether no money is owed, and the provider is no longer asked about the payment.
+pub(crate) fn is_settled(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
+    let Some(payment) = get(cx, cx.namespace(), id)? else { return Ok(true) };
+    let is_queried = payment.doubted && !payment.trigger.is_empty() && cx.has_ended(&payment.trigger)? == Some(false);
+    Ok(!payment.is_open() && !payment.is_refunding() && !is_queried)
+}
+
+/// Deletes a payment. From feature level 3 on, a captured one leaves its summary.
+pub(crate) fn archive(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
+    let namespace = cx.namespace();
+    if cx.has_control_level()
+        && let Some(payment) = get(cx, namespace, id)?.filter(|payment| payment.captured_won > 0)
+    {
+        let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;
+        let Payment { refund, refunded_at, part, parts_won, .. } = payment;
+        let summary = Payment {
+            provider,
+            amount_won,
+            state,
+            captured_won,
+            captured_at,
+            refund,
+            refunded_at,
+            part,
+            parts_won,
+            ..Payment::default()
+        };
+        cx.put(&keys::archived_payment(namespace, id), &summary)?;
+    }
+    cx.delete(&keys::payment(namespace, id))
+}
+
+/// Returns the summary of a deleted payment.
+///
+/// # Errors
+///
+/// The rows cannot be read.
+pub fn archived(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Payment>, StoreError> {
+    let summary: Option<Payment> = stored::read(rows, "archived payment", &keys::archived_payment(namespace, id))?;
+    Ok(summary.map(|summary| Payment { id: id.to_owned(), order_id: id.to_owned(), ..summary }))
+}

@@ -1,0 +1,252 @@
+//! Deleting ended gifts, and erasing senders and recipients.
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use domain::gift::{
+    self, Cancel, Delete, Edit, Erase, Gift, GiftVersion, OldGift, Party, Privacy, PrivacyCommand, PrivacyKind, Redeem,
+    SendLater, Transfer,
+};
+use domain::payment::{self, Outcome, RefundOutcome};
+use domain::triggers::Purpose;
+use domain::{Kind, Own, Reason, Refusal, keys, stored};
+use golden::Golden;
+use prost::Message;
+use scheduler::store::Read;
+
+use crate::world::*;
+
+fn own(kind: PrivacyKind) -> Own {
+    Own::of::<Privacy>(&PrivacyCommand { kind: Some(kind) })
+}
+
+fn ask(world: &mut World, kind: PrivacyKind) -> Result<bool, Refusal> {
+    Ok(world.ask(Kind::Own(own(kind)))?.own::<Privacy>().expect("an answer").answer)
+}
+
+/// Deletes with a retention of 7 days. It searches the links one at a time, as a leader does in larger pages.
+fn delete(world: &mut World, id: &str) -> bool {
+    let (mut old, mut next) = (OldGift { id: id.into(), first_link: Bytes::new() }, Some(Bytes::new()));
+    while let Some(after) = next {
+        let (mut found, last) = gift::first_links(&world.store, SHOP, &[id.into()].into(), &after, 1).expect("read");
+        (old, next) = (found.pop().unwrap_or(old), last);
+    }
+    ask(world, PrivacyKind::Delete(Delete { keep_days: 7, gifts: vec![old] })).expect("applied")
+}
+
+fn erasure(world: &World, id: &str, recipient: bool) -> PrivacyKind {
+    PrivacyKind::Erase(Erase { recipient, gifts: vec![GiftVersion { id: id.into(), version: world.gift(id).version }] })
+}
+
+fn erase(world: &mut World, id: &str, recipient: bool) {
+    let command = erasure(world, id, recipient);
+    assert_eq!(ask(world, command), Ok(true));
+}
+
+fn redeem(world: &mut World, id: &str) {
+    let redeem = Redeem { code: world.code(id), request: request(200), shop: "s".into(), ..Redeem::default() };
+    world.ask(Kind::Redeem(redeem)).expect("used");
+}
+
+fn cancel(world: &mut World, id: &str) {
+    world.ask(Kind::Cancel(Cancel { gift: id.into(), ..Cancel::default() })).expect("cancelled");
+}
+
+/// Returns the tables of the domains that have rows.
+fn tables(world: &World) -> BTreeSet<u8> {
+    let mut found = BTreeSet::new();
+    let mut visit = |key: &[u8], _: &[u8]| {
+        found.insert(key[0]);
+        ControlFlow::Continue(())
+    };
+    world.store.scan(&[keys::PRODUCT], &[0xff], &mut visit).expect("read");
+    found
+}
+
+fn dead_letters(world: &World) -> usize {
+    scheduler::read::dead_letters(&world.store, SHOP, None, None, 10, usize::MAX).expect("read").items.len()
+}
+
+#[test]
+fn a_deleted_gift_leaves_only_its_amounts() {
+    let mut world = World::default();
+    world.accepted("g1");
+    let (to, draw) = (Some(Party { phone: "+821055556666".into(), ..friend() }), Some(world.draw()));
+    world.ask(Kind::Transfer(Transfer { link: world.link("g1"), request: request(1), to, draw })).expect("transferred");
+    redeem(&mut world, "g1");
+    let (report, ended) = (world.report(), world.now);
+    world.pass_to(ended + 7 * DAY - 1);
+    assert!(delete(&mut world, "g1") && world.is_there("g1"));
+    world.pass(1);
+    // One notification has just become a dead letter, and the others still wait for an executor.
+    let dead = world.all_fired().remove(0);
+    world.failed(&dead);
+    assert_eq!(dead_letters(&world), 1);
+    assert!(delete(&mut world, "g1") && delete(&mut world, "g1"));
+
+    assert_eq!(tables(&world), [keys::JOURNAL, keys::DAY, keys::SEND_OUTCOMES, keys::ARCHIVED_PAYMENT].into());
+    assert_eq!((world.report(), world.live_ids()), (report, Vec::new()));
+    assert_eq!(dead_letters(&world), 0);
+    let summary = payment::archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
+    assert_eq!((summary.captured_won, summary.refunded_won(), summary.payment_key.as_str()), (PRICE, 0, ""));
+    let again = world.reserve("g1");
+    assert_eq!(world.ask(Kind::Reserve(again)).expect_err("its payment is spent").reason(), Reason::AlreadyExists);
+}
+
+#[test]
+fn an_unpaid_gift_leaves_nothing() {
+    let mut world = World::default();
+    world.reserved("g1");
+    world.provider(Purpose::Pay, Outcome::Unknown, 0);
+    world.provider(Purpose::Query, Outcome::Declined, 0);
+    world.pass(7 * DAY);
+    delete(&mut world, "g1");
+    assert_eq!(tables(&world), BTreeSet::new());
+}
+
+#[test]
+fn a_gift_stays_while_it_can_be_used_or_money_is_owed() {
+    type Story = fn(&mut World);
+    let stories: [(&str, Story); 6] = [
+        ("payment open", |world| _ = world.reserved("g1")),
+        ("not sent", |world| _ = world.paid("g1")),
+        ("usable", |world| world.accepted("g1")),
+        ("refund requested", |world| {
+            world.paid("g1");
+            cancel(world, "g1");
+        }),
+        ("refund under review", |world| {
+            world.paid("g1");
+            cancel(world, "g1");
+            world.refund("g1", RefundOutcome::Refused);
+        }),
+        ("the provider may still report a capture", |world| {
+            world.reserved("g1");
+            world.pass(DAY);
+            world.ask(Kind::ResolvePayment(resolve("g1", false, 0))).expect("resolved");
+            assert!(world.gift("g1").has_ended());
+        }),
+    ];
+    for (name, story) in stories {
+        let mut world = World::default();
+        story(&mut world);
+        world.pass(8 * DAY);
+        assert!(delete(&mut world, "g1") && world.is_there("g1"), "{name}");
+    }
+    let used = Gift { state: gift::State::Used.into(), ..Gift::default() };
+    let is_past = |gift: &Gift| gift.is_past_retention(7, scheduler::time::Timestamp::from_millis(START));
+    assert!(is_past(&used) && !is_past(&Gift { attention: true, ..used }));
+}
+
+#[test]
+fn the_work_of_one_command_is_bounded() {
+    let mut world = World::default();
+    world.paid("g1");
+    for number in 1..=120 {
+        world.ask(Kind::Edit(Edit { gift: "g1".into(), request: request(number), ..Edit::default() })).expect("edited");
+    }
+    cancel(&mut world, "g1");
+    world.refund("g1", RefundOutcome::Done);
+    world.pass(7 * DAY);
+    assert!(!delete(&mut world, "g1") && world.is_there("g1"));
+    assert!(delete(&mut world, "g1") && !tables(&world).contains(&keys::REQUEST));
+    assert_eq!(payment::archived(&world.store, SHOP, "g1").expect("read").map(|one| one.refunded_won()), Some(PRICE));
+    for (kind, field) in [
+        (PrivacyKind::Delete(Delete { keep_days: 7, gifts: vec![OldGift::default(); 21] }), "gifts"),
+        (PrivacyKind::Erase(Erase { recipient: true, gifts: vec![GiftVersion::default(); 101] }), "gifts"),
+        (PrivacyKind::Delete(Delete::default()), "keep_days"),
+        (PrivacyKind::SetRetention(6), "keep_days"),
+    ] {
+        assert_eq!(ask(&mut world, kind).expect_err("rejected").field, field);
+    }
+}
+
+#[test]
+fn a_retention_is_set_and_removed() {
+    let mut world = World::default();
+    for (days, all) in [(30, vec![(SHOP.to_owned(), 30)]), (0, Vec::new())] {
+        ask(&mut world, PrivacyKind::SetRetention(days)).expect("set");
+        assert_eq!(gift::retention(&world.store, SHOP).expect("read"), days);
+        assert_eq!(gift::retentions(&world.store).expect("read"), all);
+    }
+}
+
+#[test]
+fn an_erased_recipient_can_use_the_gift_and_is_overwritten_when_it_ends() {
+    let mut world = World::default();
+    world.accepted("g1");
+    erase(&mut world, "g1", true);
+    assert_eq!((world.gift("g1").recipient, world.gift("g1").fingerprint), (Some(friend()), 0));
+    redeem(&mut world, "g1");
+    let gift = world.gift("g1");
+    let nobody = Party { zone: friend().zone, language: friend().language, ..Party::default() };
+    assert_eq!((gift.sender, gift.recipient, gift.message), (Some(sender()), Some(nobody), String::new()));
+}
+
+#[test]
+fn the_last_notification_and_the_providers_errors_do_not_keep_an_erased_recipient() {
+    let mut world = World::default();
+    let send_at = world.paid("g1");
+    erase(&mut world, "g1", true);
+    world.pass_to(send_at);
+    while world.state("g1") != gift::State::Failed {
+        let work = world.wait_for(Purpose::Send);
+        world.begin("g1", work.round());
+        let error = format!("550 {}: mailbox full", friend().email);
+        let later = SendLater { gift: "g1".into(), round: work.round(), error, ..SendLater::default() };
+        world.done(&work, Some(Kind::SendLater(later)));
+    }
+    world.told();
+    world.refund("g1", RefundOutcome::Done);
+    let [notice] = world.news().try_into().expect("the sender is notified of the refund");
+    assert_eq!((notice.recipient_name, notice.reason, world.gift("g1").trouble), Default::default());
+}
+
+#[test]
+fn an_erasure_leaves_a_gift_alone_that_has_changed_since_the_search() {
+    let mut world = World::default();
+    world.paid("g1");
+    let stale = erasure(&world, "g1", true);
+    let recipient = Some(Party { phone: "+821055556666".into(), ..friend() });
+    world.ask(Kind::Edit(Edit { gift: "g1".into(), recipient, ..Edit::default() })).expect("edited");
+    assert_eq!(ask(&mut world, stale), Ok(false));
+    assert!(!world.gift("g1").recipient_erased);
+}
+
+#[test]
+fn the_erasure_of_a_user_clears_the_fingerprint_from_level_3_on() {
+    use domain::users::{Command, Kind as Asked, Users};
+    for (level, fingerprint) in [(2, 7), (3, 0)] {
+        let mut world = World::at_level(level);
+        world.accepted("g1");
+        let command = Command { user: sender().id, kind: Some(Asked::EraseGifts(0)) };
+        world.ask(Kind::Own(Own::of::<Users>(&command))).expect("erased");
+        assert_eq!(world.gift("g1").fingerprint, fingerprint);
+        world.level = 3;
+        erase(&mut world, "g1", false);
+        assert_eq!((world.gift("g1").fingerprint, world.gift("g1").sender().phone.as_str()), (0, ""));
+    }
+}
+
+#[test]
+fn stored_bytes_are_kept() {
+    let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/privacy"));
+    let commands = [
+        PrivacyKind::SetRetention(30),
+        PrivacyKind::Delete(Delete {
+            keep_days: 30,
+            gifts: vec![OldGift { id: "g1".into(), first_link: "link".into() }],
+        }),
+        PrivacyKind::Erase(Erase { recipient: true, gifts: vec![GiftVersion { id: "g1".into(), version: 5 }] }),
+    ];
+    for (name, bytes) in [
+        ("commands", commands.map(|kind| own(kind).encode_length_delimited_to_vec()).concat()),
+        ("keys", [keys::gift_retention("shop"), keys::archived_payment("shop", "g1")].concat()),
+        ("retention", stored::encode(&30_u32)),
+        ("recipient-erased", stored::encode(&Gift { recipient_erased: true, ..Gift::default() })),
+    ] {
+        golden.bytes(name, &bytes);
+    }
+    golden.done();
+}
