@@ -65,6 +65,11 @@ impl Builder {
         self.client.clone()
     }
 
+    /// Returns the handlers by topic.
+    pub(crate) fn handlers_mut(&mut self) -> &mut HashMap<String, Arc<dyn Handler>> {
+        &mut self.handlers
+    }
+
     /// Works on the triggers of a topic with this handler. At most 64 topics.
     pub fn handler(mut self, topic: impl Into<String>, handler: impl Handler) -> Self {
         self.handlers.insert(topic.into(), Arc::new(handler));

@@ -1,12 +1,14 @@
 //! `bosingak-executor`: runs a command or makes an HTTP call per trigger, or does the work of the gift business.
 
+use std::io::IsTerminal;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Context;
 use clap::{CommandFactory, Parser};
-use executor::options::{RunOptions, shutdown_signal};
+use executor::Reloader;
+use executor::options::RunOptions;
 
 /// A message is hundreds of small allocations: a fifth of the time of executors and providers went to glibc's allocator.
 #[global_allocator]
@@ -16,7 +18,8 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 ///
 /// It logs connection problems at once and then every minute, and keeps trying. On SIGTERM or SIGINT it releases the
 /// jobs that have not started, finishes those that are running, and exits. Exit codes: 0 a clean stop; 1 an error, work
-/// was left unfinished or unreported, or it never connected; 2 wrong usage.
+/// was left unfinished or unreported, or it never connected; 2 wrong usage. SIGHUP reloads the files of --gift,
+/// --header and --sign-key-file.
 #[derive(Parser)]
 #[command(name = "bosingak-executor", version)]
 struct Args {
@@ -43,8 +46,12 @@ async fn main() -> anyhow::Result<ExitCode> {
         let kind = clap::error::ErrorKind::MissingRequiredArgument;
         Args::command().error(kind, "say what to do: --exec COMMAND, --http URL or --gift FILE").exit();
     }
+    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
+        .with_ansi(colour)
+        // Reporting a failed write to standard error would panic.
+        .log_internal_errors(false)
         .with_env_filter(
             tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG")
                 .unwrap_or_else(|_| "info,rustls_platform_verifier=off".into()),
@@ -63,15 +70,16 @@ async fn main() -> anyhow::Result<ExitCode> {
     let client = builder.connect_lazy()?;
     let address = client.endpoints().join(",");
     let builder = args.run.builder(client, &args.namespace);
-    let Some(builder) = args.run.with_handlers(builder)? else {
+    let Some(mut builder) = args.run.with_handlers(builder)? else {
         return Ok(ExitCode::from(2));
     };
+    let reloader = Reloader::install(&args.run, &mut builder)?;
     let troubled = Arc::new(AtomicBool::new(false));
     let now = troubled.clone();
     let builder = builder.observe_trouble(move |trouble| now.store(trouble.is_some(), Ordering::Relaxed));
     let executor = builder.build()?;
     tracing::info!(name = executor.name(), topics = ?executor.topics(), address, "executor starts");
-    let summary = executor.run(shutdown_signal()).await;
+    let summary = executor.run(reloader.until_shutdown()).await;
     tracing::info!(?summary, "executor ends");
     // What is left is delivered again; whoever stops us may want to know that it is, or that nothing was ever done.
     let idle = summary.partitions == 0 && troubled.load(Ordering::Relaxed);

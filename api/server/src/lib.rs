@@ -67,6 +67,7 @@ pub mod series;
 pub mod services;
 mod settings;
 pub mod shop;
+pub mod signals;
 mod skip;
 pub mod status;
 pub mod systemd;

@@ -1,6 +1,6 @@
 //! Logs: text for people, one JSON object a line for machines.
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal, Write};
 use std::sync::Arc;
 
 use tracing_subscriber::EnvFilter;
@@ -20,7 +20,9 @@ use crate::config::Config;
 pub fn start(config: &Config) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(&config.log_filter)
         .map_err(|error| anyhow::anyhow!("log.filter = {:?}: {error}", config.log_filter))?;
-    let builder = tracing_subscriber::fmt().with_env_filter(filter);
+    let colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    // Reporting a failed write to standard error would panic.
+    let builder = tracing_subscriber::fmt().with_ansi(colour).log_internal_errors(false).with_env_filter(filter);
     match config.log_json {
         true => {
             let lines = Lines { origin: origin(&config.cluster, config.node) };

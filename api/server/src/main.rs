@@ -9,8 +9,8 @@ use server::clock::Clock;
 use server::config::{self, Config, Origin, Values};
 use server::dev::{Cluster, Options};
 use server::node::{Addresses, Listeners, Server};
+use server::signals::Signals;
 use server::{logs, preflight};
-use tokio::signal::unix::{SignalKind, signal};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -33,6 +33,8 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Runs a node.
+    ///
+    /// SIGTERM and SIGINT stop it. SIGHUP reloads certificates, API keys and the Kakao directory, but no options.
     Serve {
         /// Configuration file (TOML). The environment, as BOSINGAK__SECTION__KEY, counts more; flags most.
         #[arg(long, value_name = "FILE")]
@@ -218,15 +220,15 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
 
 async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> {
     let listeners = Listeners::bind(&config).await?;
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut signals = Signals::install()?;
+    ready_file.map(remove_ready).transpose()?;
     let clock = Clock::of(&config);
     let (json, node) = (config.log_json, config.node);
     let starting = Server::start(config, listeners, clock);
     // Founding waits for the other members; a signal ends that too.
     let server = tokio::select! {
         server = starting => server?,
-        _ = interrupt.recv() => return Ok(()),
-        _ = terminate.recv() => return Ok(()),
+        () = signals.until_stop(&[]) => return Ok(()),
     };
     announce(node, server.addresses(), json);
     // Without waiting for leaders: a node that joins has none before it is added.
@@ -234,13 +236,11 @@ async fn serve(config: Config, ready_file: Option<&Path>) -> anyhow::Result<()> 
     if let Some(file) = ready_file {
         tokio::select! {
             () = server.node().ready() => write_ready(file, &[line(node, server.addresses())])?,
-            _ = interrupt.recv() => return finish(server).await,
-            _ = terminate.recv() => return finish(server).await,
+            () = signals.until_stop(std::slice::from_ref(&server)) => return finish(server).await,
         }
     }
     tokio::select! {
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
+        () = signals.until_stop(std::slice::from_ref(&server)) => {}
         reason = server.fatal() => {
             tracing::error!(reason, "cannot go on");
             // At once: whatever this process would still say may not be true any more.
@@ -256,16 +256,15 @@ async fn finish(server: Server) -> anyhow::Result<()> {
 }
 
 async fn dev(options: &Options, values: &Values, secure: bool, ready_file: Option<&Path>) -> anyhow::Result<()> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut signals = Signals::install()?;
+    ready_file.map(remove_ready).transpose()?;
     let cluster = tokio::select! {
         cluster = Cluster::start_with(options, values, secure) => cluster?,
-        _ = interrupt.recv() => return Ok(()),
-        _ = terminate.recv() => return Ok(()),
+        () = signals.until_stop(&[]) => return Ok(()),
     };
     let stopped = tokio::select! {
         () = cluster.ready() => false,
-        _ = interrupt.recv() => true,
-        _ = terminate.recv() => true,
+        () = signals.until_stop(cluster.servers()) => true,
     };
     if stopped {
         cluster.shutdown().await;
@@ -286,8 +285,7 @@ async fn dev(options: &Options, values: &Values, secure: bool, ready_file: Optio
         write_ready(file, &lines.collect::<Vec<_>>())?;
     }
     tokio::select! {
-        _ = interrupt.recv() => {}
-        _ = terminate.recv() => {}
+        () = signals.until_stop(cluster.servers()) => {}
         reason = cluster.fatal() => anyhow::bail!("{reason}"),
     }
     cluster.shutdown().await;
@@ -337,6 +335,11 @@ fn line(node: u64, addresses: &Addresses) -> String {
     .to_string()
 }
 
+/// Removes the file of an earlier run, which would report this one as ready too early.
+fn remove_ready(file: &Path) -> std::io::Result<()> {
+    if file.is_file() { std::fs::remove_file(file) } else { Ok(()) }
+}
+
 /// Written beside and renamed, so that nobody reads half of it.
 fn write_ready(file: &Path, lines: &[String]) -> std::io::Result<()> {
     let beside = file.with_extension("part");
@@ -345,7 +348,8 @@ fn write_ready(file: &Path, lines: &[String]) -> std::io::Result<()> {
 }
 
 fn temporary() -> anyhow::Result<PathBuf> {
-    let dir = std::env::temp_dir().join(format!("bosingak-dev-{}", std::process::id()));
+    // A killed run leaves its directory, and in a container the next run has the same process id.
+    let dir = std::env::temp_dir().join(format!("bosingak-dev-{}-{:08x}", std::process::id(), rand::random::<u32>()));
     std::fs::create_dir_all(&dir)?;
     Ok(dir)
 }

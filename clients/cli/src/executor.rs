@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use ::executor::options::{RunOptions, shutdown_signal};
-use ::executor::{Delivery, Outcome, Summary, Trouble};
+use ::executor::options::RunOptions;
+use ::executor::{Delivery, Outcome, Reloader, Summary, Trouble};
 use clap::Subcommand;
 use serde_json::json;
 use tokio::sync::{Notify, mpsc};
@@ -26,6 +26,8 @@ pub enum Verb {
     /// What keeps it from its work is said on standard error, at once and then every minute, and it goes on trying. Exit codes:
     /// 0 ended as asked; 5 work in hand was left to others; 6 (nobody answered), 7 (denied) or the code of what else was wrong,
     /// when it was ended without ever having got to work.
+    ///
+    /// SIGHUP reloads the files of --gift, --header and --sign-key-file.
     Run {
         #[command(flatten)]
         run: Box<RunOptions>,
@@ -93,13 +95,14 @@ async fn work(context: &mut Context, run: RunOptions, print: bool, count: u64) -
         })?;
     }
     drop(deliveries);
+    let reloader = Reloader::install(&run, &mut builder)?;
     let executor = builder
         .build()
         .map_err(|error| Failure::usage(&format!("--{}", error.field), error.message, "another value"))?;
     remark(context.out.format, &format!("{} works on {}", executor.name(), executor.topics().join(", ")));
     let shutdown = async {
         tokio::select! {
-            () = shutdown_signal() => {}
+            () = reloader.until_shutdown() => {}
             () = enough.notified() => {}
         }
     };

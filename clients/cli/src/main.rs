@@ -26,6 +26,7 @@ mod moment;
 mod money;
 mod namespace;
 mod notification;
+mod operation_id;
 mod output;
 mod pause;
 mod payment;
@@ -163,6 +164,8 @@ fn log(default: &str) {
     tracing_subscriber::fmt()
         .with_writer(std::io::stderr)
         .with_ansi(colour)
+        // Reporting a failed write to standard error would panic.
+        .log_internal_errors(false)
         .with_env_filter(filter.unwrap_or_else(|_| default.into()))
         .init();
     let _ = std::io::stderr().flush();

@@ -1,8 +1,8 @@
 //! People: names, addresses, zones and languages as callers write them, in the one form in which they are stored.
 
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use domain::gift::{NAME_CHARS_MAX, Party, is_email, is_phone, is_push_token};
 use input::text::plain;
@@ -17,7 +17,13 @@ const LANGUAGE: &str = "ko";
 
 /// Who has which Kakao id: the id on the left, what messages are addressed to on the right. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Directory(Option<Arc<BTreeMap<String, String>>>);
+pub struct Directory(Option<Arc<DirectoryFile>>);
+
+#[derive(Debug)]
+struct DirectoryFile {
+    path: PathBuf,
+    entries: RwLock<BTreeMap<String, String>>,
+}
 
 impl Directory {
     /// From a TOML file of `id = "address"` lines; without a path nobody has a Kakao id.
@@ -26,18 +32,26 @@ impl Directory {
     ///
     /// The file cannot be read, or is no such file.
     pub fn open(path: Option<&Path>) -> anyhow::Result<Directory> {
-        let Some(path) = path else { return Ok(Directory(None)) };
+        let file = path.map(|path| Arc::new(DirectoryFile { path: path.into(), entries: RwLock::default() }));
+        let directory = Directory(file);
+        directory.reload().map(|()| directory)
+    }
+
+    /// Reads the file again. After an error, the previous entries stay in use.
+    pub(crate) fn reload(&self) -> anyhow::Result<()> {
+        let Some(DirectoryFile { path, entries }) = self.0.as_deref() else { return Ok(()) };
         let told = |error: String| anyhow::anyhow!("gift.kakao_directory = {}: {error}", path.display());
         let text = input::file::read(path).map_err(|error| told(error.to_string()))?;
-        let entries =
-            input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| told(error.to_string()))?;
-        Ok(Directory(Some(Arc::new(entries))))
+        let read = input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| told(error.to_string()))?;
+        *entries.write().unwrap_or_else(PoisonError::into_inner) = read;
+        Ok(())
     }
 
     pub(super) fn resolve(&self, id: &str) -> Result<String, String> {
-        let Some(entries) = &self.0 else {
+        let Some(file) = &self.0 else {
             return Err("expected no Kakao id: this cluster has no directory of them (gift.kakao_directory)".to_owned());
         };
+        let entries = file.entries.read().unwrap_or_else(PoisonError::into_inner);
         entries.get(id).cloned().ok_or_else(|| "expected a Kakao id that the directory knows".to_owned())
     }
 }
@@ -273,5 +287,9 @@ mod tests {
         assert!(directory.resolve("apeach").is_err());
         std::fs::write(file.path(), "ryan = 7").expect("written");
         assert!(Directory::open(Some(file.path())).expect_err("no text").to_string().contains("gift.kakao_directory"));
+        assert!(directory.reload().is_err() && directory.resolve("ryan").is_ok());
+        std::fs::write(file.path(), "apeach = \"kakao-uid-2\"\n").expect("written");
+        directory.reload().expect("reloaded");
+        assert!(directory.resolve("ryan").is_err() && directory.resolve("apeach").is_ok());
     }
 }

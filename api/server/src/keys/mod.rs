@@ -29,7 +29,7 @@ mod work;
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -61,6 +61,7 @@ pub struct Keys(Option<Arc<Held>>);
 
 struct Held {
     path: PathBuf,
+    reading: Mutex<()>,
     current: RwLock<Arc<KeyFile>>,
 }
 
@@ -131,7 +132,7 @@ impl Keys {
     pub fn open(path: Option<&Path>) -> anyhow::Result<Keys> {
         let Some(path) = path else { return Ok(Keys::default()) };
         let current = RwLock::new(Arc::new(read(path)?));
-        Ok(Keys(Some(Arc::new(Held { path: path.to_path_buf(), current }))))
+        Ok(Keys(Some(Arc::new(Held { path: path.to_path_buf(), current, reading: Mutex::default() }))))
     }
 
     /// Whether callers have to show a key.
@@ -152,15 +153,23 @@ impl Keys {
                 continue;
             }
             seen = now;
-            match read(&held.path) {
-                Ok(mut file) => {
-                    tracing::info!(keys = file.keys.len(), "api.keys_file was read");
-                    let mut current = held.current.write().unwrap_or_else(PoisonError::into_inner);
-                    file.succeed(&current);
-                    *current = Arc::new(file);
-                }
-                Err(error) => tracing::error!(%error, "api.keys_file is not taken, the keys of before stay"),
+            self.reload();
+        }
+    }
+
+    /// Reads the file now. If it is wrong, the previous keys stay in use.
+    pub(crate) fn reload(&self) {
+        let Some(held) = &self.0 else { return };
+        // Without this lock, a slow read could replace a newer one.
+        let _reading = held.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        match read(&held.path) {
+            Ok(mut file) => {
+                tracing::info!(keys = file.keys.len(), "api.keys_file was read");
+                let mut current = held.current.write().unwrap_or_else(PoisonError::into_inner);
+                file.succeed(&current);
+                *current = Arc::new(file);
             }
+            Err(error) => tracing::error!(%error, "api.keys_file is not taken, the keys of before stay"),
         }
     }
 

@@ -70,6 +70,14 @@ impl Tls {
         }))
     }
 
+    /// Reads the files now.
+    pub(crate) fn reload(&self) {
+        // A change counts when it is seen twice.
+        for _ in 0..2 {
+            self.certificates.iter().for_each(Certificates::reload);
+        }
+    }
+
     /// Reads changed files until dropped.
     pub(crate) async fn keep_reading(self: Arc<Self>) {
         while self.certificates.is_some() {

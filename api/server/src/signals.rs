@@ -1,0 +1,59 @@
+//! The signals of `bosingakd`: SIGINT and SIGTERM stop it, and SIGHUP reloads files.
+
+use std::io::{self, IsTerminal};
+
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+use crate::node::{Node, Server};
+
+/// The signal handlers of the process.
+pub struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+    hangup: Signal,
+    had_terminal: bool,
+}
+
+impl Signals {
+    /// Installs the handlers.
+    ///
+    /// # Errors
+    ///
+    /// The operating system rejects one.
+    pub fn install() -> io::Result<Signals> {
+        Ok(Signals {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+            hangup: signal(SignalKind::hangup())?,
+            had_terminal: io::stderr().is_terminal(),
+        })
+    }
+
+    /// Returns when the process must stop. Until then, each SIGHUP reloads the files of `servers`.
+    pub async fn until_stop(&mut self, servers: &[Server]) {
+        loop {
+            tokio::select! {
+                _ = self.interrupt.recv() => return,
+                _ = self.terminate.recv() => return,
+                _ = self.hangup.recv() => {}
+            }
+            // A terminal that closes sends SIGHUP too. Its foreground programs must not stay behind.
+            if self.had_terminal && !io::stderr().is_terminal() {
+                return;
+            }
+            for node in servers.iter().map(|server| server.node().clone()) {
+                tokio::task::spawn_blocking(move || reload(&node));
+            }
+        }
+    }
+}
+
+/// Reads each file that can change at run time. A wrong file is logged, and its previous content stays in use.
+fn reload(node: &Node) {
+    node.tls().reload();
+    node.keys().reload();
+    if let Some(Err(error)) = node.gifts().map(|gifts| gifts.directory.reload()) {
+        tracing::error!(%error, "the Kakao directory is rejected; the previous one stays in use");
+    }
+    tracing::info!("SIGHUP: the reload has finished; changed options need a restart");
+}
