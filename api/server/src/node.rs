@@ -343,7 +343,7 @@ impl Server {
         let keys = Keys::open(config.api_keys_file.as_deref())?;
         let gifts = match &config.gift_key_file {
             Some(key_file) => Some(Setting {
-                vault: Vault::open(key_file, config.members.len() <= 1)?,
+                vault: Vault::open(key_file, crate::preflight::may_create_gift_key(&config))?,
                 link_base: config.gift_link_base.clone(),
                 directory: Directory::open(config.gift_kakao_directory.as_deref())?,
             }),

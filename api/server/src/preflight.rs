@@ -17,12 +17,17 @@ pub fn files(config: &Config) -> Result<(), Error> {
     Keys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
     Keyring::of(config.payload_key_directory.as_deref()).map_err(unusable)?;
     if let Some(path) = &config.gift_key_file {
-        let will_be_created = config.members.len() <= 1 && matches!(path.try_exists(), Ok(false));
+        let will_be_created = may_create_gift_key(config) && matches!(path.try_exists(), Ok(false));
         if !will_be_created {
             Vault::open(path, false).map_err(unusable)?;
         }
     }
     Ok(())
+}
+
+/// Returns whether a missing gift key is created. A node that has other members, or joins them, needs their key.
+pub(crate) fn may_create_gift_key(config: &Config) -> bool {
+    config.members.len() <= 1 && !config.join
 }
 
 /// Refuses to found a cluster that is open to the network by accident. Nodes of existing clusters pass, so that upgrades do not stop.

@@ -4,8 +4,8 @@
 //! names of the record are authenticated with it, so that one record's secret cannot be put into another's. Hashes and nonces of
 //! pages are HMAC-SHA-256 (RFC 2104), cut to 16 bytes. Each use has a key of its own, derived from the one in the file.
 
-use std::fs::OpenOptions;
-use std::io::{ErrorKind, Write};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -57,25 +57,10 @@ impl Vault {
     /// The file cannot be read or made, or holds something else.
     pub fn open(path: &Path, create: bool) -> anyhow::Result<Vault> {
         let told = |error: std::io::Error| anyhow::anyhow!("gift.key_file = {}: {error}", path.display());
-        let mut text;
-        match input::file::read(path) {
-            Ok(found) => text = found,
-            Err(error) if error.kind() == ErrorKind::NotFound && create => {
-                text = hex::encode(&rand::random::<[u8; KEY_BYTES]>());
-                let made = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
-                match made {
-                    Ok(mut file) => {
-                        file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(told)?;
-                    }
-                    // Another node of this process was first.
-                    Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                        text = std::fs::read_to_string(path).map_err(told)?;
-                    }
-                    Err(error) => return Err(told(error)),
-                }
-            }
-            Err(error) => return Err(told(error)),
+        if create && !path.try_exists().map_err(told)? {
+            create_key(path).map_err(told)?;
         }
+        let text = input::file::read(path).map_err(told)?;
         let key = hex::decode_exactly(&input::text::plain(&text));
         let key =
             key.ok_or_else(|| anyhow::anyhow!("gift.key_file = {}: expected 64 hexadecimal digits", path.display()))?;
@@ -176,6 +161,21 @@ fn mac(key: &Hmac<Sha256>, parts: &[&[u8]]) -> [u8; KEY_BYTES] {
     mac.finalize().into_bytes().into()
 }
 
+/// Writes a new key under another name first, so that an interrupted start leaves no empty key file.
+fn create_key(path: &Path) -> io::Result<()> {
+    let draft = path.with_extension(format!("{:016x}.part", rand::random::<u64>()));
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&draft)?;
+    let written = file.write_all(hex::encode(&rand::random::<[u8; KEY_BYTES]>()).as_bytes());
+    let placed = written.and_then(|()| file.sync_all()).and_then(|()| match fs::hard_link(&draft, path) {
+        // Unlike a rename, a link keeps the key of a node that was faster. Some file systems have no links.
+        Err(_) if !path.exists() => fs::rename(&draft, path),
+        _ => Ok(()),
+    });
+    let _ = fs::remove_file(&draft);
+    placed?;
+    File::open(path.with_file_name("."))?.sync_all()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -215,6 +215,7 @@ mod tests {
         let sealed = Vault::open(&path, true).expect("made").seal(&[], "x");
         assert_eq!(Vault::open(&path, true).expect("read").open_sealed(&[], &sealed).as_deref(), Ok("x"));
         assert_eq!(std::fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o600);
+        assert_eq!(std::fs::read_dir(dir.path()).expect("listed").count(), 1);
         std::fs::write(&path, "secret").expect("written");
         let error = Vault::open(&path, true).expect_err("no key").to_string();
         assert!(error.contains("64 hexadecimal digits"), "{error}");

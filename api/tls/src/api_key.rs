@@ -3,6 +3,7 @@
 use sha2::{Digest, Sha256};
 
 /// A key with its secret.
+#[derive(Clone)]
 pub struct ApiKey {
     /// Its name: a to z, 0 to 9, - and _.
     pub id: String,

@@ -122,22 +122,44 @@ impl Folder {
         })
     }
 
-    /// Adds a key to the keys file of every node, and writes its access file. Writes nothing if its id is taken.
+    /// Adds a key to the keys file of every node, and writes its access file.
+    ///
+    /// A repeated call finishes an interrupted one, and changes nothing after a finished one. If another key has the
+    /// id, nothing is written.
     pub fn add_key(&mut self, nodes: &[u64], key: &ApiKey, addresses: &[String]) -> Result<(), Error> {
-        let mut changed = Vec::new();
+        let mut files = Vec::new();
         for path in nodes.iter().map(|node| self.node(*node).join(KEYS)) {
-            let text = format!("{}\n\n{}\n", input::file::read(&path).map_err(about(&path))?.trim_end(), key.row());
-            let table: toml::Table = input::file::parse(&text, |text| toml::from_str(text))
-                .map_err(|error| Error::new(path.display(), error.message()))?;
-            let rows = table.get("keys").and_then(toml::Value::as_array).into_iter().flatten();
-            if rows.filter(|row| row.get("id").and_then(toml::Value::as_str) == Some(&key.id)).count() > 1 {
-                let reason = format!("has a key {:?} already; choose another id, or remove that row first", key.id);
-                return Err(Error::new(path.display(), reason));
-            }
+            let text = input::file::read(&path).map_err(about(&path))?;
+            files.push((row_of(&key.id, &text, &path)?, path, text));
+        }
+        // The draft keeps the secret until all nodes have its row.
+        let (access, draft) = (self.access(&key.id), self.dir.join(format!("{}.access.part", key.id)));
+        let is_finished = !draft.exists() && files.iter().all(|(row, ..)| row.is_some());
+        let is_begun = files.iter().any(|(row, ..)| row.is_some());
+        let earlier = Access::read(if is_finished { &access } else { &draft }).ok().filter(|_| is_begun);
+        let secret = earlier.as_ref().and_then(|access| access.api_key()?.split_once('.')).map(|(_, secret)| secret);
+        let key = ApiKey { secret: secret.unwrap_or(&key.secret).to_owned(), ..key.clone() };
+
+        let wanted = row_of(&key.id, &key.row(), &access)?;
+        if let Some((_, path, _)) = files.iter().find(|(row, ..)| row.is_some() && *row != wanted) {
+            let reason = format!("has a key {:?} already; choose another id, or remove that row first", key.id);
+            return Err(Error::new(path.display(), reason));
+        }
+        if is_finished {
+            return Ok(());
+        }
+        let mut changed = Vec::new();
+        for (_, path, text) in files.into_iter().filter(|(row, ..)| row.is_none()) {
+            let text = format!("{}\n\n{}\n", text.trim_end(), key.row());
+            // A file that lists its keys inline cannot take this row.
+            row_of(&key.id, &text, &path)?;
             changed.push((path, text));
         }
+        write(&draft, &self.access_text(&key.id, Some(key.token()), addresses)?)?;
         changed.into_iter().try_for_each(|(path, text)| self.write(path, &text))?;
-        self.write_access(&key.id, Some(key.token()), addresses)
+        fs::rename(&draft, &access).map_err(about(&access))?;
+        self.written.push(access);
+        Ok(())
     }
 
     /// Gives every access file the current CAs, these addresses and a new pair. API keys stay.
@@ -167,6 +189,11 @@ impl Folder {
     }
 
     fn write_access(&mut self, id: &str, api_key: Option<String>, addresses: &[String]) -> Result<(), Error> {
+        let text = self.access_text(id, api_key, addresses)?;
+        self.write(self.access(id), &text)
+    }
+
+    fn access_text(&self, id: &str, api_key: Option<String>, addresses: &[String]) -> Result<String, Error> {
         let (path, pair) = (self.access(id), self.authority.caller(id)?);
         let access = Access {
             file: String::new(),
@@ -177,11 +204,16 @@ impl Folder {
             private_key: Some(pair.private_key),
         };
         let text = toml::to_string(&access).map_err(|error| Error::new(path.display(), error))?;
-        self.write(
-            path,
-            &format!("# Access to a Bosingak cluster, for --access or BOSINGAK_ACCESS. Keep it secret.\n{text}"),
-        )
+        Ok(format!("# Access to a Bosingak cluster, for --access or BOSINGAK_ACCESS. Keep it secret.\n{text}"))
     }
+}
+
+/// Returns the row of a key in the text of a keys file.
+fn row_of(id: &str, text: &str, path: &Path) -> Result<Option<toml::Value>, Error> {
+    let table: toml::Table = input::file::parse(text, |text| toml::from_str(text))
+        .map_err(|error| Error::new(path.display(), error.message()))?;
+    let mut rows = table.get("keys").and_then(toml::Value::as_array).into_iter().flatten();
+    Ok(rows.find(|row| row.get("id").and_then(toml::Value::as_str) == Some(id)).cloned())
 }
 
 fn pem(path: &Path) -> Result<Pem, Error> {

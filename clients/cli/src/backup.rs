@@ -1,9 +1,9 @@
 //! `bosingak cluster backup`: stores the files of a backup, reads them back, and writes `BACKUP.json` last.
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::{Component, Path};
+use std::path::{Component, Path, PathBuf};
 
 use client::Client;
 use proto::admin::v1::backup_response::Part;
@@ -20,13 +20,12 @@ const PARTITIONS: &str = "partitions";
 const MANIFEST: &str = "BACKUP.json";
 
 pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
-    claim(dir)
+    let lock = claim(dir)
         .map_err(|error| Failure::usage("DIR", format!("{}: {error}", dir.display()), "a new or empty directory"))?;
     let (manifest, bytes) = receive(&context.client, dir).await.inspect_err(|_| {
-        // So that the same command can be repeated.
-        let _ = fs::remove_dir_all(dir.join(PARTITIONS));
+        let _ = clear(dir).and_then(|()| fs::remove_dir_all(dir.join(PARTITIONS)));
     })?;
-    seal(dir, &manifest.json).map_err(failed(&dir.join(MANIFEST)))?;
+    seal(dir, lock, &manifest.json).map_err(failed(&dir.join(MANIFEST)))?;
     let recorded = context.client.send(RecordBackupRequest { time: manifest.time }).await;
 
     if context.out.is_json() {
@@ -44,14 +43,52 @@ pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
     Ok(PARTIAL)
 }
 
-/// Of two commands that write to one directory, only one can create the folder.
-fn claim(dir: &Path) -> io::Result<()> {
+/// Takes an empty directory, or one that an interrupted backup has left. Returns the locked draft of the manifest.
+fn claim(dir: &Path) -> io::Result<File> {
+    let not_empty = || match dir.join(MANIFEST).exists() {
+        true => io::Error::other("it is not empty: it holds a complete backup"),
+        false => io::Error::other("it is not empty"),
+    };
     fs::create_dir_all(dir)?;
-    if fs::read_dir(dir)?.flatten().any(|entry| entry.file_name() != "lost+found") {
-        return Err(io::Error::other("it is not empty"));
+    let (partitions, draft) = (dir.join(PARTITIONS), draft(dir));
+    let is_interrupted = draft.exists();
+    let has_foreign_files = !is_interrupted && partitions.exists() && fs::read_dir(&partitions)?.next().is_some();
+    if has_foreign_files
+        || fs::read_dir(dir)?.flatten().any(|it| it.path() != partitions && it.file_name() != "lost+found")
+    {
+        return Err(not_empty());
     }
     // The rows hold personal data.
-    DirBuilder::new().mode(0o700).create(dir.join(PARTITIONS))
+    DirBuilder::new().recursive(true).mode(0o700).create(&partitions)?;
+    let file = File::options().write(true).create_new(!is_interrupted).open(&draft)?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => return Err(io::Error::other("another backup is writing to it")),
+        // On a file system without locks, only the command that created the draft may go on.
+        Err(TryLockError::Error(_)) if is_interrupted => return Err(not_empty()),
+        _ => {}
+    }
+    // Another backup may have finished since the directory was listed.
+    if dir.join(MANIFEST).exists() {
+        let _ = fs::remove_file(&draft);
+        return Err(not_empty());
+    }
+    clear(dir).map(|()| file)
+}
+
+/// Returns the path of the file that marks an unfinished backup, and becomes its manifest.
+fn draft(dir: &Path) -> PathBuf {
+    dir.join(PARTITIONS).join("UNFINISHED")
+}
+
+/// Removes the received files. The draft stays, so that this step can be interrupted too.
+fn clear(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir.join(PARTITIONS))? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        }
+    }
+    Ok(())
 }
 
 async fn receive(client: &Client, dir: &Path) -> Result<(BackupManifest, u64), Failure> {
@@ -92,11 +129,12 @@ fn store(dir: &Path, open: &mut Option<File>, chunk: &BackupChunk) -> io::Result
     sync(folder)
 }
 
-fn seal(dir: &Path, json: &str) -> io::Result<()> {
-    let draft = dir.join(PARTITIONS).join("manifest.tmp");
-    fs::write(&draft, json)?;
-    [&draft, &dir.join(PARTITIONS), dir].into_iter().try_for_each(sync)?;
-    fs::rename(draft, dir.join(MANIFEST))?;
+fn seal(dir: &Path, mut draft_file: File, json: &str) -> io::Result<()> {
+    draft_file.set_len(0)?;
+    draft_file.write_all(json.as_bytes())?;
+    draft_file.sync_all()?;
+    [&dir.join(PARTITIONS), dir].into_iter().try_for_each(sync)?;
+    fs::rename(draft(dir), dir.join(MANIFEST))?;
     sync(dir)
 }
 

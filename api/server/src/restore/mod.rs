@@ -70,7 +70,10 @@ impl From<scheduler::store::StoreError> for Error {
 ///
 /// See [`Error`]. The target is then as it was.
 pub fn restore(from: &[PathBuf], config: &Config, gift_key_lost: bool, now: Timestamp) -> Result<Report, Error> {
-    Target::check(&config.data)?;
+    Target::check(&config.data).map_err(|error| match raft::Config::is_used(&config.data) {
+        true => Error::Refused(format!("{error}. If this restore has finished before, start the node instead")),
+        false => error.into(),
+    })?;
     let sources = Sources::open(from)?;
     if sources.cluster == config.cluster {
         let name = &sources.cluster;

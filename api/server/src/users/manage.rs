@@ -46,6 +46,8 @@ impl Anywhere<v1::SetPasswordRequest> for Services {
         let password = self.users.hasher.turn(call).await?.hash(password).await?;
         let user = self.change_user(partition, namespace, &user.id, Kind::SetPassword(password)).await?.user;
         self.users.tries.reset(&user.login);
+        // A restore brings the old password back. Operators find the affected users by this line.
+        tracing::info!(namespace, user = user.id, "a password was replaced");
         Ok(v1::SetPasswordResponse { user: Some(shown(partition, user)?) })
     }
 }

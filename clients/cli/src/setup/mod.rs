@@ -47,8 +47,8 @@ pub fn run(out: &mut Output, options: Options) -> Result<(), Failure> {
         return Err(failure.or_hint(format!("copy it from a node to {}", folder.node(ids[0]).display())));
     }
     for node in &plan.nodes {
-        // A first run that did not finish may have been for other hosts.
-        folder.certify(node.id, &node.hosts, options.renew || !plan.has_secrets)?;
+        // A run that did not finish may have certified a new node for other hosts.
+        folder.certify(node.id, &node.hosts, options.renew || plan.added.contains(&node.id))?;
     }
     folder.share_gift_key(&ids)?;
     folder.share_keys(&ids, &addresses)?;

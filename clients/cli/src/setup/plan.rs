@@ -22,6 +22,9 @@ pub struct Plan {
     /// An earlier run has made the keys: the plan is written after them.
     #[serde(skip)]
     pub has_secrets: bool,
+    /// The nodes that this run adds.
+    #[serde(skip)]
+    pub added: Vec<u64>,
 }
 
 impl Plan {
@@ -79,6 +82,7 @@ impl Plan {
             link_base: link_base.unwrap_or_else(|| format!("https://{}/g/", first.client())),
             nodes: Vec::new(),
             has_secrets: false,
+            added: Vec::new(),
         })
     }
 
@@ -89,7 +93,10 @@ impl Plan {
             return Err(Failure::usage("--node", message, hint));
         }
         match self.nodes.iter_mut().find(|known| known.id == node.id) {
-            None => self.nodes.push(Node { joins: self.has_secrets, ..node.clone() }),
+            None => {
+                self.added.push(node.id);
+                self.nodes.push(Node { joins: self.has_secrets, ..node.clone() });
+            }
             Some(known) if renew => *known = Node { joins: known.joins, ..node.clone() },
             Some(known) if (&known.hosts, known.port) == (&node.hosts, node.port) => {}
             Some(known) => {

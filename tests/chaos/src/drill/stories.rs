@@ -106,6 +106,7 @@ pub async fn renew_certificates(scene: &mut Scene) -> Result<()> {
 /// The backup is from the evening, and all data is lost after the gifts were sent. None is sent again.
 pub async fn restore(scene: &mut Scene) -> Result<()> {
     scene.set("BACKUP", "backup");
+    scene.set("SETUP", "shop");
     scene.run(None, "bosingak cluster backup backup").await?;
     scene.midnight().await?;
     scene.ends_with(GIFTS).await?;
