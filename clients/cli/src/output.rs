@@ -113,6 +113,14 @@ pub fn remark(format: Format, text: &str) {
     }
 }
 
+/// Writes a warning to standard error in every format, because a script may have caused it. In JSON it is one line.
+pub fn warn(format: Format, text: &str) {
+    let _ = match format {
+        Format::Table => writeln!(std::io::stderr(), "warning: {text}"),
+        Format::Json | Format::Jsonl => writeln!(std::io::stderr(), "{}", serde_json::json!({ "warning": text })),
+    };
+}
+
 /// Whether the user has not turned colours off.
 pub fn wants_colour() -> bool {
     allows_colour(std::env::var_os("NO_COLOR"))

@@ -125,7 +125,11 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 operator,
                 ..Default::default()
             };
-            let payment = context.client.resolve_payment(request).await?;
+            let payment = context.client.resolve_payment(request).await.map_err(Failure::from).map_err(|failure| {
+                let hint = "`bosingak payment get ID`; one without a result can be resolved ten minutes after it began \
+                            (an order), or after a day (a gift)";
+                if failure.code() == failure::CONFLICT { failure.or_hint(hint) } else { failure }
+            })?;
             decided(context, &payment)
         }
         Verb::ResolveRefund { id, note, operator, confirm } => {

@@ -8,6 +8,7 @@ use proto::wallet::v1::{
 use crate::confirm::Confirm;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::operation_id::{OperationId, warn_of_repeat};
 use crate::output::remark;
 use crate::table::{Table, clean};
 use crate::{json, moment, money};
@@ -22,7 +23,7 @@ pub enum Verb {
         /// How much, in won.
         #[arg(long, value_name = "WON", value_parser = money::parse)]
         amount: u64,
-        /// Your id of the charge: the same one again adds nothing. A new one is made unless said.
+        /// Your id of the charge. A repeat with the same id adds nothing; without an id, every run adds the amount.
         #[arg(long)]
         id: Option<String>,
     },
@@ -59,9 +60,8 @@ pub struct Debit {
     /// Your name, for the audit log.
     #[arg(long, value_name = "NAME")]
     operator: Option<String>,
-    /// An id that makes the command safe to repeat (default: a new one). The user sees it in the movement.
-    #[arg(long)]
-    id: Option<String>,
+    #[command(flatten)]
+    id: OperationId,
     #[command(flatten)]
     confirm: Confirm,
 }
@@ -71,9 +71,18 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Charge { user, amount, id } => {
             let charge_id = id.unwrap_or_else(client::new_id);
             let about = format!("charge {charge_id}");
-            let request = ChargeWalletRequest { user_id: user, charge_id, amount_won: amount, ..Default::default() };
+            let request = ChargeWalletRequest {
+                user_id: user,
+                charge_id: charge_id.clone(),
+                amount_won: amount,
+                ..Default::default()
+            };
             // With its id it can be repeated safely.
-            context.client.send(request).await.map_err(|error| Failure::from(error).about(&about))?.wallet
+            let answer = context.client.send(request).await.map_err(|error| Failure::from(error).about(&about))?;
+            if answer.replayed {
+                warn_of_repeat(context.out.format, &charge_id, "added");
+            }
+            answer.wallet
         }
         Verb::Get { user } => {
             context.client.send(GetWalletRequest { user_id: user, ..Default::default() }).await?.wallet
@@ -97,14 +106,12 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
 async fn debit(context: &mut Context, options: Debit, payout: bool) -> Result<Option<Wallet>, Failure> {
     let Debit { user: user_id, amount: amount_won, reason, operator, id, confirm } = options;
     confirm.ask(&format!("debiting {} from the wallet of {}", money::price(amount_won), clean(&user_id)))?;
-    let (request_id, operator) = (id.unwrap_or_else(client::new_id), operator.unwrap_or_default());
-    // After a timeout the operator needs the id to repeat the command safely.
-    let about = format!("--id {}", clean(&request_id));
+    let (request_id, operator) = (id.request_id.clone(), operator.unwrap_or_default());
     let request =
         DebitWalletRequest { user_id, amount_won, payout, reason, operator, request_id, ..Default::default() };
-    let answer = context.client.send(request).await.map_err(|error| Failure::from(error).about(&about))?;
+    let answer = context.client.send(request).await?;
     if answer.replayed {
-        remark(context.out.format, "this id was applied before: nothing more was debited");
+        warn_of_repeat(context.out.format, &id.request_id, "debited");
     }
     Ok(answer.wallet)
 }

@@ -69,7 +69,8 @@ const SALE: &[&str] = &[
     "2027-03-01T13:00 Asia/Seoul",
 ];
 
-const REFUND: &[&str] = &["noon", "order-1", "--amount", "500", "--reason", "late", "--operator", "lee", "--yes"];
+const REFUND: &[&str] =
+    &["noon", "order-1", "--amount", "500", "--id", "c1", "--reason", "late", "--operator", "lee", "--yes"];
 
 const EXTEND: &[&str] =
     &["noon", "order-1", "--until", "2028-01-01T00:00 Asia/Seoul", "--reason", "ill", "--operator", "lee", "--yes"];
@@ -211,8 +212,8 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("wallet charge", &["kim", "--amount", "50,000"], 0, "/balanceWon"),
     ("wallet get", &["kim"], 0, "/movements/0/reference"),
     ("wallet movements", &["kim"], 0, "/movements/1/reference"),
-    ("wallet debit", &["kim", "--amount", "100", "--reason", "charged twice", "--yes"], 0, "/movements/0"),
-    ("wallet payout", &["kim", "--amount", "100", "--reason", "account closed", "--yes"], 0, "/movements/0"),
+    ("wallet debit", &["kim", "--amount", "100", "--id", "c1", "--reason", "charged twice", "-y"], 0, "/movements/0"),
+    ("wallet payout", &["kim", "--amount", "100", "--id", "c1", "--reason", "account closed", "-y"], 0, "/movements/0"),
     ("voucher get", &[], 0, "/itemId"),
     ("voucher use", &["--shop", "종로점"], 0, "/voucher/state"),
     ("voucher uses", &[], 0, "/uses/1/number"),
@@ -276,6 +277,48 @@ fn every_command_speaks_to_people() {
 fn an_erasure_of_gifts_goes_through_all_pages() {
     let output = run(&["gift", "erase", "--sender", "kim", "--yes"]);
     assert_eq!(text(&output.stdout), "gifts erased: 4; gifts that will be erased when they end: 2\n");
+}
+
+#[test]
+fn an_operator_cannot_move_money_without_an_id() {
+    for command in ["order refund noon order-1", "wallet debit kim", "wallet payout kim"] {
+        for id in ["", "--id="] {
+            let line = format!("{command} --amount 1 --reason r --operator lee --yes {id}");
+            let output = run(&line.split_whitespace().collect::<Vec<_>>());
+            assert!(output.status.code() == Some(2) && text(&output.stderr).contains("--id"), "{line}: {output:?}");
+        }
+    }
+}
+
+#[test]
+fn options_of_sales_are_not_sent_to_a_node_that_would_ignore_them() {
+    let put = "sale put old --item a --stock 1 --opens 2027-01-01T00:00:00Z --closes 2028-01-01T00:00:00Z --yes";
+    for (line, is_rejected) in [
+        ("order cancel old order-1 --expect 500", true),
+        ("order cancel old order-1", false),
+        ("sale refund-all old --item coffee --yes", true),
+        ("sale update old --item tea --approval-topic check", true),
+        ("sale update old --item tea --stock 9", false),
+        (&format!("{put} --create-only"), true),
+        (&format!("{put} --fee 100"), true),
+        (put, false),
+    ] {
+        let output = run(&line.split(' ').collect::<Vec<_>>());
+        assert_eq!(output.status.code(), Some(is_rejected.into()), "{line}: {output:?}");
+        assert_eq!(text(&output.stderr).contains("the server would ignore"), is_rejected, "{line}: {output:?}");
+    }
+}
+
+#[test]
+fn a_payment_without_a_result_is_not_reported_as_a_plain_success() {
+    let output = run(&["order", "pay", "noon", "order-1", "--payment-key", "slow", "--amount", "4500"]);
+    assert!(text(&output.stderr).starts_with("warning: the payment has no result yet"), "{output:?}");
+}
+
+#[test]
+fn resolving_a_payment_too_early_names_the_time_to_wait() {
+    let output = run(&["payment", "resolve", "early", "--not-captured", "--operator", "lee", "--yes"]);
+    assert!(text(&output.stderr).contains("ten minutes after it began"), "{output:?}");
 }
 
 #[test]
@@ -479,13 +522,13 @@ fn exit_codes_tell_what_kind_of_failure_it_was() {
         (&["payment", "resolve-refund", "gift-1", "--operator", "lee", "--yes"], 2, "--note"),
         (&["payment", "resolve-refund", "gift-1", "--note", "x", "--operator", "lee"], 2, "try: the same with --yes"),
         (&["payment", "retry-refund", "missing", "--operator", "lee"], 3, "try: `bosingak payment list`"),
-        (&["wallet", "debit", "kim", "--amount", "1", "--reason", "x"], 2, "try: the same with --yes"),
+        (&["wallet", "debit", "kim", "--amount", "1", "--id", "c1", "--reason", "x"], 2, "try: the same with --yes"),
         (&["wallet", "payout", "kim", "--amount", "1", "--yes"], 2, "--reason"),
         (&["sale", "update", "noon"], 2, "no setting to change"),
         (&["sale", "update", "busy", "--title", "x"], 4, "VERSION_MISMATCH"),
         (&["sale", "put", "noon", "--item", "a", "--stock", "1"], 2, "--opens <TIME>"),
         (&["sale", "put", "noon", "--file", "f", "--refund", "7=90"], 2, "cannot be used with"),
-        (&["order", "refund", "s", "o", "--amount", "1", "--reason", "r", "--operator", "lee"], 2, "with --yes"),
+        (&["order", "refund", "s", "o", "--amount=1", "--id=c1", "--reason=r", "--operator=lee"], 2, "with --yes"),
         (&["notification", "get", "missing"], 3, "try: `bosingak notification list GIFT`"),
         (&["notification", "retry", "told"], 4, "try: `bosingak notification get ID`"),
         (&["executor", "run", "--topic", "t"], 2, "say what to do"),

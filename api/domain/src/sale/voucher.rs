@@ -95,7 +95,8 @@ fn check_expected(found: &read::Voucher, command: &UseVoucher) -> Result<(), Ref
     if pairs.iter().all(|(expected, actual)| expected.is_empty() || expected == actual) {
         return Ok(());
     }
-    let text = format!("the voucher is for the item {:?} of the sale {:?}", order.item, order.sale);
+    let of_show = if order.show.is_empty() { String::new() } else { format!(" and the show {show:?}") };
+    let text = format!("the voucher is for the item {:?}{of_show} of the sale {:?}", order.item, order.sale);
     let details = [("saleId", &order.sale), ("itemId", &order.item), ("show", show)];
     Err(Refusal::named("WRONG_ITEM", text, details.map(|(name, value)| Detail::text(name, value))))
 }

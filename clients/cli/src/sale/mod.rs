@@ -10,6 +10,7 @@ mod refund_all;
 mod seats;
 mod settings;
 mod shows;
+mod support;
 mod top;
 mod update;
 mod view;

@@ -9,7 +9,7 @@ use proto::sale::v1::{
 use super::{export, pages, refund, remark_more};
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::{Format, remark};
+use crate::output::{Format, remark, warn};
 use crate::table::{Table, clean};
 use crate::{json, moment, money};
 
@@ -139,13 +139,17 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 ..Default::default()
             };
             let answer = context.client.send(request).await?;
-            let failed = answer.order.as_ref().is_some_and(|order| order.state() == OrderState::Failed);
+            let state = answer.order.as_ref().map(Order::state);
+            if state == Some(OrderState::Pending) {
+                let text = "the payment has no result yet, and the order is not paid; the same command asks again";
+                warn(context.out.format, text);
+            }
             if context.out.is_json() {
                 context.out.message(&answer)?;
             } else {
                 show(context, &answer.order.unwrap_or_default())?;
             }
-            return Ok(u8::from(failed));
+            return Ok(u8::from(state == Some(OrderState::Failed)));
         }
         Verb::Cancel(options) => {
             let order = refund::cancel(context, options).await?;

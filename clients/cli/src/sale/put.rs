@@ -8,10 +8,11 @@ use proto::sale::v1::{Item, PutSaleRequest, Sale};
 
 use super::omissions::{self, Given};
 use super::settings::{ItemOptions, SaleOptions};
+use super::support;
 use super::update::warn_if_reopened;
 use crate::context::Context;
 use crate::failure::Failure;
-use crate::output::remark;
+use crate::output::warn;
 use crate::{json, text_file};
 
 /// A whole sale.
@@ -59,13 +60,18 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
         let hint = "`bosingak sale update`, which changes only what it names, or the same with --yes to remove them";
         return Err(Failure::usage("--yes", message, hint));
     }
+    if create_only {
+        support::require(&context.client, &sale.id, "--create-only").await?;
+    } else {
+        support::require_for_settings(&context.client, &before, &sale).await?;
+    }
     let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();
     if before.version != 0 {
         lost.extend(omissions::details(&before, &after, &given));
     }
     if !lost.is_empty() {
-        remark(context.out.format, &format!("warning: left out, and so removed or reset: {}", lost.join(", ")));
+        warn(context.out.format, &format!("left out, and so removed or reset: {}", lost.join(", ")));
     }
     warn_if_reopened(context, &before, &after);
     Ok(after)

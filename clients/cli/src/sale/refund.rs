@@ -3,12 +3,12 @@
 use clap::Args;
 use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrderRequest};
 
-use super::order;
+use super::{order, support};
 use crate::confirm::Confirm;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::money;
-use crate::output::remark;
+use crate::operation_id::{OperationId, warn_of_repeat};
 use crate::table::clean;
 
 /// The units to cancel, and the terms to apply.
@@ -51,7 +51,7 @@ pub struct RefundOptions {
     /// The id of the sale.
     sale: String,
     /// The id of the order.
-    id: String,
+    order: String,
     /// The amount in won.
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     amount: u64,
@@ -64,15 +64,17 @@ pub struct RefundOptions {
     /// Your name, for the audit log.
     #[arg(long, value_name = "NAME")]
     operator: String,
-    /// Your id of the refund. Without one, a refund of the same amount from the same order and card counts as a repeat.
-    #[arg(long, value_name = "ID")]
-    request_id: Option<String>,
+    #[command(flatten)]
+    id: OperationId,
     #[command(flatten)]
     confirm: Confirm,
 }
 
 pub(super) async fn cancel(context: &Context, options: CancelOptions) -> Result<Order, Failure> {
     let Cancellation { sale, id, units, seats, vouchers, in_full } = options.cancellation;
+    if options.expect.is_some() {
+        support::require(&context.client, &sale, "--expect").await?;
+    }
     let request = CancelOrderRequest {
         sale_id: sale,
         order_id: id,
@@ -105,16 +107,15 @@ pub(super) async fn quote(context: &mut Context, cancellation: Cancellation) -> 
 }
 
 pub(super) async fn refund(context: &Context, options: RefundOptions) -> Result<Order, Failure> {
-    let RefundOptions { sale, id, amount, voucher, reason, operator, request_id, confirm } = options;
-    let before = order::get(context, sale.clone(), id.clone()).await?;
+    let RefundOptions { sale, order: order_id, amount, voucher, reason, operator, id, confirm } = options;
+    let before = order::get(context, sale.clone(), order_id.clone()).await?;
     let [sum, price, refunded] = [amount, before.price_won, before.refund_won].map(money::price);
     confirm.ask(&format!("refunding {sum} to {} (price {price}, refunded {refunded})", clean(&before.user_id)))?;
     let voucher = voucher.unwrap_or_default();
     let request = RefundOrderRequest {
-        // An id counts within its order. The default leaves out the reason, which a repeat may word differently.
-        request_id: request_id.unwrap_or_else(|| format!("refund-{amount}-{voucher}")),
+        request_id: id.request_id.clone(),
         sale_id: sale,
-        order_id: id,
+        order_id,
         amount_won: amount,
         voucher,
         reason,
@@ -123,8 +124,7 @@ pub(super) async fn refund(context: &Context, options: RefundOptions) -> Result<
     };
     let after = context.client.send(request).await?.order.unwrap_or_default();
     if after.refund_won == before.refund_won {
-        let text = "warning: this refund was made before, and is not repeated; a second one needs a new --request-id";
-        remark(context.out.format, text);
+        warn_of_repeat(context.out.format, &id.request_id, "refunded");
     }
     Ok(after)
 }

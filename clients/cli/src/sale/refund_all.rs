@@ -9,12 +9,12 @@ use futures::{StreamExt, TryStreamExt};
 use proto::sale::v1::{CancelOrderRequest, Order, OrderState, Sale, Voucher, VoucherState};
 
 use super::order::is_used;
-use super::update;
+use super::{support, update};
 use crate::confirm::Confirm;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::money;
-use crate::output::remark;
+use crate::output::{remark, warn};
 
 /// The number of cancellations in flight.
 const AT_ONCE: usize = 16;
@@ -43,6 +43,15 @@ struct Total {
     refund_won: u64,
 }
 
+/// The effect that the command would have now.
+#[derive(Default)]
+struct Preview {
+    total: Total,
+    /// The number of used vouchers that it would revoke.
+    used: usize,
+    has_spent_card: bool,
+}
+
 pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
     let (client, Options { id, item, show, confirm }) = (&context.client, options);
     let sale = super::get(client, &id).await?;
@@ -52,9 +61,12 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
     };
     let names = items.join(", ");
     if let Some(show) = partly_covered_show(&sale, &items) {
-        remark(context.out.format, &format!("warning: the show has other items too; --show {show} covers them all"));
+        warn(context.out.format, &format!("the show has other items too; --show {show} covers them all"));
     }
-    let (Total { orders, refund_won }, used) = preview(client, &id, &items).await?;
+    let Preview { total: Total { orders, refund_won }, used, has_spent_card } = preview(client, &id, &items).await?;
+    if has_spent_card {
+        support::require(client, &id, "what was spent of gift cards, and refund that too").await?;
+    }
     let sum = money::price(refund_won);
     confirm
         .ask(&format!("cancelling all {orders} orders of {names}, with {used} used vouchers, and refunding {sum}"))?;
@@ -84,18 +96,18 @@ fn partly_covered_show<'a>(sale: &'a Sale, items: &[String]) -> Option<&'a str> 
     shows(true).into_iter().find(|show| others.contains(show))
 }
 
-/// Returns the effect that the command would have now, and the number of used vouchers that it would revoke.
-async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<(Total, usize), client::Error> {
-    let (mut total, mut used) = (Total::default(), 0);
+async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<Preview, client::Error> {
+    let mut preview = Preview::default();
     let mut pages = std::pin::pin!(super::orders(client, sale));
     while let Some(page) = pages.try_next().await? {
         for order in page.iter().filter(|order| is_to_cancel(order, items)) {
-            total.orders += 1;
-            total.refund_won += full_refund(order);
-            used += valid_vouchers(order).filter(|voucher| is_used(voucher)).count();
+            preview.total.orders += 1;
+            preview.total.refund_won += full_refund(order);
+            preview.used += valid_vouchers(order).filter(|voucher| is_used(voucher)).count();
+            preview.has_spent_card |= has_spent_card(order);
         }
     }
-    Ok((total, used))
+    Ok(preview)
 }
 
 async fn cancel_all(context: &Context, sale: &str, items: &[String]) -> Result<Total, Failure> {
@@ -126,9 +138,8 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String]) -> Result<T
 async fn cancel(client: &Client, orders: Vec<Order>, total: &mut Total) -> Result<(), client::Error> {
     let calls = futures::stream::iter(orders).map(|order| async move {
         // Before feature level 3 the server would refund the spent part of a gift card too. It rejects this field then.
-        let has_spent_card = valid_vouchers(&order).any(|voucher| voucher.balance_won < voucher.value_won);
         let request = CancelOrderRequest {
-            expected_refund_won: has_spent_card.then(|| full_refund(&order)),
+            expected_refund_won: has_spent_card(&order).then(|| full_refund(&order)),
             sale_id: order.sale_id,
             order_id: order.id,
             in_full: true,
@@ -160,6 +171,10 @@ fn is_to_cancel(order: &Order, items: &[String]) -> bool {
 
 fn valid_vouchers(order: &Order) -> impl Iterator<Item = &Voucher> {
     order.vouchers.iter().filter(|voucher| voucher.state() != VoucherState::Revoked)
+}
+
+fn has_spent_card(order: &Order) -> bool {
+    valid_vouchers(order).any(|voucher| voucher.balance_won < voucher.value_won)
 }
 
 /// Returns the refund of a cancellation in full, which saves a call of QuoteCancel for every order.

@@ -130,6 +130,25 @@ impl ItemOptions {
         Ok(())
     }
 
+    /// Returns whether the options give an item its units. Call `read_files` first.
+    pub(super) fn has_stock(&self) -> bool {
+        self.stock.is_some() || !self.seats.is_empty()
+    }
+
+    /// Rejects a 0 that could be meant as "no limit", but which the server would replace with its default.
+    pub(super) fn reject_zeros(&self) -> Result<(), Failure> {
+        for (option, value) in [("--user-limit", self.user_limit), ("--valid-days", self.valid_days)] {
+            if value == Some(0) {
+                return Err(Failure::usage(
+                    option,
+                    "expected at least 1",
+                    "a high number: this limit cannot be removed",
+                ));
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn apply(&self, item: &mut Item) -> Result<(), Failure> {
         if self.stock.is_some() && !item.seats.is_empty() {
             // The server would ignore the stock.

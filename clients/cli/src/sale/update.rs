@@ -5,10 +5,11 @@ use client::{Client, Reason};
 use proto::sale::v1::{Item, PutSaleRequest, Sale, SaleState};
 
 use super::settings::{ItemOptions, SaleOptions};
+use super::support;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::moment;
-use crate::output::remark;
+use crate::output::warn;
 
 /// How often a change is tried while other callers change the sale.
 const ATTEMPTS_MAX: u32 = 10;
@@ -82,6 +83,7 @@ pub(super) async fn change(
         if sale == before {
             return Ok((before, sale));
         }
+        support::require_for_settings(client, &before, &sale).await?;
         attempts += 1;
         let request = PutSaleRequest { expected_version: before.version, sale: Some(sale), ..Default::default() };
         let may_retry =
@@ -99,7 +101,7 @@ pub(super) fn warn_if_reopened(context: &Context, before: &Sale, after: &Sale) {
         (SaleState::Closed, SaleState::Scheduled) => format!("opens again {}", moment::relative(after.opens_at)),
         _ => return,
     };
-    remark(context.out.format, &format!("warning: the sale was closed, and {again}; `bosingak sale close` closes it"));
+    warn(context.out.format, &format!("the sale was closed, and {again}; `bosingak sale close` closes it"));
 }
 
 impl UpdateOptions {
@@ -116,11 +118,16 @@ impl UpdateOptions {
             sale.line = None;
         }
         self.of_sale.apply(sale)?;
+        self.of_item.reject_zeros()?;
         if !self.changes_items() && self.item.is_empty() && self.of_show.is_none() {
             return Ok(());
         }
         for id in &self.item {
             if self.add && sale.items.iter().all(|item| item.id != *id) {
+                if !self.of_item.has_stock() {
+                    let message = format!("the new item {id:?} needs a stock");
+                    return Err(Failure::usage("--add", message, "the same with --stock, --seats or --seats-file"));
+                }
                 sale.items.push(Item { id: id.clone(), ..Item::default() });
             }
         }
@@ -223,6 +230,14 @@ mod tests {
     }
 
     #[test]
+    fn a_zero_that_would_reset_a_setting_is_rejected() {
+        for option in ["--user-limit", "--valid-days"] {
+            let failure = updated(&format!("--item a {option} 0")).expect_err(option);
+            assert!(failure.message().starts_with(option), "{}", failure.message());
+        }
+    }
+
+    #[test]
     fn an_item_is_added_only_on_request() {
         let sale = updated("--item d --add --stock 7").expect("added");
         assert_eq!(sale.items[3..], [Item { id: "d".into(), stock: 7, ..Item::default() }]);
@@ -231,6 +246,7 @@ mod tests {
             ("--stock 7", "a, b, c"),
             ("--of-show sun --stock 7", "no show \"sun\""),
             ("--item b --stock 7", "number of its seats"),
+            ("--item d --add --price 7", "needs a stock"),
         ] {
             let failure = updated(options).expect_err(options);
             assert!(failure.message().contains(message), "{}", failure.message());

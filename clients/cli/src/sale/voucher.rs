@@ -13,6 +13,7 @@ use super::{pages, remark_more, settings};
 use crate::confirm::Confirm;
 use crate::context::Context;
 use crate::failure::Failure;
+use crate::operation_id::warn_of_repeat;
 use crate::table::{Table, clean};
 use crate::{json, moment, money};
 
@@ -127,15 +128,20 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
 
 async fn take(context: &mut Context, code: String, options: UseOptions) -> Result<(), Failure> {
     let UseOptions { shop, amount, id, sale, item, show } = options;
-    let request_id = id.unwrap_or_else(client::new_id);
-    let about = format!("use {request_id}");
+    let id = id.unwrap_or_else(client::new_id);
+    let about = format!("use {id}");
     let [sale_id, item_id, show] = [sale, item, show].map(Option::unwrap_or_default);
     let amount_won = amount.unwrap_or_default();
+    let request_id = id.clone();
     let request =
         UseVoucherRequest { code, shop, request_id, amount_won, sale_id, item_id, show, ..Default::default() };
     let answer = context.client.send(request).await.map_err(Failure::from);
     // The id lets the caller repeat or return the use of a gift card.
     let answer = answer.map_err(|failure| if amount.is_some() { failure.about(&about) } else { failure })?;
+    // The JSON output has the field `replayed`.
+    if answer.replayed && !context.out.is_json() {
+        warn_of_repeat(context.out.format, &id, "used");
+    }
     if amount.is_some() && !context.out.is_json() {
         context.out.line(&about)?;
     }

@@ -138,6 +138,7 @@ fn refused(id: &str) -> Result<(), Status> {
         "fired" => (Code::FailedPrecondition, "ALREADY_FIRED"),
         "told" => (Code::FailedPrecondition, "NOT_DEAD_LETTERED"),
         "fresh" => (Code::FailedPrecondition, "NOT_RETRYING"),
+        "early" => (Code::FailedPrecondition, "WRONG_STATE"),
         "moved" => (Code::Aborted, "VERSION_MISMATCH"),
         "denied" => (Code::PermissionDenied, ""),
         "digits" => (Code::Unauthenticated, "TERMINAL_NOT_AUTHENTICATED"),

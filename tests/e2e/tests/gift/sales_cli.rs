@@ -80,7 +80,10 @@ async fn a_sale_keeps_the_settings_that_a_command_leaves_out() {
     assert_eq!(t.json("sale update s --title Spring").await["state"], "SALE_STATE_CLOSED");
     t.prints(0, &format!("{bare} {terms}"), &["open again", "--title"]).await;
     assert!(t.json("sale update s --remove line,fee").await["line"].is_null());
-    assert_eq!(t.json(&format!("{bare} --yes")).await["items"][0]["priceWon"], "0");
+    t.exits(0, "sale close s").await;
+    let warnings = [r#"{"warning":"left out"#, r#"{"warning":"the sale was closed"#];
+    t.prints(0, &format!("{bare} --yes -o json"), &warnings).await;
+    assert_eq!(t.json("sale get s").await["items"][0]["priceWon"], "0");
     t.0.end().await.expect("ends");
 }
 
@@ -102,14 +105,37 @@ async fn a_gift_card_is_refunded_once_and_only_its_balance() {
     t.prints(0, "voucher list --user kim", &[&code[..4], &format!("{until:.0}")]).await;
 
     let refund = "order refund s order-1 --amount 1000 --operator lee";
-    t.prints(2, &format!("{refund} --reason late"), &["1,000 won to kim", "--yes"]).await;
-    t.prints(0, &format!("{refund} --reason late --yes"), &["Refunds: 1,000 won"]).await;
-    t.prints(0, &format!("{refund} --reason delay --yes"), &["Refunds: 1,000 won", "made before"]).await;
-    t.prints(0, &format!("{refund} --reason late --request-id second --yes"), &["Refunds: 2,000 won"]).await;
+    t.prints(2, &format!("{refund} --id a --reason late"), &["1,000 won to kim", "--yes"]).await;
+    t.prints(0, &format!("{refund} --id a --reason late --yes"), &["Refunds: 1,000 won"]).await;
+    t.prints(0, &format!("{refund} --id a --reason delay --yes"), &["Refunds: 1,000 won", "used before"]).await;
+    t.prints(0, &format!("{refund} --id b --reason late --yes"), &["Refunds: 2,000 won"]).await;
 
     t.prints(2, "sale refund-all s --item card", &["1 used vouchers", "refunding 3,000 won"]).await;
     assert_eq!(t.json("sale refund-all s --item card --yes").await["refundWon"], 3_000);
     assert_eq!(t.json("order get s order-1").await["refundWon"], "5000");
+    t.0.end().await.expect("ends");
+}
+
+/// Fails if a command with a known id moves money again, or does not warn in one of the output formats.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_id_moves_no_money_and_is_reported() {
+    let t = Terminal::start().await;
+    t.exits(0, &format!("sale put s --item card --gift-card --price 50000 --stock 2 {TIMES}")).await;
+    let code = t.buy("order-1", "--item card").await;
+    for line in [
+        "order refund s order-1 --amount 100 --id a --reason r --operator lee --yes",
+        "wallet charge choi --amount 900 --id a",
+        "wallet debit choi --amount 100 --id b --reason r --yes",
+        "wallet payout choi --amount 100 --id c --reason r --yes",
+    ] {
+        assert!(!t.exits(0, line).await.contains("warning"), "{line}");
+        t.prints(0, line, &["warning: the id"]).await;
+        t.prints(0, &format!("{line} -o json"), &[r#"{"warning":"the id"#]).await;
+    }
+    let spend = format!("{code} | voucher use --amount 100 --id a");
+    t.exits(0, &spend).await;
+    t.prints(0, &spend, &["warning: the id a", "49,800 won of 50,000 won"]).await;
+    assert_eq!(t.json("wallet get choi").await["balanceWon"], "700");
     t.0.end().await.expect("ends");
 }
 
@@ -127,7 +153,7 @@ async fn a_show_is_sold_checked_and_called_off_across_its_price_classes() {
     t.prints(0, "sale seats s --item child --names", &["A-1-1,A-1-2,A-1-3"]).await;
     t.prints(0, "sale shows s", &["adult 50,000 won (1 free), child 20,000 won (1 free)"]).await;
 
-    t.prints(4, &format!("{code} | voucher use --sale s --show sun"), &["WRONG_ITEM"]).await;
+    t.prints(4, &format!("{code} | voucher use --sale s --show sun"), &["WRONG_ITEM", "the show \"sat\""]).await;
     t.prints(4, &format!("{code} | voucher use --sale s --item child"), &["WRONG_ITEM"]).await;
     t.exits(0, &format!("{code} | voucher use --sale s --show sat")).await;
     t.prints(0, "order quote s order-1 --units 1", &["voucher 2", "48,000 won", "2,000 won"]).await;
