@@ -33,23 +33,35 @@ pub const EDIT: &str = "edit";
 /// Query parameter: language of the page, see [`crate::negotiate`].
 pub const LANG: &str = "lang";
 
+/// The address of the folder of all gifts, for a node without a proxy.
+pub const BASE: &str = "/g/";
+
+/// Returns the address of [`BASE`] relative to the page at `path`. Links that begin with it work under any prefix.
+pub fn base_from(path: &str) -> String {
+    match path.strip_prefix(BASE).map(|rest| rest.matches('/').count()) {
+        Some(0) => "./".to_owned(),
+        Some(depth) => "../".repeat(depth),
+        None => BASE.to_owned(),
+    }
+}
+
 /// Address of the gift's page in a language.
-pub fn gift(token: &str, language: Language) -> String {
-    at(GIFT, token, language)
+pub fn gift(base: &str, token: &str, language: Language) -> String {
+    at(GIFT, base, token, language)
 }
 
-pub(crate) fn accept(token: &str, language: Language) -> String {
-    at(ACCEPT, token, language)
+pub(crate) fn accept(base: &str, token: &str, language: Language) -> String {
+    at(ACCEPT, base, token, language)
 }
 
-pub(crate) fn transfer(token: &str, language: Language) -> String {
-    at(TRANSFER, token, language)
+pub(crate) fn transfer(base: &str, token: &str, language: Language) -> String {
+    at(TRANSFER, base, token, language)
 }
 
-pub(crate) fn confirm(token: &str, language: Language) -> String {
-    at(CONFIRM, token, language)
+pub(crate) fn confirm(base: &str, token: &str, language: Language) -> String {
+    at(CONFIRM, base, token, language)
 }
 
-fn at(route: &str, token: &str, language: Language) -> String {
-    format!("{}?{LANG}={language}", route.replace("{token}", token))
+fn at(route: &str, base: &str, token: &str, language: Language) -> String {
+    format!("{}?{LANG}={language}", route.replace("/g/{token}", &format!("{base}{token}")))
 }

@@ -63,7 +63,8 @@ pub fn transfer(view: &TransferView) -> Result<Page, Error> {
     let mut frame = Frame::new(view.language, "form", title);
     frame.caution = true;
     // What was typed is not put into an address, and so would be gone in the other language.
-    frame.switch = untouched.then(|| Switch::to(view.language, |other| paths::transfer(&view.token, other)));
+    frame.switch =
+        untouched.then(|| Switch::to(view.language, |other| paths::transfer(&view.base, &view.token, other)));
     let fields = [
         form_field(Field::Name, &view.name, &view.errors, texts),
         form_field(Field::Contact, &view.contact, &view.errors, texts),
@@ -73,8 +74,8 @@ pub fn transfer(view: &TransferView) -> Result<Page, Error> {
     let body = TransferPage {
         notice: view.notice.map(|notice| notice_text(notice, texts)),
         product: &view.product,
-        action: paths::transfer(&view.token, view.language),
-        back: paths::gift(&view.token, view.language),
+        action: paths::transfer(&view.base, &view.token, view.language),
+        back: paths::gift(&view.base, &view.token, view.language),
         nonce: &view.nonce,
         errors,
         fields,
@@ -97,9 +98,9 @@ pub fn confirm_transfer(view: &ConfirmView) -> Result<Page, Error> {
         name: &view.name,
         contact: &view.contact,
         nonce: &view.nonce,
-        confirm: paths::confirm(&view.token, view.language),
-        transfer: paths::transfer(&view.token, view.language),
-        back: paths::gift(&view.token, view.language),
+        confirm: paths::confirm(&view.base, &view.token, view.language),
+        transfer: paths::transfer(&view.base, &view.token, view.language),
+        back: paths::gift(&view.base, &view.token, view.language),
         frame,
     };
     page(200, view.language, Some(&view.product), &body)
@@ -127,9 +128,9 @@ pub fn failure(language: Language, failure: Failure) -> Page {
 /// # Errors
 ///
 /// When the token is not one.
-pub fn see_other(token: &str, language: Language) -> Result<Page, Error> {
+pub fn see_other(base: &str, token: &str, language: Language) -> Result<Page, Error> {
     check::secret("token", token)?;
-    Ok(Page::see_other(paths::gift(token, language)))
+    Ok(Page::see_other(paths::gift(base, token, language)))
 }
 
 // ---- the states of a gift -----------------------------------------------------------------------------------------
@@ -143,7 +144,7 @@ fn arrived(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<Pa
         notice: view.notice.map(|notice| notice_text(notice, texts)),
         product: &view.product,
         message: view.message.trim(),
-        accept: paths::accept(&view.token, view.language),
+        accept: paths::accept(&view.base, &view.token, view.language),
         nonce: &view.nonce,
         left: left(view, zone, expires_at)?,
         deadline: dates::deadline(expires_at, zone, view.language),
@@ -170,7 +171,7 @@ fn accepted(
         message: view.message.trim(),
         symbols: check::symbols(&check::code(code)?, code.digits_only)?,
         code: code.text.trim(),
-        transfer: can_transfer.then(|| paths::transfer(&view.token, view.language)),
+        transfer: can_transfer.then(|| paths::transfer(&view.base, &view.token, view.language)),
         left: left(view, zone, expires_at)?,
         deadline: dates::deadline(expires_at, zone, view.language),
         frame,
@@ -187,7 +188,7 @@ fn over(
     when: Option<(&'static str, Vec<Reading>)>,
 ) -> Result<Page, Error> {
     let mut frame = Frame::new(view.language, "over", heading.to_owned());
-    frame.switch = Some(Switch::to(view.language, |other| paths::gift(&view.token, other)));
+    frame.switch = Some(Switch::to(view.language, |other| paths::gift(&view.base, &view.token, other)));
     page(status, view.language, None, &PlainPage { frame, heading, text: text.to_owned(), when })
 }
 
@@ -206,7 +207,7 @@ fn gift_frame(view: &GiftView) -> Frame<'_> {
         image: view.product.image.as_deref(),
     };
     frame.caution = true;
-    frame.switch = Some(Switch::to(view.language, |other| paths::gift(&view.token, other)));
+    frame.switch = Some(Switch::to(view.language, |other| paths::gift(&view.base, &view.token, other)));
     frame
 }
 

@@ -8,6 +8,8 @@ use crate::Language;
 pub struct GiftView {
     /// The secret of the link: 1 to 128 of `A-Z a-z 0-9 - _`.
     pub token: String,
+    /// The beginning of its links, from [`crate::paths::base_from`].
+    pub base: String,
     /// Language of the page.
     pub language: Language,
     /// The recipient's IANA time zone, `Europe/Berlin`. Times are shown in it, and in Korean time beside it.
@@ -114,6 +116,8 @@ pub enum Notice {
 pub struct TransferView {
     /// As in [`GiftView`].
     pub token: String,
+    /// The beginning of its links, from [`crate::paths::base_from`].
+    pub base: String,
     /// As in [`GiftView`].
     pub language: Language,
     /// As in [`GiftView`].
@@ -135,6 +139,8 @@ pub struct TransferView {
 pub struct ConfirmView {
     /// As in [`GiftView`].
     pub token: String,
+    /// The beginning of its links, from [`crate::paths::base_from`].
+    pub base: String,
     /// As in [`GiftView`].
     pub language: Language,
     /// As in [`GiftView`].

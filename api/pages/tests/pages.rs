@@ -32,6 +32,7 @@ fn states() -> Vec<(GiftState, u16)> {
 fn transfer() -> TransferView {
     TransferView {
         token: TOKEN.into(),
+        base: pages::paths::BASE.into(),
         language: Language::Korean,
         product: product(),
         nonce: NONCE.into(),
@@ -45,6 +46,7 @@ fn transfer() -> TransferView {
 fn confirm() -> ConfirmView {
     ConfirmView {
         token: TOKEN.into(),
+        base: pages::paths::BASE.into(),
         language: Language::Korean,
         product: product(),
         nonce: NONCE.into(),
@@ -218,10 +220,10 @@ fn forms_post_to_their_route_with_the_nonce_and_in_the_language_of_the_page() {
         let page = pages::transfer(&TransferView { notice: Some(notice), ..transfer() }).unwrap();
         assert!(page.body.contains(text));
     }
-    let page = pages::see_other(TOKEN, Language::English).unwrap();
+    let page = pages::see_other("/g/", TOKEN, Language::English).unwrap();
     assert_eq!((page.status, page.header("location")), (303, Some(format!("/g/{TOKEN}?lang=en").as_str())));
     assert_eq!(page.header("cache-control"), Some("no-store"));
-    assert!(pages::see_other("a\r\nb", Language::English).is_err());
+    assert!(pages::see_other("/g/", "a\r\nb", Language::English).is_err());
 }
 
 #[test]
@@ -344,4 +346,18 @@ fn a_view_that_cannot_be_shown_is_refused_by_field() {
 #[test]
 fn a_number_does_not_end_up_in_logs() {
     assert!(!format!("{:?}", with(accepted())).contains(NUMBER));
+}
+
+#[test]
+fn links_are_relative_to_the_address_of_the_page() {
+    for (path, base) in [
+        ("/g/t", "./"),
+        ("/g/t/", "../"),
+        ("/g//t", "../"),
+        ("/g/t/accept", "../"),
+        ("/g/t/transfer/confirm", "../../"),
+        ("//g/t", "/g/"),
+    ] {
+        assert_eq!(pages::paths::base_from(path), base, "{path}");
+    }
 }

@@ -149,7 +149,7 @@ async fn accept(
         gift.state = GiftState::Accepted { code, expires_at, can_transfer: true };
         rooms.changes.push(format!("accepted {token}"));
     }
-    respond(pages::see_other(&token, language).unwrap())
+    respond(pages::see_other(paths::BASE, &token, language).unwrap())
 }
 
 async fn form(
@@ -176,6 +176,7 @@ fn write(
     let text = |name: &str| typed.get(name).cloned().unwrap_or_default();
     let view = TransferView {
         token: token.into(),
+        base: paths::BASE.into(),
         language,
         product: gift.product.clone(),
         nonce,
@@ -218,7 +219,8 @@ async fn look(
         return respond(write(&mut rooms, &token, language, &typed, errors));
     }
     let (name, contact, nonce) = (name.into(), contact.into(), rooms.nonce());
-    respond(pages::confirm_transfer(&ConfirmView { token, language, product, nonce, name, contact }).unwrap())
+    let base = paths::BASE.into();
+    respond(pages::confirm_transfer(&ConfirmView { token, base, language, product, nonce, name, contact }).unwrap())
 }
 
 async fn transfer(
@@ -237,7 +239,7 @@ async fn transfer(
         gift.state = GiftState::Transferred;
         rooms.changes.push(format!("transferred {token} to {}", typed[paths::NAME]));
     }
-    respond(pages::see_other(&token, language).unwrap())
+    respond(pages::see_other(paths::BASE, &token, language).unwrap())
 }
 
 fn gifts() -> BTreeMap<&'static str, GiftView> {
@@ -265,6 +267,7 @@ fn gifts() -> BTreeMap<&'static str, GiftView> {
 fn one(token: &'static str, state: GiftState) -> GiftView {
     let mut gift = GiftView {
         token: token.into(),
+        base: paths::BASE.into(),
         language: Language::Korean,
         zone: "Asia/Seoul".into(),
         now: NOW,

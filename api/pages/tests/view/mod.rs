@@ -20,6 +20,7 @@ pub fn product() -> ProductView {
 pub fn with(state: GiftState) -> GiftView {
     GiftView {
         token: TOKEN.into(),
+        base: pages::paths::BASE.into(),
         language: Language::Korean,
         zone: "Asia/Seoul".into(),
         // 30 days before.

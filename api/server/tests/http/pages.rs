@@ -80,7 +80,7 @@ impl Person {
     /// As a browser does after a POST.
     async fn follow(&self, page: Page) -> Page {
         assert_eq!(page.status, 303, "{page:?}");
-        let location = page.header("location").strip_prefix("/g/").expect("a gift").to_owned();
+        let location = page.header("location").trim_start_matches("../").to_owned();
         self.get(&location).await
     }
 }
@@ -140,7 +140,7 @@ async fn a_gift_is_opened_accepted_passed_on_and_used() {
     assert_eq!(world.get("g-1").await.version, version, "nothing of all that changed anything");
 
     let accepted = person.post(&format!("{old}/accept?lang=en"), &[("nonce", &arrived.nonce())]).await;
-    assert_eq!(accepted.header("location"), format!("/g/{old}?lang=en"));
+    assert_eq!(accepted.header("location"), format!("../{old}?lang=en"));
     let shown = person.follow(accepted).await;
     assert!(shown.shows("class=\"code\"") && shown.shows("<svg class=\"qr\""), "{shown:?}");
     assert_eq!(world.get("g-1").await.state(), GiftState::Accepted);

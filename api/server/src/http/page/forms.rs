@@ -111,6 +111,7 @@ fn form(
     let text = |of: fn(&Typed) -> &String| typed.map(of).cloned().unwrap_or_default();
     visit.answer(pages::transfer(&TransferView {
         token: visit.link.clone(),
+        base: visit.base.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce.clone(),
@@ -150,6 +151,7 @@ pub(super) async fn look(State(pages): State<Pages>, visit: Visit, given: Form) 
     }
     visit.answer(pages::confirm_transfer(&ConfirmView {
         token: visit.link.clone(),
+        base: visit.base.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce,

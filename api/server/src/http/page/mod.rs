@@ -103,6 +103,8 @@ async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Re
 struct Visit {
     /// The last part of the link, of a shape that can be in a page.
     link: String,
+    /// The beginning of the links in the response.
+    base: String,
     language: Language,
 }
 
@@ -121,7 +123,7 @@ impl Visit {
 
     /// To the gift as it is.
     fn goes_to_the_gift(&self) -> Response {
-        self.answer(pages::see_other(&self.link, self.language))
+        self.answer(pages::see_other(&self.base, &self.link, self.language))
     }
 
     /// A page that was rendered. What cannot be shown was stored by somebody who checked less than the page does: a fault of ours.
@@ -159,7 +161,7 @@ impl FromRequestParts<Pages> for Visit {
             plain && (1..=LINK_CHARS_MAX).contains(&link.len())
         };
         match link.ok().map(|axum::extract::Path(link)| input::link::token(&link)).filter(fits) {
-            Some(link) => Ok(Visit { link, language }),
+            Some(link) => Ok(Visit { link, base: paths::base_from(parts.uri.path()), language }),
             None => Err(failure(language, Failure::NotFound)),
         }
     }

@@ -22,6 +22,7 @@ pub(super) fn gift(visit: &Visit, opened: v1::OpenGiftResponse, now: Timestamp, 
     let zone = gift.recipient.as_ref().map(|recipient| recipient.time_zone.clone());
     GiftView {
         token: visit.link.clone(),
+        base: visit.base.clone(),
         language: visit.language,
         zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| ZONE.to_owned()),
         now: opened.now.as_ref().map_or_else(|| i64::try_from(now.as_millis()).unwrap_or(i64::MAX), millis),
@@ -89,7 +90,8 @@ mod tests {
     }
 
     fn shown(opened: v1::OpenGiftResponse) -> GiftView {
-        let visit = Visit { link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(), language: pages::Language::English };
+        let visit =
+            Visit { link: "AAAAAAAAAAAAAAAAAAAAAAAA".into(), base: "./".into(), language: pages::Language::English };
         gift(&visit, opened, Timestamp::from_millis(99), None)
     }
 
