@@ -37,6 +37,7 @@ impl Source {
                 shard: shard_of(id.as_bytes()),
                 id,
                 attempt: 1,
+                snoozes: 0,
                 fired: FIRED,
                 skip_when_later: Default::default(),
                 value: value.clone(),

@@ -26,6 +26,7 @@ impl RowSource for Source<'_> {
             position: row.position,
             shard: shard(&row),
             attempt: row.attempt + 1,
+            snoozes: row.trigger.progress.as_ref().map_or(0, |progress| progress.snoozes),
             fired: row.fired,
             skip_when_later: Delay::from_millis(row.trigger.skip_when_later_ms),
             value: row.value,

@@ -238,7 +238,7 @@ impl Lane {
     /// Whose a row is. Retries have an order of their own, and leave their shard.
     fn maker(&self, row: &Row, shards: &Shards) -> Option<usize> {
         match self.id.class() {
-            Class::Retry => shards.maker(row.shard, row.attempt),
+            Class::Retry => shards.maker(row.shard, row.turn()),
             _ => shards.owner(row.shard),
         }
     }

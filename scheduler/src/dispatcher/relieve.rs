@@ -87,7 +87,7 @@ impl TopicState {
 
     /// The next one with room whose turn it is to make this attempt: anybody but who made the one before.
     fn other_maker(&self, row: &Row, rooms: &[u32]) -> Option<usize> {
-        let mut turns = (0..rooms.len() as u32 - 1).filter_map(|turn| self.shards.maker(row.shard, row.attempt + turn));
+        let mut turns = (0..rooms.len() as u32 - 1).filter_map(|turn| self.shards.maker(row.shard, row.turn() + turn));
         turns.find(|&to| rooms[to] > 0)
     }
 }

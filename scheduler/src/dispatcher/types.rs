@@ -126,12 +126,21 @@ pub struct Row {
     pub shard: u16,
     /// The attempt it waits for, counted from 1.
     pub attempt: u32,
+    /// The number of times that it was snoozed.
+    pub snoozes: u32,
     /// The entry that fired it.
     pub fired: Fired,
     /// Dead-letter instead of a first delivery later than this after due; zero: deliver however late.
     pub skip_when_later: Delay,
     /// The stored record; passed through as it is.
     pub value: Bytes,
+}
+
+impl Row {
+    /// Returns the number that selects the executor of a retry. Snoozes count, so snoozed work changes executors too.
+    pub(super) fn turn(&self) -> u32 {
+        self.attempt.saturating_add(self.snoozes)
+    }
 }
 
 /// How far a read came.

@@ -295,6 +295,7 @@ impl RowSource for Store {
                 id: live.id.clone(),
                 shard: live.shard,
                 attempt: live.attempt + 1,
+                snoozes: 0,
                 fired: self.fired(lane, position),
                 skip_when_later: live.skip_when_later,
                 value: Bytes::from(vec![0; live.bytes]),
