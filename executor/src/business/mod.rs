@@ -14,6 +14,8 @@
 //! A report goes with the completion of its trigger and is applied in the same step, or both are refused and the trigger is delivered
 //! again. Handlers keep nothing between deliveries: whatever one of them knows, the next one on another machine can find out.
 //!
+//! The handlers of payments, gifts and notifications act only on triggers that the server created, and snooze all others.
+//!
 //! Set up by hand with [`Services`], or from a file with [`config::Config`] (`bosingak-executor --gift FILE`).
 
 mod alert;
@@ -23,6 +25,7 @@ mod find;
 mod lost;
 mod messengers;
 mod notify;
+mod origin;
 mod payments;
 mod person;
 mod query;

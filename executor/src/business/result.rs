@@ -5,6 +5,7 @@ use prost::Message;
 use prost_types::Any;
 use tonic::Code;
 
+use super::origin;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 
@@ -36,8 +37,9 @@ reports! {
     proto::notification::v1::Told = "bosingak.notification.v1.Told";
 }
 
-/// The payload of a delivery. One that cannot be read never will be.
+/// Returns the payload of a trigger that the server created. A payload that cannot be decoded fails permanently.
 pub(super) fn work<M: Message + Default>(delivery: &Delivery) -> Result<M, Outcome> {
+    origin::check(delivery)?;
     M::decode(delivery.payload().clone()).map_err(|error| {
         let name = std::any::type_name::<M>().rsplit("::").next().unwrap_or("message");
         Outcome::fail(format!("payload: the bytes of a {name} expected: {error}"))
@@ -62,7 +64,8 @@ mod tests {
     use proto::gift::v1::{Channel, SendWork, Sent};
 
     fn delivery(payload: &'static [u8]) -> Delivery {
-        Delivery::from_proto(proto::v1::Delivery { payload: Bytes::from_static(payload), ..Default::default() })
+        let (id, payload) = ("bosingak.gift.{g}.send.7".into(), Bytes::from_static(payload));
+        Delivery::from_proto(proto::v1::Delivery { id, payload, ..Default::default() })
     }
 
     /// Red when a name is misspelt: the server could not tell what was reported.

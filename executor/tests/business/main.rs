@@ -6,6 +6,7 @@ mod carrier;
 mod cluster;
 mod crashes;
 mod finds;
+mod foreign;
 mod gifts;
 mod news;
 mod payments;
