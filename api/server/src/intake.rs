@@ -1,4 +1,5 @@
-//! What a leader does with new triggers before it proposes them: it seals their payloads and checks the quotas of their namespace.
+//! What a leader does with new triggers before it proposes them: it checks their topics, seals their payloads and checks
+//! the quotas of their namespace.
 //!
 //! Every call that stores a caller's payload, or creates triggers for a caller, goes through an [`Intake`].
 
@@ -20,30 +21,62 @@ use crate::sealing::Key;
 pub(crate) struct Intake<'a> {
     node: &'a Node,
     partition: &'a Partition,
-    settings: Option<(String, Arc<NamespaceSettings>)>,
+    namespace: &'a str,
+    settings: Option<Arc<NamespaceSettings>>,
 }
 
 impl<'a> Intake<'a> {
     /// Waits until a new leader knows the current settings. Fails if this node stops leading meanwhile.
-    pub async fn of(node: &'a Node, partition: &'a Partition, namespace: &str) -> Result<Intake<'a>, Error> {
+    pub async fn of(node: &'a Node, partition: &'a Partition, namespace: &'a str) -> Result<Intake<'a>, Error> {
         partition.catch_up().await?;
         let settings = partition.feed().namespaces().settings(namespace);
-        Ok(Intake { node, partition, settings: settings.map(|settings| (namespace.to_owned(), settings)) })
+        Ok(Intake { node, partition, namespace, settings })
     }
 
     /// Whether it is certain that there is nothing to seal or check.
-    pub fn is_needless(partition: &Partition, namespace: &str) -> bool {
-        partition.has_caught_up() && partition.feed().namespaces().settings(namespace).is_none()
+    pub fn is_needless(node: &Node, partition: &Partition, namespace: &str, topic: &str) -> bool {
+        partition.has_caught_up()
+            && partition.feed().namespaces().settings(namespace).is_none()
+            && !node.is_reserved_topic(namespace, topic)
+    }
+
+    /// Rejects a topic that a business of the namespace uses. `field` is the path of the topic in the request.
+    pub fn check_topic(&self, field: &str, topic: &str) -> Result<(), Error> {
+        if !self.node.is_reserved_topic(self.namespace, topic) {
+            return Ok(());
+        }
+        let namespace = self.namespace;
+        Err(Error::invalid(
+            field,
+            format!(
+                "expected a topic of your own: {topic} is reserved for the gifts, orders and payments of the namespace \
+                 {namespace}. Use their calls, or choose another topic or namespace"
+            ),
+        ))
+    }
+
+    /// As [`check_topic`](Self::check_topic), but accepts a request that cannot create a trigger because its id is taken.
+    /// The topic may have been free when the request was first sent. `prefix` is the path of the request.
+    pub fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
+        if !self.node.is_reserved_topic(self.namespace, &command.topic) {
+            return Ok(());
+        }
+        let find = |rows: &dyn Read| read::get_at(rows, self.namespace, &command.id, self.partition.present());
+        if matches!(command.if_exists(), IfExists::Same | IfExists::Keep) && self.partition.find_local(find)?.is_some()
+        {
+            return Ok(());
+        }
+        self.check_topic(&format!("{prefix}topic"), &command.topic)
     }
 
     /// Seals the payload of the record `id` if the namespace is sealed, and returns the key that was used. The same id and payload give the
     /// same bytes. Fails if this node lacks the key.
     pub fn seal(&self, id: &str, payload: &mut Bytes) -> Result<Option<Key>, Error> {
-        let Some((namespace, settings)) = &self.settings else { return Ok(None) };
+        let Some(settings) = &self.settings else { return Ok(None) };
         if settings.key_hash.is_empty() || payload.is_empty() {
             return Ok(None);
         }
-        let key = self.partition.keyring().key_with_hash(namespace, &settings.key_hash);
+        let key = self.partition.keyring().key_with_hash(self.namespace, &settings.key_hash);
         let key = key.map_err(|why| Error::NoPayloadKey { node: self.node.raft().id(), why })?;
         *payload = key.seal(id, payload);
         Ok(Some(key))
@@ -81,8 +114,8 @@ impl<'a> Intake<'a> {
         &self,
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
     ) -> Result<Admission, Error> {
-        let Some((namespace, settings)) = &self.settings else { return Ok(Admission::default()) };
-        let asked = quota::Asked { node: self.node, partition: self.partition, namespace, settings };
+        let Some(settings) = &self.settings else { return Ok(Admission::default()) };
+        let asked = quota::Asked { node: self.node, partition: self.partition, namespace: self.namespace, settings };
         // The future is large, and most namespaces have no quota.
         Box::pin(asked.admit(&count_new)).await
     }

@@ -57,6 +57,7 @@ mod read_index;
 pub mod records;
 pub mod recount;
 mod remote;
+mod reserved_topics;
 pub mod restore;
 pub mod routing;
 mod sale;

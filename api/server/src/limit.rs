@@ -20,8 +20,13 @@ pub(crate) struct Limit {
 impl Limit {
     /// So many in a second, and `burst` worth of them at once. A cell takes 8 bytes; there should be more than busy clients.
     pub(crate) fn new(per_second: NonZeroU32, burst: Duration, cells: usize) -> Limit {
+        Limit::per(Duration::from_secs(1), per_second, burst, cells)
+    }
+
+    /// As [`new`](Self::new), for `count` calls in each `period`.
+    pub(crate) fn per(period: Duration, count: NonZeroU32, burst: Duration, cells: usize) -> Limit {
         Limit {
-            between_ns: 1_000_000_000 / u64::from(per_second.get()),
+            between_ns: period.as_nanos() as u64 / u64::from(count.get()),
             burst,
             cells: Mutex::new(vec![0; cells].into()),
             hashes: [RandomState::new(), RandomState::new()],
@@ -49,5 +54,19 @@ impl Limit {
             cells[cell] = cells[cell].max(paid_off);
         }
         Ok(())
+    }
+
+    /// Undoes one successful [`take`](Self::take) of this client.
+    pub(crate) fn give_back(&self, client: impl Hash) {
+        let hashes = self.hashes.each_ref().map(|hash| hash.hash_one(&client) as usize);
+        let mut cells = self.cells.lock().unwrap_or_else(PoisonError::into_inner);
+        let [one, other] = hashes.map(|hash| hash % cells.len());
+        let paid_off = cells[one].min(cells[other]);
+        for cell in [one, other] {
+            // A larger value belongs to another client.
+            if cells[cell] == paid_off {
+                cells[cell] = paid_off.saturating_sub(self.between_ns);
+            }
+        }
     }
 }

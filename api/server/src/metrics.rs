@@ -76,6 +76,8 @@ pub const CALL_SECONDS: &str = "bosingak_call_seconds";
 pub const FORWARDED: &str = "bosingak_calls_forwarded_total";
 /// Passwords that were hashed, to store or to compare them.
 pub const PASSWORD_HASHES: &str = "bosingak_password_hashes_total";
+/// Calls of signed-in users that a rate limit rejected, by `limit`.
+pub const USERS_LIMITED: &str = "bosingak_user_calls_limited_total";
 /// Calls that `api.anonymous` let in, on a node with a keys file.
 pub const CALLS_WITHOUT_KEY: &str = "bosingak_calls_without_key_total";
 /// Attempts of shops' terminals to redeem a code, by `result`: right, wrong_code, wrong_secret, locked.
@@ -188,6 +190,7 @@ fn describe() {
         (CALLS, "Answered calls"),
         (FORWARDED, "Calls passed on to the leader's node"),
         (PASSWORD_HASHES, "Passwords that were hashed"),
+        (USERS_LIMITED, "Calls of signed-in users that a rate limit rejected, by limit"),
         (CALLS_WITHOUT_KEY, "Calls without an API key that api.anonymous let in"),
         (TERMINAL_ATTEMPTS, "Attempts of shops' terminals to redeem a code, by result"),
         (TERMINALS_LOCKED, "Terminals of shops that were locked"),
@@ -233,6 +236,9 @@ fn start_at_zero() {
         TERMINALS_LOCKED,
     ] {
         counter!(name).increment(0);
+    }
+    for limit in ["calls", "purchases"] {
+        counter!(USERS_LIMITED, "limit" => limit).increment(0);
     }
     for verdict in ["accepted", "already_decided", "superseded", "not_found", "refused"] {
         counter!(OUTCOMES, "verdict" => verdict).increment(0);
@@ -368,6 +374,11 @@ pub fn forwarded() {
 /// A password is hashed.
 pub fn password_hashed() {
     counter!(PASSWORD_HASHES).increment(1);
+}
+
+/// Counts a call of a user that was rejected by the limit on `calls` or on `purchases`.
+pub fn user_limited(limit: &'static str) {
+    counter!(USERS_LIMITED, "limit" => limit).increment(1);
 }
 
 /// `api.anonymous` let a call in.

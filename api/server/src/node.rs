@@ -24,6 +24,7 @@ use crate::machine::Adapter;
 use crate::partition::Partition;
 use crate::peers::Drained;
 use crate::quota::{self, Quotas};
+use crate::reserved_topics::ReservedTopics;
 use crate::recount::Recounter;
 use crate::sealing::Keyring;
 use crate::secure::Tls;
@@ -99,6 +100,7 @@ struct Shared {
     tls: Arc<Tls>,
     reports: Reports,
     quotas: Quotas,
+    reserved_topics: ReservedTopics,
     forwarder: Forwarder,
     keys: Keys,
     disk: DiskGuard,
@@ -168,6 +170,11 @@ impl Node {
     /// Its keys of sealed payloads.
     pub fn keyring(&self) -> &Keyring {
         self.0.partitions[0].keyring()
+    }
+
+    /// Returns whether a business of the namespace uses this topic, so that callers may not schedule work on it.
+    pub(crate) fn is_reserved_topic(&self, namespace: &str, topic: &str) -> bool {
+        self.0.reserved_topics.contains(self.partitions(), namespace, topic)
     }
 
     /// What namespaces use of their quotas.
@@ -355,6 +362,7 @@ impl Server {
             tls,
             reports,
             quotas,
+            reserved_topics: ReservedTopics::default(),
             keys,
             drained,
             leaving: CancellationToken::new(),

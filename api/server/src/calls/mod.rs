@@ -78,6 +78,22 @@ impl Served {
         if caller.is_customer() {
             message = Box::pin(services.confine(caller, self.call.name, message)).await?;
         }
+        let purchase = services.users.rates.count_purchase(caller, self.call.name)?;
+        let answer = self.answer_allowed(services, caller, address, message, call).await;
+        if let Some(purchase) = purchase {
+            purchase.settle(&answer);
+        }
+        answer
+    }
+
+    async fn answer_allowed(
+        &self,
+        services: &Services,
+        caller: &Caller,
+        address: Option<IpAddr>,
+        message: Bytes,
+        call: Call,
+    ) -> Result<Bytes, Error> {
         if !audit::is_audited(self.call, caller, call) {
             return (self.answer)(services, message, call.by(caller)).await;
         }

@@ -127,6 +127,10 @@ pub struct Config {
     pub anonymous: bool,
     /// `api.public_namespaces`.
     pub public_namespaces: Vec<String>,
+    /// `api.user_calls_per_second`; `None` is unlimited.
+    pub user_calls_per_second: Option<NonZeroU32>,
+    /// `api.user_purchases_per_minute`; `None` is unlimited.
+    pub user_purchases_per_minute: Option<NonZeroU32>,
     /// `audit.retention`.
     pub audit_retention: Duration,
     /// `api.allowed_origins`, as browsers send them.
@@ -302,6 +306,8 @@ impl Config {
             api_keys_file: values.file("api.keys_file")?,
             anonymous: values.text("api.anonymous")? == "true",
             public_namespaces: public_namespaces(values)?,
+            user_calls_per_second: NonZeroU32::new(values.integer("api.user_calls_per_second")? as u32),
+            user_purchases_per_minute: NonZeroU32::new(values.integer("api.user_purchases_per_minute")? as u32),
             audit_retention: values.duration("audit.retention")?,
             allowed_origins: allowed_origins(values)?,
             wallet_enabled: values.text("wallet.enabled")? == "true",

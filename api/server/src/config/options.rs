@@ -311,6 +311,19 @@ pub const OPTIONS: &[Opt] = &[
         default: "",
     },
     Opt {
+        key: "api.user_calls_per_second",
+        meaning: "calls that one signed-in user may make to a node per second, ten seconds' worth at once; 0 is unlimited",
+        kind: Kind::Integer(0, 100_000),
+        default: "20",
+    },
+    Opt {
+        key: "api.user_purchases_per_minute",
+        meaning: "new gift reservations, orders and payments that one signed-in user may make on a node per minute; \
+                  0 is unlimited",
+        kind: Kind::Integer(0, 100_000),
+        default: "30",
+    },
+    Opt {
         key: "audit.retention",
         meaning: "how long entries of the audit log are kept; the same on all nodes",
         kind: Kind::Duration(DAY, 36_500 * DAY),

@@ -12,6 +12,7 @@ use sha2::{Digest, Sha256};
 use super::{convert, people};
 use crate::calls::{At, Lead};
 use crate::error::Error;
+use crate::intake::Intake;
 use crate::partition::Partition;
 use crate::services::Services;
 use crate::validate::Violations;
@@ -91,6 +92,9 @@ impl Lead<v1::ReserveRequest> for Services {
 impl Services {
     /// The log knows a repeat by the hash of the request as it was sent. One that is written another way is known by the gift that it asks for.
     async fn reserve_once(&self, at: At<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let _admission =
+            intake.admit(|rows| Ok(gift::get(rows, at.namespace, &command.gift)?.is_none().into())).await?;
         let answer = self.business(at.partition, at.namespace, Kind::Reserve(command.clone())).await;
         if matches!(&answer, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
             && let (Some(gift), Some(payment)) = read(at.partition, at.namespace, &command.gift)?

@@ -160,6 +160,7 @@ impl Gate {
         if !roles::is_for_users(method) {
             return Err(Error::Denied { role: "user", method: method.trim_start_matches('/').into() });
         }
+        self.services.users.rates.count_call(&token, method)?;
         if streams::is_long(method) {
             self.services.check_room_for_stream(&token)?;
         }

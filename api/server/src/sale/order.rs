@@ -8,6 +8,7 @@ use scheduler::store::Read;
 use super::{convert, invalid};
 use crate::calls::{Anywhere, At, Lead};
 use crate::error::Error;
+use crate::intake::Intake;
 use crate::product::not_found;
 use crate::services::{Call, Services};
 use crate::validate::Violations;
@@ -71,6 +72,8 @@ impl Services {
             }
             Weighed::Fits(_) => {}
         }
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let _admission = intake.admit(|rows| Ok(matches!(look(rows)?, Weighed::Fits(_)).into())).await?;
         let (sale, id, units) = (order.sale.clone(), order.id.clone(), order.units);
         self.with_codes(at, vault, (&sale, &id), units, |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() }))
             .await

@@ -27,6 +27,7 @@ impl Lead<v1::BackfillRequest> for Services {
         let calendar = Calendar::of(&series.settings.rule, self.node.zones())?;
         let dates = dates(&calendar, &message, at.partition.present().as_millis())?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        intake.check_topic("series.trigger.topic", &series.settings.template.topic)?;
         // The series may be older than the sealing of its namespace.
         if !is_sealed(&series.settings.template.payload) {
             intake.seal(&series.id, &mut series.settings.template.payload)?;

@@ -23,6 +23,7 @@ impl Lead<v1::PutSeriesRequest> for Services {
         let mut settings = convert::settings(given, self.node.zones())?;
         let calendar = Calendar::of(&settings.rule, self.node.zones())?;
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        intake.check_topic("series.trigger.topic", &settings.template.topic)?;
         intake.seal(&id, &mut settings.template.payload)?;
         // What counts is the timer, which a series that has ended does not have.
         let is_new = |found: Option<Series>| found.is_none_or(|series| series.state() == series::State::Ended);

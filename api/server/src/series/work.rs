@@ -26,9 +26,14 @@ impl Lead<v1::RunSeriesNowRequest> for Services {
             return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
         }
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
-        let is_new = |series: series::Series| series.manual_runs.iter().all(|run| run.request != request);
-        let _admission =
-            intake.admit(|rows| Ok(series::get(rows, at.namespace, &message.id)?.is_some_and(is_new).into())).await?;
+        let is_new = |series: &series::Series| series.manual_runs.iter().all(|run| run.request != request);
+        let found = at.partition.find_local(|rows| series::get(rows, at.namespace, &message.id))?;
+        if let Some(series) = found.filter(is_new) {
+            intake.check_topic("series.trigger.topic", &series.settings.template.topic)?;
+        }
+        let _admission = intake
+            .admit(|rows| Ok(series::get(rows, at.namespace, &message.id)?.as_ref().is_some_and(is_new).into()))
+            .await?;
         let command = Command { series: message.id, kind: Some(Kind::RunNow(RunNow { request })) };
         let answered = self.own::<Recurring>(at.partition, at.namespace, command).await?;
         let run = answered.answer.run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;

@@ -55,7 +55,7 @@ impl Services {
     /// The services of this node.
     pub fn new(node: Node) -> Services {
         Services {
-            users: Arc::new(crate::users::Memory::new(node.partitions().len())),
+            users: Arc::new(crate::users::Memory::new(node.config(), node.partitions().len())),
             node,
             sales: Arc::default(),
             fences: Arc::default(),

@@ -104,7 +104,8 @@ impl Services {
         let (namespace, partition) = self.place_of(&message);
         let level = level_needed(&message);
         let needs_upgrade = level > LEVEL_FIRST && partition.writes_at() < level;
-        if partition.leads() && Intake::is_needless(partition, namespace) && !needs_upgrade {
+        if partition.leads() && Intake::is_needless(&self.node, partition, namespace, &message.topic) && !needs_upgrade
+        {
             return match convert::schedule(message, self.node.zones(), "") {
                 Ok(scheduled) => bulk.add(partition, scheduled, slot),
                 Err(error) => slot.send_of_item(Err(error)),

@@ -70,7 +70,9 @@ impl Services {
         prefix: &str,
     ) -> Result<v1::ScheduleResponse, Error> {
         let mut scheduled = convert::schedule(message, self.node.zones(), prefix)?;
-        let intake = Intake::of(&self.node, partition, &scheduled.command.namespace).await?;
+        let namespace = scheduled.command.namespace.clone();
+        let intake = Intake::of(&self.node, partition, &namespace).await?;
+        intake.check_schedule(prefix, &scheduled.command)?;
         intake.seal_schedule(&mut scheduled.command)?;
         let _admission = intake.admit_schedules(&[&scheduled.command]).await?;
         scheduling::one(partition, scheduled).await
@@ -100,7 +102,7 @@ impl Services {
             call.fill_traceparent(&mut item.traceparent);
             let (namespace, partition) = self.place_of(&item);
             let leads = partition.proposer().is_leading();
-            if leads && !Intake::is_needless(partition, namespace) {
+            if leads && !Intake::is_needless(&self.node, partition, namespace, &item.topic) {
                 // Side by side, because an item at a quota waits for the answers to those before it.
                 checked.push(Box::pin(async move {
                     (place, self.schedule_one(partition, item, &format!("items[{place}].")).await)

@@ -23,8 +23,9 @@ impl Lead<v1::TransactRequest> for Services {
         }
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let mut schedules = Vec::new();
-        for operation in &mut command.operations {
+        for (index, operation) in command.operations.iter_mut().enumerate() {
             if let Some(Change::Schedule(schedule)) = &mut operation.change {
+                intake.check_schedule(&format!("operations[{index}].schedule."), schedule)?;
                 intake.seal_operation(schedule)?;
                 schedules.push(&*schedule);
             }

@@ -1,11 +1,13 @@
-//! Users: signing up and logging in (`login`), their tokens (`sessions`), what a token may do (`rights`), and what services do with
-//! users (`manage`, `erasure`). The leader of a user's partition answers; `names` says which that is.
+//! Users: signing up and logging in (`login`), their tokens (`sessions`), what a token may do (`rights`) and how often
+//! (`rates`), and what services do with users (`manage`, `erasure`). The leader of a user's partition answers; `names`
+//! says which that is.
 
 mod erasure;
 mod login;
 mod manage;
 mod names;
 mod passwords;
+mod rates;
 mod rights;
 mod sessions;
 mod tries;
@@ -14,6 +16,7 @@ use domain::users::{Answer, Command, Kind, Users};
 
 pub(crate) use names::Token;
 
+use crate::config::Config;
 use crate::error::Error;
 use crate::partition::Partition;
 use crate::services::Services;
@@ -22,16 +25,18 @@ use crate::services::Services;
 pub(crate) struct Memory {
     hasher: passwords::Hasher,
     tries: tries::Tries,
+    pub rates: rates::Rates,
     /// By partition.
     checks: Vec<sessions::Queue>,
 }
 
 impl Memory {
-    pub fn new(partitions: usize) -> Memory {
+    pub fn new(config: &Config, partitions: usize) -> Memory {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Memory {
             hasher: passwords::Hasher::new((processors / 2).max(1)),
             tries: tries::Tries::default(),
+            rates: rates::Rates::new(config),
             checks: (0..partitions).map(|_| sessions::Queue::default()).collect(),
         }
     }

@@ -2,6 +2,7 @@
 
 mod audit;
 mod erasure;
+mod rates;
 mod scopes;
 mod shops;
 mod users;

@@ -158,7 +158,7 @@ async fn a_payer_cannot_send(nodes: &Guarded) {
     for method in methods().iter().filter(|method| method.parent_service().name() == "GiftDeliveryService") {
         assert_eq!(probe(nodes, "payer.s", method, "shop").await, Code::PermissionDenied, "{}", method.name());
     }
-    for (namespace, topic) in [("shop", "gift.send"), ("mall", "payment.test")] {
+    for (namespace, topic) in [("shop", "gift.test"), ("mall", "payment.test")] {
         let other = delivered(nodes, "worker.s", namespace, topic).await;
         for node in 0..3 {
             assert_eq!(complete(nodes, node, "payer.s", success(&other)).await.verdict(), OutcomeVerdict::NotFound);

@@ -1,7 +1,9 @@
 //! Quotas and sealed payloads.
 
 mod calls;
+mod purchases;
 mod quotas;
+mod reserved;
 mod sealed;
 
 use std::time::Duration;
