@@ -149,15 +149,15 @@ async fn every_other_method_is_refused(nodes: &Guarded, kim: &User) {
     };
     assert_eq!(
         taken("", "shop", Code::Unauthenticated).await,
-        "GetProduct GetSale ListProducts ListSales ListSeats LogIn SignUp"
+        "GetProduct GetSale ListProducts ListSales ListSeats ListShows LogIn SignUp"
     );
     assert_eq!(taken("", "mall", Code::Unauthenticated).await, "");
     assert_eq!(taken(&kim.token, "mall", Code::PermissionDenied).await, "Leaders");
     assert_eq!(
         taken(&kim.token, "shop", Code::PermissionDenied).await,
         "CancelGift CancelOrder EditGift EnterLine GetGift GetOrder GetPlace GetProduct GetSale GetWallet JoinLine Leaders LeaveLine \
-         ListGifts ListNotifications ListOrders ListProducts ListSales ListSeats LogIn PayOrder PlaceOrder Reserve SignUp WatchGift \
-         WatchOrder WatchPlace"
+         ListGifts ListMovements ListNotifications ListOrders ListProducts ListSales ListSeats ListShows ListVouchers \
+         LogIn PayOrder PlaceOrder QuoteCancel Reserve SignUp WatchGift WatchOrder WatchPlace"
     );
 }
 
