@@ -18,6 +18,8 @@ mod output;
 mod pause;
 mod python;
 mod races;
+mod reload;
+mod rerun;
 mod restart;
 mod series;
 mod setup;

@@ -15,7 +15,7 @@ use tokio::process::{Child, Command};
 pub struct Shell<'a>(pub &'a Path);
 
 impl Shell<'_> {
-    fn command(&self, line: &str) -> Command {
+    pub fn command(&self, line: &str) -> Command {
         let mut words = line.split_whitespace();
         let mut command = Command::new(binary::find(words.next().unwrap()).unwrap());
         command.args(words).current_dir(self.0).env_remove("NOTIFY_SOCKET").kill_on_drop(true);
