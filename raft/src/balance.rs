@@ -179,7 +179,11 @@ async fn preferred(node: &Arc<NodeInner>, group: &GroupInner, figures: &RaftMetr
     let mut nodes: Vec<u64> =
         membership.voter_ids().filter_map(|id| membership.get_node(&id).map(|m| m.node)).collect();
     nodes.sort_unstable();
-    let wanted = *nodes.get(group.partition as usize % nodes.len().max(1))?;
+    let pinned = node.pinned[group.partition as usize].load(Ordering::Relaxed);
+    let wanted = match nodes.contains(&pinned) {
+        true => pinned,
+        false => *nodes.get(group.partition as usize % nodes.len().max(1))?,
+    };
     if wanted == node.me() {
         return None;
     }

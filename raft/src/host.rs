@@ -1,6 +1,6 @@
 //! What is behind a [`Node`](crate::Node): its parts, and how replicas come and go on it.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
@@ -55,6 +55,10 @@ pub(crate) struct NodeInner {
     pub(crate) draining: AtomicBool,
     /// See [`Node::set_full`](crate::Node::set_full).
     pub(crate) full: AtomicBool,
+    /// See [`Node::set_unhealthy`](crate::Node::set_unhealthy).
+    pub(crate) unhealthy: AtomicBool,
+    /// The node to which each partition is pinned, or 0.
+    pub(crate) pinned: Vec<AtomicU64>,
     pub(crate) stop: CancellationToken,
     pub(crate) tasks: TaskTracker,
     pub(crate) votes_from: Instant,

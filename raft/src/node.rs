@@ -266,16 +266,29 @@ impl<M: StateMachine> Node<M> {
         self.inner.fatal.subscribe()
     }
 
-    /// Moves leadership of every group away from this node and keeps it away until [`undrain`](Self::undrain); waits until this node leads
+    /// Moves leadership of every group away from this node and keeps it away until the drain ends; waits until this node leads
     /// nothing, at most 30 s. It leads again when a partition has had no leader for longer than others take to elect one: when they are
     /// down, or drained too. The mark is not durable.
     pub async fn drain(&self) -> Result<(), ChangeError> {
         self.within(self.inner.drain()).await
     }
 
-    /// Ends a [`drain`](Self::drain).
-    pub fn undrain(&self) {
-        self.inner.set_draining(false);
+    /// Starts a [`drain`](Self::drain) without waiting for it, or ends one.
+    pub fn set_draining(&self, draining: bool) {
+        self.inner.set_draining(draining);
+    }
+
+    /// Marks this node as unhealthy for a reason that the layer above knows. Other nodes then lead, if they can.
+    pub fn set_unhealthy(&self, unhealthy: bool) {
+        self.inner.unhealthy.store(unhealthy, Ordering::Relaxed);
+    }
+
+    /// Makes the balancer prefer a node for a partition, or its own choice again with `None`. Every node needs the
+    /// same pins, because the leader balances. The pin is not durable.
+    pub fn set_pinned(&self, partition: u32, node: Option<u64>) {
+        if let Some(pinned) = self.inner.pinned.get(partition as usize) {
+            pinned.store(node.unwrap_or(0), Ordering::Relaxed);
+        }
     }
 
     /// Says whether this node's disk has room. One that has none would lead and refuse all that is proposed: others lead, if they can.

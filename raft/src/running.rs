@@ -1,6 +1,6 @@
 //! A node from its opening to its shutdown, and what is asked of it as a whole.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::{Duration, Instant};
 
@@ -74,6 +74,7 @@ impl NodeInner {
             let groups = (0..config.partitions)
                 .map(|p| Arc::new(GroupInner::new(p, config.timing.clone(), entry_bytes_max)))
                 .collect();
+            let pinned = (0..config.partitions).map(|_| AtomicU64::new(0)).collect();
             let log_failed = log.failed();
             let inner = Arc::new(NodeInner {
                 threads,
@@ -91,6 +92,8 @@ impl NodeInner {
                 fatal: watch::Sender::default(),
                 draining: AtomicBool::new(false),
                 full: AtomicBool::new(false),
+                unhealthy: AtomicBool::new(false),
+                pinned,
                 stop,
                 tasks: TaskTracker::new(),
                 founders: RwLock::default(),
@@ -188,7 +191,7 @@ impl NodeInner {
 
     /// Whether this node leads only what nobody else can.
     pub(crate) fn leaves_to_others(&self) -> bool {
-        self.draining.load(Ordering::Relaxed) || self.full.load(Ordering::Relaxed)
+        [&self.draining, &self.full, &self.unhealthy].iter().any(|reason| reason.load(Ordering::Relaxed))
     }
 
     /// Marks the node as being drained or not.

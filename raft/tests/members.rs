@@ -49,7 +49,7 @@ async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
     assert!(!leaders().contains(&0));
     let refused = cluster.node(1).transfer(0, 7).await;
     assert!(matches!(refused, Err(ChangeError::UnknownNode(7))), "{refused:?}");
-    cluster.node(0).undrain();
+    cluster.node(0).set_draining(false);
     until("one leader per node again", || (leaders().into_iter().collect::<BTreeSet<_>>().len() == 3).then_some(()))
         .await;
     cluster.down().await;

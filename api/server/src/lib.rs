@@ -14,6 +14,7 @@ mod calls;
 pub mod canary;
 pub mod changes;
 pub mod clock;
+mod cluster;
 mod codes;
 pub mod config;
 pub mod convert;

@@ -10,6 +10,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::clock::Clock;
+use crate::cluster::clocks::{Clocks, Verdict};
+use crate::cluster::pins::{self, Pins};
 use crate::config::{Config, MemberAddress};
 use crate::disk::DiskGuard;
 use crate::error::Error;
@@ -91,6 +93,15 @@ impl Listeners {
 #[derive(Clone)]
 pub struct Node(Arc<Shared>);
 
+/// A handle that does not keep the node alive.
+pub(crate) struct WeakNode(Weak<Shared>);
+
+impl WeakNode {
+    pub(crate) fn upgrade(&self) -> Option<Node> {
+        self.0.upgrade().map(Node)
+    }
+}
+
 struct Shared {
     config: Config,
     clock: Clock,
@@ -108,6 +119,8 @@ struct Shared {
     levels: Levels,
     gifts: Option<Setting>,
     drained: Drained,
+    pins: Pins,
+    clocks: Clocks,
     /// A shutdown has begun; streams go on until `stopping`.
     leaving: CancellationToken,
     stopping: CancellationToken,
@@ -265,6 +278,21 @@ impl Node {
         &self.0.drained
     }
 
+    /// Returns the leaders that an operator chose.
+    pub(crate) fn pins(&self) -> &Pins {
+        &self.0.pins
+    }
+
+    /// Returns the measured offsets of the other nodes' clocks.
+    pub(crate) fn clocks(&self) -> &Clocks {
+        &self.0.clocks
+    }
+
+    /// Compares the clocks of all members.
+    pub(crate) fn clock_verdict(&self) -> Verdict {
+        self.0.clocks.verdict(self.0.raft.id(), &self.0.raft.members(), self.0.clock.mono())
+    }
+
     /// Whether every partition is up here and has a leader.
     pub fn is_ready(&self) -> bool {
         self.partitions().iter().all(|partition| partition.group().store().is_some() && partition.has_leader())
@@ -328,6 +356,7 @@ impl Server {
         .await?;
         let disk = DiskGuard::new(config.free_space_min_bytes);
         disk.measure(&config.data);
+        raft.set_full(disk.check().is_err());
         let late = LateTriggers::default();
         let partitions: Vec<Partition> = raft
             .groups()
@@ -339,14 +368,21 @@ impl Server {
             })
             .collect();
         let drained = Drained::default();
-        raft.set_call_handler(peers::Answerer::new(
+        let is_drained = crate::cluster::drain::is_marked(&config.data);
+        if is_drained {
+            tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to take it back", me.node);
+        }
+        drained.set(me.node, is_drained);
+        raft.set_draining(is_drained);
+        let answerer = peers::Answerer::new(
             me.node,
             clock.clone(),
             partitions.clone(),
             drained.clone(),
             reports.clone(),
             quotas.clone(),
-        ));
+        );
+        raft.set_call_handler(answerer.clone());
         let keys = Keys::open(config.api_keys_file.as_deref())?;
         let gifts = match &config.gift_key_file {
             Some(key_file) => Some(Setting {
@@ -365,6 +401,8 @@ impl Server {
             reserved_topics: ReservedTopics::default(),
             keys,
             drained,
+            pins: Pins::open(&config.data, config.partitions),
+            clocks: Clocks::default(),
             leaving: CancellationToken::new(),
             stopping: CancellationToken::new(),
             companions: OnceLock::new(),
@@ -377,6 +415,8 @@ impl Server {
             levels: Levels::default(),
             gifts,
         }));
+
+        answerer.attach(WeakNode(Arc::downgrade(&node.0)));
 
         let serving = (TaskTracker::new(), CancellationToken::new());
         let working = (TaskTracker::new(), CancellationToken::new());
@@ -398,8 +438,8 @@ impl Server {
             until_closing(Box::pin(crate::users::run(services.clone(), partition.clone())));
             until_closing(Box::pin(crate::gift::delete_ended(services.clone(), partition.clone())));
         }
-        let (raft, clock) = (node.raft().clone(), node.clock().clone());
-        until_closing(Box::pin(peers::ask(raft, clock, node.partitions().to_vec(), node.drained().clone())));
+        until_closing(Box::pin(peers::ask(node.clone())));
+        until_closing(Box::pin(pins::run(node.clone())));
         let (raft, levels) = (node.raft().clone(), node.levels().clone());
         until_closing(Box::pin(levels::ask(raft, levels, node.partitions().to_vec())));
         until_closing(Box::pin(node.tls().clone().keep_reading()));

@@ -1,8 +1,8 @@
 //! What nodes ask each other beside raft: what time it is, how their canaries are and whether they are drained, what their build knows, how far
-//! they have applied, and to propose settings of a topic or a namespace.
+//! they have applied, how healthy they are, which leaders are pinned, and to propose settings of a topic or a namespace.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,7 +12,9 @@ use scheduler::machine::FEATURE_LEVEL;
 use scheduler::time::{Delay, Timestamp};
 
 use crate::clock::Clock;
-use crate::machine::Adapter;
+use crate::cluster::pins;
+use crate::cluster::report::Report;
+use crate::node::{Node, WeakNode};
 use crate::partition::Partition;
 use crate::quota::Quotas;
 use crate::settings::Change;
@@ -45,6 +47,12 @@ const ASK_SET_TOPIC: u8 = b't';
 const ASK_SET_NAMESPACE: u8 = b'n';
 /// Then how many schedules the node admitted in namespaces with a rate. The answer is empty.
 pub(crate) const TELL_SCHEDULED: u8 = b'q';
+/// Answered with a [`Report`].
+pub(crate) const ASK_HEALTH: u8 = b's';
+/// Followed by the sender's [`pins`]. The answer is empty.
+pub(crate) const TELL_PINS: u8 = b'p';
+/// The start of the error for a question that the build does not know, in every release.
+pub(crate) const UNKNOWN_QUESTION: &str = "unknown question";
 
 /// The nodes off which an operator took leadership, as this one did or was told; clones share it.
 #[derive(Clone, Debug, Default)]
@@ -78,6 +86,8 @@ pub struct Answerer {
     drained: Drained,
     reports: Reports,
     quotas: Quotas,
+    /// Set when the node has started.
+    started: OnceLock<WeakNode>,
 }
 
 impl Answerer {
@@ -90,7 +100,16 @@ impl Answerer {
         reports: Reports,
         quotas: Quotas,
     ) -> Arc<Answerer> {
-        Arc::new(Answerer { node, clock, partitions, drained, reports, quotas })
+        Arc::new(Answerer { node, clock, partitions, drained, reports, quotas, started: OnceLock::new() })
+    }
+
+    /// Enables the answers that need the whole node.
+    pub(crate) fn attach(&self, node: WeakNode) {
+        let _ = self.started.set(node);
+    }
+
+    fn started(&self) -> Result<Node, String> {
+        self.started.get().and_then(WeakNode::upgrade).ok_or_else(|| "this node is starting or stopping".to_owned())
     }
 
     fn standing(&self) -> Bytes {
@@ -140,24 +159,29 @@ impl raft::CallHandler for Answerer {
             Some((&ASK_SET_TOPIC, rest)) => self.set(rest, Change::Topic).map(|()| Bytes::new()),
             Some((&ASK_SET_NAMESPACE, rest)) => self.set(rest, Change::Namespace).map(|()| Bytes::new()),
             Some((&TELL_SCHEDULED, rest)) => self.quotas.hear(rest, self.clock.mono()).map(|()| Bytes::new()),
-            _ => Err(format!("unknown question of {} bytes", request.len())),
+            Some((&ASK_HEALTH, _)) => Ok(Report::of(&self.started()?).encode_to_vec().into()),
+            Some((&TELL_PINS, rest)) => pins::receive(&self.started()?, rest).map(|()| Bytes::new()),
+            _ => Err(format!("{UNKNOWN_QUESTION} of {} bytes", request.len())),
         }
     }
 }
 
 /// Asks the other nodes for as long as this one runs. A virtual clock has none to compare with: then only who answers and who is drained counts.
-pub async fn ask(node: raft::Node<Adapter>, clock: Clock, partitions: Vec<Partition>, drained: Drained) {
+pub async fn ask(node: Node) {
+    let me = node.raft().id();
     let started = tokio::time::Instant::now();
     loop {
         // At first the others are only starting too, and nothing can be stamped before a majority has answered.
         let fresh = started.elapsed() < FRESH_FOR;
         tokio::time::sleep(if fresh { ASK_EVERY / 16 } else { ASK_EVERY }).await;
-        for member in node.members().into_iter().filter(|member| member.node != node.id()) {
-            let (node, clock, partitions, drained) = (node.clone(), clock.clone(), partitions.clone(), drained.clone());
+        node.raft().set_unhealthy(node.clock_verdict().wrong.contains(&me));
+        for member in node.raft().members().into_iter().filter(|member| member.node != me) {
+            let node = node.clone();
             tokio::spawn(async move {
+                let (clock, partitions, drained) = (node.clock(), node.partitions(), node.drained());
                 let before = clock.mono();
                 let question = Bytes::from_static(&[ASK_CLOCK]);
-                let Ok(answer) = node.call(member.node, question, ROUND_TRIP_MAX).await else { return };
+                let Ok(answer) = node.raft().call(member.node, question, ROUND_TRIP_MAX).await else { return };
                 let round_trip = clock.mono().saturating_sub(before);
                 let Some((ms, canaries)) = answer.split_first_chunk::<8>() else { return };
                 drained.set(member.node, canaries.as_chunks::<8>().1.contains(&DRAINED));
@@ -175,7 +199,8 @@ pub async fn ask(node: raft::Node<Adapter>, clock: Clock, partitions: Vec<Partit
                 let there = sample.wall.after(Delay::from_millis((round_trip / 2).as_millis() as u64));
                 let offset = there.as_millis() as f64 - here.as_millis() as f64;
                 crate::metrics::peer_clock(member.node, offset / 1_000.0, round_trip);
-                for partition in &partitions {
+                node.clocks().record(member.node, offset as i64, clock.mono());
+                for partition in partitions {
                     partition.sample(member.node, sample);
                 }
             });

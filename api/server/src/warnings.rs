@@ -10,6 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
+use crate::cluster::report::{Missing, Survey};
 use crate::config::Config;
 use crate::node::Node;
 use crate::peers::ASK_REPORT;
@@ -108,6 +109,20 @@ pub fn of(node: &Node) -> Vec<String> {
         all.push(format!("{} {}: {text}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", ")));
     }
     all
+}
+
+/// Returns the warnings about nodes that are drained, or too old to report their health.
+pub(crate) fn of_survey(survey: &Survey) -> Vec<String> {
+    let warning = |id: u64| match &survey[&id] {
+        Ok(report) if report.drained => {
+            Some(format!("node {id} is drained; run `bosingak cluster undrain {id}` to take it back"))
+        }
+        Err(Missing::OlderBuild) => {
+            Some(format!("node {id} runs an older build, and its alarms are unknown; ask it with --address"))
+        }
+        _ => None,
+    };
+    survey.keys().copied().filter_map(warning).collect()
 }
 
 /// The nodes that have each version of the zone data, as far as this one knows.

@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use proto::admin::v1::{
     AcceptClockRequest, AddNodeRequest, DrainNodeRequest, ListLateRequest, PartitionStatus, RemoveNodeRequest,
-    SkipEntryRequest, StatusResponse, TransferLeaderRequest,
+    SkipEntryRequest, StatusResponse, TransferLeaderRequest, UnpinLeaderRequest,
 };
 
 use crate::backlog;
@@ -18,7 +18,7 @@ use crate::table::{Table, clean};
 /// What can be done with a cluster.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// One screen: alarms, nodes, partitions, executors. Exit code 5 when there are alarms.
+    /// Shows the alarms of all nodes, the partitions and the executors. Exit code 5 when there are alarms.
     Status,
     /// The triggers that were late most recently, newest first, and why. Exit code 5 when a node did not answer.
     Late {
@@ -48,13 +48,18 @@ pub enum Verb {
         #[arg(long, value_name = "NODE", value_delimiter = ',')]
         without: Vec<u64>,
     },
-    /// Moves the leadership of a partition.
+    /// Moves the leadership of a partition and pins it there until `unpin-leader`.
     TransferLeader {
-        /// Which.
+        /// The partition's number.
         partition: u32,
-        /// To which node; the most caught-up one otherwise.
+        /// The new leader (default: the most caught-up healthy node).
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "NODE")]
         to: u64,
+    },
+    /// Undoes `transfer-leader`: the balancer chooses the leader of the partition again.
+    UnpinLeader {
+        /// The partition's number.
+        partition: u32,
     },
     /// Adds a running, empty node to every partition.
     AddNode {
@@ -74,10 +79,13 @@ pub enum Verb {
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Moves leadership off a node so that it can be stopped.
+    /// Moves leadership off a node so that it can be stopped. Lasts until `undrain`, also across restarts.
     Drain {
-        /// Which.
+        /// The node's number.
         node: u64,
+        /// Drain it even if stopping it would lose the majority, or all other nodes are drained.
+        #[arg(long)]
+        force: bool,
     },
     /// Takes a drained node back.
     Undrain {
@@ -109,7 +117,23 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         }
         Verb::TransferLeader { partition, to } => {
             let answer = client.transfer_leader(TransferLeaderRequest { partition, to }).await?;
-            let text = format!("partition {partition} is led by node {} in term {}", answer.leader, answer.term);
+            let duration = match answer.pinned {
+                true => format!("it is pinned there until `bosingak cluster unpin-leader {partition}`"),
+                false => "the balancer may move it back until all nodes are upgraded".to_owned(),
+            };
+            let (leader, term) = (answer.leader, answer.term);
+            said(
+                context,
+                &answer,
+                &format!("partition {partition} is led by node {leader} in term {term}; {duration}"),
+            )?;
+        }
+        Verb::UnpinLeader { partition } => {
+            let answer = client.send(UnpinLeaderRequest { partition }).await?;
+            let text = match answer.was_pinned_to {
+                0 => format!("partition {partition} was not pinned"),
+                node => format!("partition {partition} is no longer pinned to node {node}"),
+            };
             said(context, &answer, &text)?;
         }
         Verb::AddNode { node, endpoint, peer_endpoint } => {
@@ -121,12 +145,12 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let answer = context.patient().remove_node(RemoveNodeRequest { node }).await?;
             said(context, &answer, &format!("node {node} is removed from {} partitions", answer.partitions.len()))?;
         }
-        Verb::Drain { node } => {
-            let answer = context.patient().drain_node(DrainNodeRequest { node, undo: false }).await?;
+        Verb::Drain { node, force } => {
+            let answer = context.patient().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
             said(context, &answer, &format!("node {node} leads {} partitions", led(&answer.partitions, node)))?;
         }
         Verb::Undrain { node } => {
-            let answer = context.patient().drain_node(DrainNodeRequest { node, undo: true }).await?;
+            let answer = context.patient().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
             said(context, &answer, &format!("node {node} may lead again"))?;
         }
         Verb::AcceptClock { partition, confirm } => {
@@ -193,6 +217,9 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     if !status.executors.is_empty() {
         out.line("")?;
         out.table(&executors(&status))?;
+    }
+    if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
+        out.line("IN FLIGHT and executors are known only to a partition's leader; `bosingak top` shows them all")?;
     }
     Ok(code)
 }
@@ -266,25 +293,38 @@ fn partitions(status: &StatusResponse) -> Table {
         };
         let behind: Vec<String> =
             partition.lag.iter().filter(|(_, lag)| **lag > 0).map(|(node, lag)| format!("{node}:{lag}")).collect();
-        let leader = if partition.leader == 0 { "NONE".to_owned() } else { partition.leader.to_string() };
         let clock = if partition.clock_hold.is_empty() { "ok".to_owned() } else { partition.clock_hold.clone() };
+        let known = |field: &str, value: String| match partition.unknown.iter().any(|unknown| unknown == field) {
+            true => "?".to_owned(),
+            false => value,
+        };
         table.row([
             partition.partition.to_string(),
-            leader,
-            partition.term.to_string(),
-            voters,
-            format!("{}/{}", partition.applied_index, partition.committed_index),
-            behind.join(" "),
-            moment::show(partition.watermark),
-            partition.scheduled.to_string(),
-            partition.fired.to_string(),
-            partition.in_flight.to_string(),
-            partition.dead_lettered.to_string(),
+            leader(partition),
+            known("term", partition.term.to_string()),
+            known("voters", voters),
+            known("applied_index", format!("{}/{}", partition.applied_index, partition.committed_index)),
+            known("lag", behind.join(" ")),
+            known("watermark", moment::show(partition.watermark)),
+            known("scheduled", partition.scheduled.to_string()),
+            known("fired", partition.fired.to_string()),
+            known("in_flight", partition.in_flight.to_string()),
+            known("dead_lettered", partition.dead_lettered.to_string()),
             canary(partition),
-            clock,
+            known("clock_hold", clock),
         ]);
     }
     table
+}
+
+/// Returns the leader of a partition, with its pin.
+fn leader(partition: &PartitionStatus) -> String {
+    let leader = if partition.leader == 0 { "NONE".to_owned() } else { partition.leader.to_string() };
+    match partition.pinned_to {
+        0 => leader,
+        pinned if pinned == partition.leader => format!("{leader} (pinned)"),
+        pinned => format!("{leader} (pinned to {pinned})"),
+    }
 }
 
 async fn late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failure> {

@@ -132,6 +132,7 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     // There is an alarm.
     ("cluster status", &[], 5, "/partitions/0/lag/3"),
     ("cluster transfer-leader", &["0", "--to", "2"], 0, "/leader"),
+    ("cluster unpin-leader", &["0"], 0, "/wasPinnedTo"),
     ("cluster add-node", &["4", "--endpoint", "http://n:7300", "--peer-endpoint", "http://n:7301"], 0, "/partitions"),
     ("cluster remove-node", &["3", "-y"], 0, "/partitions"),
     // A node did not answer.

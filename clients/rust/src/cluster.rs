@@ -16,7 +16,7 @@ fn service(channel: Connection) -> ClusterServiceClient<Connection> {
 }
 
 impl Client {
-    /// What one node knows of the cluster; answered without a quorum too.
+    /// Returns the state of the cluster, with the alarms of all nodes. It works without a quorum.
     pub async fn cluster_status(&self) -> Result<StatusResponse, Error> {
         self.send(StatusRequest {}).await
     }
@@ -26,13 +26,13 @@ impl Client {
         self.send(request).await
     }
 
-    /// What the node at `endpoint` knows of the cluster, and only that one: asked once, for as long as an attempt may take.
+    /// Returns the status from the node at `endpoint`, in a single attempt.
     pub async fn cluster_status_of(&self, endpoint: &str) -> Result<StatusResponse, Error> {
         let send = |channel, request| async move { service(channel).status(request).await };
         self.attempt(endpoint, self.policy.attempt, StatusRequest {}, &send).await
     }
 
-    /// Moves the leadership of a partition. To a named node it may be repeated: the second time nothing is left to do.
+    /// Moves the leadership of a partition and pins it there. The call is retried only if it names the target.
     pub async fn transfer_leader(&self, request: TransferLeaderRequest) -> Result<TransferLeaderResponse, Error> {
         let how = How { partition: Some(request.partition), repeatable: request.to != 0, ..How::default() };
         self.call(how, request, |channel, request| async move { service(channel).transfer_leader(request).await }).await

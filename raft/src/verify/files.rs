@@ -24,7 +24,7 @@ impl Look<'_> {
         for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            if !["NODE", "HEARD", "LOCK", "log", "state"].contains(&&*name) {
+            if !["NODE", "HEARD", "LOCK", "DRAINED", "PINS", "log", "state"].contains(&&*name) {
                 let written = name.ends_with(".tmp");
                 let what = if written { "left over from a write that was cut off" } else { "not of this program" };
                 self.found(&entry.path(), None, what, None);

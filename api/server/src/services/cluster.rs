@@ -1,6 +1,5 @@
 //! ClusterService: how the cluster is, and steering it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::admin::v1;
@@ -16,6 +15,8 @@ use crate::alarms;
 use crate::backlog::{self, Backlog};
 use crate::calls::Anywhere;
 use crate::canary;
+use crate::cluster::report::{self, Survey};
+use crate::cluster::{partition_list, replace_commands, wrong_state};
 use crate::convert;
 use crate::dispatch::{self, Standing};
 use crate::error::Error;
@@ -34,9 +35,29 @@ const LATE_MAX: u32 = 10_000;
 /// How long another node may take to say what was late.
 const LATE_WITHIN: Duration = Duration::from_secs(2);
 
+/// The fields of a partition's status that need a running replica on this node.
+const REPLICA_FIELDS: &[&str] = &[
+    "term",
+    "last_log_index",
+    "committed_index",
+    "applied_index",
+    "snapshot_index",
+    "purged_index",
+    "watermark",
+    "voters",
+    "learners",
+];
+/// The fields that are read from its rows.
+const COUNT_FIELDS: &[&str] = &["scheduled", "fired", "dead_lettered", "completed_total"];
+/// The fields that only the leader's dispatcher knows.
+const DISPATCHER_FIELDS: &[&str] = &["in_flight", "oldest_overdue", "lateness"];
+/// The fields that the leader reports to other nodes.
+const REPORTED_FIELDS: &[&str] = &["lag", "clock_hold"];
+
 #[tonic::async_trait]
 impl ClusterService for Services {
     async fn add_node(&self, request: Request<v1::AddNodeRequest>) -> Result<Response<v1::AddNodeResponse>, Status> {
+        let call = Call::of_item(request.metadata(), CHANGE_TIMEOUT);
         let message = request.into_inner();
         let mut v = Violations::new();
         v.require((1..=u64::from(u32::MAX >> 1)).contains(&message.node), "node", || {
@@ -51,6 +72,7 @@ impl ClusterService for Services {
         v.finish(())?;
         let member =
             raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
+        self.check_member_has_data(&member, call).await?;
         self.members_changed(move |node| async move { node.raft().add_node(member).await }).await?;
         Ok(Response::new(v1::AddNodeResponse { partitions: self.partitions().await? }))
     }
@@ -81,23 +103,7 @@ impl ClusterService for Services {
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
         let call = Call::of_item(request.metadata(), CHANGE_TIMEOUT);
-        let message = request.into_inner();
-        let member = self.known(message.node)?;
-        if message.node != self.node.raft().id() {
-            let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
-            let Some(endpoint) = call.pass_on_to(&error) else {
-                return Err(Error::UnknownNode { node: message.node }.into());
-            };
-            let mut client = ClusterServiceClient::new(self.node.forwarder().channel(&endpoint)?);
-            return client.drain_node(call.passed_on(message)).await;
-        }
-        self.node.drained().set(message.node, !message.undo);
-        if message.undo {
-            self.node.raft().undrain();
-        } else {
-            self.members_changed(|node| async move { node.raft().drain().await }).await?;
-        }
-        Ok(Response::new(v1::DrainNodeResponse { partitions: self.partitions().await? }))
+        Ok(Response::new(self.drain(request.into_inner(), call).await?))
     }
 
     async fn advance_clock(
@@ -106,41 +112,6 @@ impl ClusterService for Services {
     ) -> Result<Response<v1::AdvanceClockResponse>, Status> {
         let answer = self.advance(request.into_inner()).await.map_err(Status::from)?;
         Ok(Response::new(answer))
-    }
-}
-
-impl Anywhere<v1::TransferLeaderRequest> for Services {
-    async fn anywhere(
-        &self,
-        _: &str,
-        message: v1::TransferLeaderRequest,
-        call: Call,
-    ) -> Result<v1::TransferLeaderResponse, Error> {
-        let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
-            return Ok(answer);
-        }
-        let status = partition.group().status();
-        let me = self.node.raft().id();
-        let target = match message.to {
-            // The most caught-up other voter.
-            0 => status
-                .replicas
-                .iter()
-                .filter(|replica| replica.voter && replica.node != me)
-                .max_by_key(|replica| replica.matched)
-                .map(|replica| replica.node)
-                .ok_or_else(|| Error::MembershipBusy { reason: "there is no other voter".into() })?,
-            to if status.replicas.iter().any(|replica| replica.node == to) => to,
-            to => return Err(Error::UnknownNode { node: to }),
-        };
-        if target != me {
-            let transferred = partition.group().transfer(target).await;
-            transferred.map_err(|error| change_error(partition.number(), error))?;
-        }
-        let leadership = partition.group().leadership().borrow().clone();
-        let leader = leadership.leader.map_or(0, |leader| leader.node);
-        Ok(v1::TransferLeaderResponse { leader, term: leadership.term })
     }
 }
 
@@ -162,8 +133,13 @@ impl Anywhere<v1::AcceptClockRequest> for Services {
 }
 
 impl Anywhere<v1::StatusRequest> for Services {
-    async fn anywhere(&self, _: &str, _: v1::StatusRequest, _: Call) -> Result<v1::StatusResponse, Error> {
-        let (partitions, executors) = self.partitions_and_executors().await?;
+    async fn anywhere(&self, _: &str, _: v1::StatusRequest, call: Call) -> Result<v1::StatusResponse, Error> {
+        let (own, survey) =
+            tokio::join!(self.partitions_and_executors(), report::survey(&self.node, call, report::QUICK));
+        let (mut partitions, executors) = own?;
+        for partition in &mut partitions {
+            add_leader_report(partition, &survey);
+        }
         let me = self.node.raft().id();
         let unreachable = self.node.unreachable();
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
@@ -171,7 +147,10 @@ impl Anywhere<v1::StatusRequest> for Services {
             endpoint: member.endpoint,
             peer_endpoint: member.peer_endpoint,
             reachable: !unreachable.contains(&member.node),
-            draining: self.node.drained().contains(member.node),
+            draining: match survey.get(&member.node) {
+                Some(Ok(report)) => report.drained,
+                _ => self.node.drained().contains(member.node),
+            },
             feature_level: match member.node == me {
                 true => FEATURE_LEVEL,
                 false => self.node.levels().of(member.node).unwrap_or(0),
@@ -183,23 +162,27 @@ impl Anywhere<v1::StatusRequest> for Services {
             version: env!("CARGO_PKG_VERSION").into(),
             nodes: nodes.collect(),
             partitions,
-            warnings: crate::warnings::of(&self.node),
-            alarms: alarms::of(&self.node),
+            warnings: [crate::warnings::of_survey(&survey), crate::warnings::of(&self.node)].concat(),
+            alarms: alarms::of_cluster(&self.node, &survey),
             executors,
         })
     }
 }
 
 impl Services {
-    async fn partitions(&self) -> Result<Vec<v1::PartitionStatus>, Error> {
+    pub(super) async fn partitions(&self) -> Result<Vec<v1::PartitionStatus>, Error> {
         Ok(self.partitions_and_executors().await?.0)
     }
 
     async fn partitions_and_executors(&self) -> Result<(Vec<v1::PartitionStatus>, Vec<v1::ExecutorStatus>), Error> {
         let (mut partitions, mut executors) = (Vec::new(), Vec::new());
-        for partition in self.node.partitions() {
-            let dispatching = backlog::standing(partition).await;
-            partitions.push(partition_status(partition, dispatching.as_ref(), self.node.clock().wall())?);
+        let standings = futures::future::join_all(self.node.partitions().iter().map(backlog::standing)).await;
+        for (partition, dispatching) in self.node.partitions().iter().zip(standings) {
+            let mut status = partition_status(partition, dispatching.as_ref(), self.node.clock().wall())?;
+            // The balancer ignores a pin to a node that was removed.
+            status.pinned_to =
+                self.node.pins().of(status.partition).filter(|to| status.voters.contains(to)).unwrap_or(0);
+            partitions.push(status);
             let sessions = dispatching.into_iter().flat_map(|standing| standing.status.sessions);
             executors.extend(sessions.filter(|session| !canary::is_session(session)).map(|session| {
                 v1::ExecutorStatus {
@@ -216,6 +199,25 @@ impl Services {
         Ok((partitions, executors))
     }
 
+    /// Rejects a node that is a member already but lacks its replicas: adding it would succeed and repair nothing.
+    async fn check_member_has_data(&self, member: &raft::Member, call: Call) -> Result<(), Error> {
+        let node = member.node;
+        if !self.known(node).is_ok_and(|known| known.peer_endpoint == member.peer_endpoint) {
+            return Ok(());
+        }
+        let reason = match report::survey(&self.node, call, report::PATIENT).await.remove(&node) {
+            Some(Ok(report)) => match alarms::lost_replicas(&self.node.raft().status(), node, &report).as_slice() {
+                [] => return Ok(()),
+                lost => format!("has no data of {}. Run", partition_list(lost)),
+            },
+            Some(Err(report::Missing::OlderBuild)) | None => return Ok(()),
+            Some(Err(_)) => {
+                "does not answer. Start it. If its data is lost, start it with cluster.join = true and run".to_owned()
+            }
+        };
+        Err(wrong_state(0, format!("node {node} is a member already, but {reason} {}", replace_commands(member))))
+    }
+
     async fn ask_late(
         &self,
         endpoint: &str,
@@ -230,13 +232,13 @@ impl Services {
         }
     }
 
-    fn known(&self, node: u64) -> Result<raft::Member, Error> {
+    pub(super) fn known(&self, node: u64) -> Result<raft::Member, Error> {
         let found = self.node.raft().members().into_iter().find(|member| member.node == node);
         found.ok_or(Error::UnknownNode { node })
     }
 
     /// Goes on when the caller hangs up: half a change helps nobody.
-    async fn members_changed<F>(&self, change: impl FnOnce(Node) -> F) -> Result<(), Error>
+    pub(super) async fn members_changed<F>(&self, change: impl FnOnce(Node) -> F) -> Result<(), Error>
     where
         F: Future<Output = Result<(), raft::ChangeError>> + Send + 'static,
     {
@@ -288,6 +290,19 @@ impl Anywhere<v1::ListLateRequest> for Services {
     }
 }
 
+/// Fills in the fields that only the leader knows, if another node leads and has reported them.
+fn add_leader_report(partition: &mut v1::PartitionStatus, survey: &Survey) {
+    let report = survey.get(&partition.leader).and_then(|report| report.as_ref().ok());
+    if let Some(replica) = report.and_then(|report| report.replica(partition.partition))
+        && partition.lag.is_empty()
+        && !replica.lag.is_empty()
+    {
+        partition.lag.clone_from(&replica.lag);
+        partition.clock_hold.clone_from(&replica.clock_hold);
+        partition.unknown.retain(|field| !REPORTED_FIELDS.contains(&field.as_str()));
+    }
+}
+
 fn partition_status(
     partition: &Partition,
     dispatching: Option<&Standing>,
@@ -296,7 +311,7 @@ fn partition_status(
     let status = partition.group().status();
     let backlog =
         dispatching.map(|standing| Backlog::of_partition(partition, &standing.status, now)).unwrap_or_default();
-    let mut counts = read::TopicCounts::default();
+    let mut counts = None;
     let mut watermark = Timestamp::MIN;
     if status.health == raft::Health::Running {
         let found = partition.read_local(|rows| {
@@ -311,18 +326,18 @@ fn partition_status(
             Ok(sum)
         });
         // A partition that is not open has no counts to show, and a status shows what it can.
-        counts = found.unwrap_or_default();
+        counts = found.ok();
         watermark = partition.feed().watermark();
     }
     let of = |voter: bool| status.replicas.iter().filter(move |it| it.voter == voter).map(|it| it.node).collect();
-    let lag: BTreeMap<u64, u64> = match status.leadership.we_lead {
-        true => status
-            .replicas
-            .iter()
-            .map(|replica| (replica.node, status.last_index.saturating_sub(replica.matched.unwrap_or(0))))
-            .collect(),
-        false => BTreeMap::new(),
-    };
+    let known = [
+        (REPLICA_FIELDS, status.health == raft::Health::Running),
+        (COUNT_FIELDS, counts.is_some()),
+        (DISPATCHER_FIELDS, dispatching.is_some()),
+        (REPORTED_FIELDS, status.leadership.we_lead),
+    ];
+    let unknown = known.into_iter().filter(|(_, is_known)| !is_known).flat_map(|(fields, _)| fields);
+    let counts = counts.unwrap_or_default();
     Ok(v1::PartitionStatus {
         partition: status.partition,
         leader: status.leadership.leader.as_ref().filter(|_| status.led).map_or(0, |leader| leader.node),
@@ -339,7 +354,7 @@ fn partition_status(
         fired: counts.fired,
         dead_lettered: counts.dead_lettered,
         in_flight: backlog.held as u64,
-        lag,
+        lag: report::lag(&status),
         clock_hold: partition.clock_hold().unwrap_or_default(),
         canary_age: partition.canary_age().map(|age| convert::delay(Delay::from_millis(age.as_millis() as u64))),
         canary_overdue: partition.canary_overdue().is_some(),
@@ -351,6 +366,8 @@ fn partition_status(
         }),
         health: health(&status.health).into(),
         feature_level: partition.feed().progress().borrow().level,
+        pinned_to: 0,
+        unknown: unknown.map(|field| (*field).to_owned()).collect(),
     })
 }
 
@@ -364,7 +381,7 @@ fn health(health: &raft::Health) -> v1::ReplicaHealth {
     }
 }
 
-fn change_error(partition: u32, error: raft::ChangeError) -> Error {
+pub(super) fn change_error(partition: u32, error: raft::ChangeError) -> Error {
     use raft::ChangeError;
     match error {
         ChangeError::NotLeader { leader } => {

@@ -11,6 +11,7 @@ mod extend;
 pub(crate) mod fired;
 pub mod forecast;
 mod health;
+mod leadership;
 pub mod list;
 mod namespaces;
 pub mod poll;

@@ -383,7 +383,7 @@ async fn every_node_says_who_is_gone_and_who_is_drained() {
     let three = Three::start(true).await;
     let status =
         async |node: usize| three.admin(node).status(admin::StatusRequest {}).await.expect("told").into_inner();
-    let drain = admin::DrainNodeRequest { node: 2, undo: false };
+    let drain = admin::DrainNodeRequest { node: 2, ..Default::default() };
     retried(async || three.admin(0).drain_node(drain).await).await;
     for node in 0..3 {
         until(async || (status(node).await.nodes.iter().map(|it| it.draining).eq([false, true, false])).then_some(()))

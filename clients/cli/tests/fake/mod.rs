@@ -508,7 +508,11 @@ impl ClusterService for Fake {
     }
 
     async fn transfer_leader(&self, request: Request<TransferLeaderRequest>) -> Answer<TransferLeaderResponse> {
-        ok(TransferLeaderResponse { leader: request.into_inner().to, term: 5 })
+        ok(TransferLeaderResponse { leader: request.into_inner().to, term: 5, pinned: true })
+    }
+
+    async fn unpin_leader(&self, _: Request<UnpinLeaderRequest>) -> Answer<UnpinLeaderResponse> {
+        ok(UnpinLeaderResponse { was_pinned_to: 2 })
     }
 
     async fn add_node(&self, _: Request<AddNodeRequest>) -> Answer<AddNodeResponse> {

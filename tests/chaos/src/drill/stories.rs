@@ -126,10 +126,8 @@ pub async fn poison_entry(scene: &mut Scene) -> Result<()> {
     let poison =
         "! bosingak --timeout 3s trigger schedule --id poison --topic mail --in 1h --payload POISON-ENTRY-DRILL";
     scene.run(None, poison).await?;
-    let nodes: Vec<String> = scene.machines.addresses.iter().map(|[client, ..]| format!("https://{client}")).collect();
-    let statuses = format!("for node in {}; do bosingak --address $node cluster status || true; done", nodes.join(" "));
-    let majority = format!("until {statuses} | grep digest >alarms && test $(wc -l <alarms) -ge 2; do sleep 1; done");
-    scene.run(None, &majority).await?;
+    let majority = "until bosingak cluster status | grep digest >alarms; test $(wc -l <alarms) -ge 2; do sleep 1; done";
+    scene.run(None, majority).await?;
     let alarm = scene.run(None, "head -n 1 alarms").await?;
     for name in ["partition", "index", "digest"] {
         let value = alarm.split([' ', ':', '(', ')']).skip_while(|word| *word != name).nth(1);

@@ -6,6 +6,7 @@ mod data_directory;
 mod errors;
 mod executors;
 mod failover;
+mod health;
 mod idle;
 mod late;
 mod life;

@@ -62,7 +62,7 @@ async fn a_drained_node_leads_nothing() {
     let mut scene = Scene::three().await.unwrap();
     let _worker = scene.worker("e1", "drain", |_| Act::Succeed).await.unwrap();
     let leader = scene.cluster.busiest_leader().await.unwrap();
-    let drain = |undo| admin::DrainNodeRequest { node: leader, undo };
+    let drain = |undo| admin::DrainNodeRequest { node: leader, undo, force: false };
     scene.caller.call(|channel| async move { caller::cluster(channel).drain_node(drain(false)).await }).await.unwrap();
     let leaders = scene.cluster.leaders().await.unwrap();
     assert!(leaders.values().all(|node| *node != leader), "{leaders:?}");

@@ -1,0 +1,117 @@
+//! Cluster-wide status, and the operator's control of leaders: drains and pins.
+
+use std::collections::BTreeMap;
+
+use e2e::{PATIENCE, Scene};
+use harness::wait;
+
+use crate::cli;
+
+async fn expect(scene: &Scene, line: &str, code: i32, words: &[&str]) {
+    let said = cli::bosingak(scene, &line.split(' ').collect::<Vec<_>>()).await;
+    let text = said.out + &said.error;
+    assert!(said.code == code && words.iter().all(|word| text.contains(word)), "{line}: exit {}\n{text}", said.code);
+}
+
+async fn until_succeeds(scene: &Scene, line: &str) {
+    let succeeds = || async {
+        let said = cli::bosingak(scene, &line.split(' ').collect::<Vec<_>>()).await;
+        if said.code == 0 { Ok(()) } else { Err(said.out + &said.error) }
+    };
+    wait::until(line, PATIENCE, succeeds).await.unwrap();
+}
+
+/// Waits until each of the nodes has an alarm with these words.
+async fn until_alarm(scene: &Scene, nodes: &[u64], words: &str) {
+    for node in nodes {
+        let has_alarm = || async {
+            let alarms = scene.cluster.status(*node).await.map_err(|status| status.to_string())?.alarms;
+            if alarms.iter().any(|it| it.contains(words)) { Ok(()) } else { Err(format!("node {node}: {alarms:?}")) }
+        };
+        wait::until(words, PATIENCE, has_alarm).await.unwrap();
+    }
+}
+
+async fn until_leaders(scene: &Scene, holds: impl Fn(&BTreeMap<u32, u64>) -> bool) {
+    let check = || async {
+        let leaders = scene.cluster.agreed().await?;
+        if holds(&leaders) { Ok(()) } else { Err(format!("{leaders:?}")) }
+    };
+    wait::until("the expected leaders", PATIENCE, check).await.unwrap();
+}
+
+#[tokio::test]
+async fn every_node_reports_a_full_disk_and_a_wrong_clock_and_that_node_leads_nothing() {
+    let mut scene = Scene::three().await.unwrap();
+    for (setting, alarm, reason) in [
+        (("storage.free_space_min", "\"1024GiB\""), "node 3: writes are refused", "disk is nearly full"),
+        (("clock.behind", "\"300d\""), "the clock of node 3 is 300 days behind", "clock is wrong"),
+    ] {
+        scene.cluster.kill(3).unwrap();
+        scene.cluster.spawn_set(3, &[setting]).unwrap();
+        until_alarm(&scene, &[1, 2, 3], alarm).await;
+        until_leaders(&scene, |leaders| leaders.values().all(|node| *node != 3)).await;
+        expect(&scene, "cluster status", 5, &[alarm]).await;
+        expect(&scene, "cluster transfer-leader 2 --to 3", 4, &[reason]).await;
+    }
+    scene.cluster.kill(3).unwrap();
+    scene.cluster.spawn(3).unwrap();
+    until_succeeds(&scene, "cluster status").await;
+}
+
+#[tokio::test]
+async fn a_member_without_data_is_an_alarm_and_the_named_commands_repair_it() {
+    let mut scene = Scene::three().await.unwrap();
+    scene.cluster.kill(3).unwrap();
+    std::fs::remove_dir_all(scene.cluster.node(3).data()).unwrap();
+    let _empty = scene.cluster.spawn_with(3, &scene.cluster.config(3, "join = true")).unwrap();
+    until_alarm(&scene, &[1, 2], "node 3 cannot vote: it has no data of partitions 0, 1, 2, 3").await;
+    until_alarm(&scene, &[3], "member of no partition").await;
+    let partition = scene.cluster.status(3).await.unwrap().partitions.remove(0);
+    assert!(["scheduled", "in_flight", "lag"].iter().all(|it| partition.unknown.contains(&(*it).to_owned())));
+
+    let node = scene.cluster.node(3);
+    let add = format!("cluster add-node 3 --endpoint {} --peer-endpoint {}", node.client, node.peers);
+    expect(&scene, &add, 4, &["has no data", "remove-node 3"]).await;
+    expect(&scene, "cluster drain 1", 4, &["would lose the majority", "node 3 cannot vote", "--force"]).await;
+    for line in ["cluster remove-node 3 --yes", &add, "cluster status", &add] {
+        until_succeeds(&scene, line).await;
+    }
+}
+
+#[tokio::test]
+async fn a_hanging_node_blocks_a_drain_but_not_the_status() {
+    let mut scene = Scene::three().await.unwrap();
+    scene.cluster.pause(3).unwrap();
+    let alarms = scene.cluster.status(1).await.unwrap().alarms;
+    assert!(alarms.iter().any(|alarm| alarm.starts_with("node 3 ")), "{alarms:?}");
+    expect(&scene, "cluster drain 2", 4, &["would lose the majority"]).await;
+    assert!(!scene.cluster.status(2).await.unwrap().nodes[1].draining);
+    until_succeeds(&scene, "cluster drain 2 --force").await;
+    scene.cluster.resume(3).unwrap();
+}
+
+#[tokio::test]
+async fn drains_and_pins_survive_a_restart_of_all_nodes() {
+    let mut scene = Scene::three().await.unwrap();
+    // The balancer alone would choose node 1 for partitions 0 and 3, node 2 for 1, and node 3 for 2.
+    until_succeeds(&scene, "cluster transfer-leader 0 --to 3").await;
+    until_succeeds(&scene, "cluster drain 2").await;
+    expect(&scene, "cluster transfer-leader 1 --to 2", 4, &["it is drained"]).await;
+    scene.cluster.kill_all().unwrap();
+    for node in 1..=3 {
+        scene.cluster.spawn(node).unwrap();
+    }
+    until_leaders(&scene, |leaders| leaders[&0] == 3 && leaders.values().all(|node| *node != 2)).await;
+    until_succeeds(&scene, "cluster status").await;
+    expect(&scene, "cluster status", 0, &["3 (pinned)", "DRAINING", "undrain 2"]).await;
+
+    // The last node cannot be drained by accident, and a pin outlasts the drain of its node.
+    until_succeeds(&scene, "cluster drain 3").await;
+    expect(&scene, "cluster drain 1", 4, &["all other nodes are drained"]).await;
+    until_succeeds(&scene, "cluster undrain 2").await;
+    until_succeeds(&scene, "cluster undrain 3").await;
+    until_leaders(&scene, |leaders| leaders[&0] == 3 && leaders[&1] == 2).await;
+    expect(&scene, "cluster unpin-leader 0", 0, &["no longer pinned to node 3"]).await;
+    until_leaders(&scene, |leaders| leaders[&0] == 1).await;
+}
