@@ -250,7 +250,8 @@ impl Round {
             .map(|(node, status)| {
                 let halted = halted.contains(&status.partition);
                 let is_running = matches!(status.health(), ReplicaHealth::Running | ReplicaHealth::Unspecified);
-                let is_current = status.leader != 0 && is_running;
+                let has = |field: &str| !status.unknown.iter().any(|unknown| unknown == field);
+                let is_current = status.leader != 0 && is_running && has("scheduled");
                 Partition {
                     partition: status.partition,
                     leader: status.leader,
@@ -264,7 +265,7 @@ impl Round {
                     dead: status.dead_lettered,
                     health: health(status, node, halted),
                     is_current,
-                    is_from_leader: is_current && status.leader == node,
+                    is_from_leader: is_current && status.leader == node && has("in_flight"),
                     completed_total: status.completed_total,
                     lateness: status.lateness.clone().unwrap_or_default(),
                     ..Partition::default()
