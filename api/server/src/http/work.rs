@@ -8,6 +8,7 @@ use axum::http::Uri;
 use futures::FutureExt;
 use proto::v1;
 use serde_json::{Value, json};
+use utoipa::openapi::{RefOr, Required};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -18,7 +19,14 @@ use crate::keys::Caller;
 use crate::validate::Violations;
 
 pub(super) fn routes() -> OpenApiRouter<Api> {
-    OpenApiRouter::new().routes(routes!(poll)).routes(routes!(extend)).routes(routes!(complete))
+    let mut router = OpenApiRouter::new().routes(routes!(poll)).routes(routes!(extend)).routes(routes!(complete));
+    // utoipa's macro cannot mark a body as required if its schema is a reference.
+    for operation in router.get_openapi_mut().paths.paths.values_mut().filter_map(|item| item.post.as_mut()) {
+        if let Some(RefOr::T(body)) = &mut operation.request_body {
+            body.required = Some(Required::True);
+        }
+    }
+    router
 }
 
 /// Takes work.

@@ -9,6 +9,7 @@ use protojson::{POOL, form};
 use serde_json::{Map, Value, json};
 use utoipa::openapi::OpenApi;
 
+use super::required::Required;
 use super::{fields_in_path, name_in_path, route, served};
 use crate::calls::Served;
 use crate::http::exchange::Deadline;
@@ -28,9 +29,12 @@ const BY_HAND: &[&str] = &[
 
 /// Describes all of them.
 pub(in crate::http) fn document() -> OpenApi {
-    let mut schemas = Schemas::default();
+    let describe = |name: &str| POOL.get_message_by_name(name).expect("described");
+    let by_hand = BY_HAND.iter().copied().filter(|name| name.ends_with("Request"));
+    let requests = served().map(|served| served.call.request).chain(by_hand).map(describe).collect();
+    let mut schemas = Schemas { written: Map::new(), seen: BTreeSet::new(), required: Required::new(requests) };
     for message in BY_HAND {
-        schemas.refer(&POOL.get_message_by_name(message).expect("described"));
+        schemas.refer(&describe(message));
     }
     let (mut paths, mut tags) = (Map::new(), Vec::new());
     for served in served() {
@@ -132,10 +136,10 @@ fn operation(served: &Served, method: &MethodDescriptor, tag: String, schemas: &
 }
 
 /// The schemas of messages and enums, each written once.
-#[derive(Default)]
 struct Schemas {
     written: Map<String, Value>,
     seen: BTreeSet<String>,
+    required: Required,
 }
 
 impl Schemas {
@@ -157,10 +161,11 @@ impl Schemas {
             let name = protojson::name(&field);
             if form(&field).text {
                 let text = json!({ "type": "string", "description": format!("{name} as text, when it is text.") });
-                let any = json!({ "type": ["object", "array", "string", "number", "boolean"], "description": format!("In requests: any JSON, for {name}.") });
+                // utoipa reads null as "no type", which client generators map to their type for any value.
+                let any = json!({ "type": null, "description": format!("In requests: any JSON, for {name}.") });
                 properties.extend([(format!("{name}Text"), text), (format!("{name}Json"), any)]);
             }
-            if form(&field).required {
+            if self.required.contains(&field) {
                 required.push(name.clone());
             }
             properties.insert(name, schema);

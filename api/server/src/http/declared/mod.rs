@@ -1,6 +1,7 @@
 //! Declared calls over HTTP/JSON: routes, and what is made of paths, queries, headers and bodies.
 
 mod document;
+mod required;
 
 use std::collections::BTreeMap;
 
