@@ -41,7 +41,7 @@ impl Clock {
     }
 
     fn skew(&self, length: Micros) -> i64 {
-        length as i64 / 1_000 * self.drift_ppm / 1_000
+        (i128::from(length) * i128::from(self.drift_ppm) / 1_000_000) as i64
     }
 }
 
@@ -55,5 +55,11 @@ mod tests {
         assert_eq!(fast.mono(10_000_000), 11_000_000);
         assert_eq!(fast.lasts(10_000_000), 9_000_000);
         assert_eq!(fast.wall(1_000_000_000, 10_000_000).as_millis(), 1_008_000);
+    }
+
+    #[test]
+    fn a_slow_clock_never_steps_back() {
+        let slow = Clock { offset: 0, drift_ppm: -100_000 };
+        assert!((0..5_000).map(|now| slow.mono(now)).is_sorted());
     }
 }

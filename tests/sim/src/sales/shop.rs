@@ -132,7 +132,8 @@ impl Shop {
             (0..2, Some(code)) => {
                 (Kind::UseVoucher(UseVoucher { code: code.hash, request, ..UseVoucher::default() }), Asked::Other)
             }
-            (2, Some(_)) => {
+            // A card that is still being paid may be issued meanwhile, and only `Cards` records its refunds.
+            (2, Some(_)) if order.item != CARD => {
                 let (sale, order, won) = (SHOP.into(), order.id.clone(), self.rng.between(1, 200));
                 (Kind::RefundOrder(RefundOrder { sale, order, won, voucher: 0, request }), Asked::Other)
             }
