@@ -348,6 +348,43 @@ ROCKSDB = [
     ),
 ]
 
+PORTS = [
+    row("Connections and their limits"),
+    graph(
+        "Connections in use",
+        "percentunit",
+        """Open connections as a share of the port's limit. Normal is below 75 %. At 100 %, anonymous connections are closed for new ones.""",
+        query(f"bosingak_connections_open{{{NODES}}} / bosingak_connections_max{{{NODES}}}", "{{port}}, node {{node}}"),
+        width=6,
+    ),
+    graph(
+        "Anonymous connections",
+        "short",
+        """Connections that have shown no API key. Normal is about the number of customers that reach a node directly.""",
+        query(f"sum by (port, node) (bosingak_connections_anonymous{{{NODES}}})", "{{port}}, node {{node}}"),
+        width=6,
+    ),
+    graph(
+        "Request memory in use",
+        "percentunit",
+        """The used share of each memory budget. Normal is near 0. From 75 % of body_budget, large requests get OVERLOADED.""",
+        query(
+            f"bosingak_budget_used_bytes{{{NODES}}} / bosingak_budget_max_bytes{{{NODES}}}", "{{budget}}, node {{node}}"
+        ),
+        width=6,
+    ),
+    graph(
+        "Limits hit",
+        "ops",
+        """Connections closed and requests rejected. Normal is a few timeouts and nothing else. docs/limits.md explains each limit.""",
+        query(
+            f"sum by (port, limit) (rate(bosingak_limit_hits_total{{{NODES}}}[$__rate_interval]))",
+            "{{limit}}, {{port}}",
+        ),
+        width=6,
+    ),
+]
+
 SAFETY = [
     row("Backups, certificates and keys"),
     graph(
@@ -393,5 +430,5 @@ SAFETY = [
 DASHBOARD = dashboard(
     "bosingak-raft-storage",
     "Leaders, proposals, the log, peers, state and snapshots, RocksDB, the process.",
-    LEADERS + PROPOSALS + LOG + PEERS + STATE + ROCKSDB + SAFETY,
+    LEADERS + PROPOSALS + LOG + PEERS + STATE + ROCKSDB + PORTS + SAFETY,
 )

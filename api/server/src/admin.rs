@@ -9,8 +9,8 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::alarms;
 use crate::node::Node;
+use crate::{accept, alarms};
 
 #[derive(Clone)]
 struct Admin {
@@ -39,21 +39,29 @@ pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle,
         .route("/healthz", get(async || "ok\n"))
         .route("/readyz", get(ready_page))
         .route("/canaryz", get(canary_page))
-        .with_state(Admin { node, metrics });
+        .with_state(Admin { node: node.clone(), metrics });
     tokio::select! {
-        result = async { axum::serve(listener, router).await } => {
-            if let Err(error) = result {
-                tracing::error!(%error, "the admin port failed");
-            }
-        }
+        () = accept::serve(node, accept::Role::Admin, router, listener, closing.clone()) => {}
         () = upkeep => {}
         () = closing.cancelled() => {}
     }
 }
 
-/// `/metrics` alone, for the client port.
-pub(crate) fn metrics_router(node: Node, metrics: PrometheusHandle) -> Router {
-    Router::new().route("/metrics", get(metrics_page)).with_state(Admin { node, metrics })
+/// Returns the pages that the client port also has: metrics, and the health checks of load balancers.
+pub(crate) fn client_router(node: Node, metrics: PrometheusHandle) -> Router {
+    Router::new()
+        .route("/metrics", get(metrics_page))
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(public_ready_page))
+        .with_state(Admin { node, metrics })
+}
+
+/// Gives no reasons, because the caller has no key.
+async fn public_ready_page(State(admin): State<Admin>) -> (StatusCode, &'static str) {
+    if admin.node.wants_calls() && admin.node.is_ready() {
+        return (StatusCode::OK, "ready\n");
+    }
+    (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
 }
 
 async fn metrics_page(State(admin): State<Admin>) -> Response {

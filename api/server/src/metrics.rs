@@ -31,6 +31,18 @@ pub const CERTIFICATE_REMAINING: &str = "bosingak_certificate_remaining_seconds"
 pub const PLAIN_CONNECTIONS: &str = "bosingak_plain_connections_total";
 /// Those of them that are open.
 pub const PLAIN_CONNECTIONS_OPEN: &str = "bosingak_plain_connections_open";
+/// Open connections, by `port`: client, peers, admin.
+pub const CONNECTIONS_OPEN: &str = "bosingak_connections_open";
+/// The limit of open connections, by `port`.
+pub const CONNECTIONS_MAX: &str = "bosingak_connections_max";
+/// Open connections that the node may close for room, by `port`.
+pub const CONNECTIONS_ANONYMOUS: &str = "bosingak_connections_anonymous";
+/// Bytes in use of a memory budget of the client port, by `budget`.
+pub const BUDGET_USED: &str = "bosingak_budget_used_bytes";
+/// The size of each budget.
+pub const BUDGET_MAX: &str = "bosingak_budget_max_bytes";
+/// Connections closed and requests rejected, by `port` and `limit`.
+pub const LIMIT_HITS: &str = "bosingak_limit_hits_total";
 /// Leases that ran out, or were given up because their executor came back without them.
 pub const LEASES_EXPIRED: &str = "bosingak_lease_expired_total";
 /// Triggers due in the hour that begins so many hours from now, by `hours_ahead`; of partitions led here.

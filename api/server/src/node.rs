@@ -25,9 +25,10 @@ use crate::local_time::Zones;
 use crate::machine::Adapter;
 use crate::partition::Partition;
 use crate::peers::Drained;
+use crate::ports::{PeerTransport, Ports};
 use crate::quota::{self, Quotas};
-use crate::reserved_topics::ReservedTopics;
 use crate::recount::Recounter;
+use crate::reserved_topics::ReservedTopics;
 use crate::sealing::Keyring;
 use crate::secure::Tls;
 use crate::vault::Vault;
@@ -109,6 +110,7 @@ struct Shared {
     raft: raft::Node<Adapter>,
     partitions: Vec<Partition>,
     tls: Arc<Tls>,
+    ports: Ports,
     reports: Reports,
     quotas: Quotas,
     reserved_topics: ReservedTopics,
@@ -173,6 +175,11 @@ impl Node {
     /// Its certificates.
     pub fn tls(&self) -> &Arc<Tls> {
         &self.0.tls
+    }
+
+    /// Returns the limits and connections of its ports.
+    pub(crate) fn ports(&self) -> &Ports {
+        &self.0.ports
     }
 
     /// What the nodes report about their files.
@@ -345,11 +352,13 @@ impl Server {
             peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
         };
         let (tls, reports) = (Tls::open(&config)?, Reports::default());
+        let ports = Ports::new(&config)?;
+        let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
         let zones = Zones::open(config.time_zone_database.as_deref())?;
         let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
         let recounter = Recounter::start()?;
         let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
-        let raft = raft::Node::open(raft_config(&config, me.clone(), tls.clone()), listeners.peers, {
+        let raft = raft::Node::open(raft_config(&config, me.clone(), transport), listeners.peers, {
             let feeds = feeds.clone();
             move |partition| Adapter::new(feeds[partition as usize].clone())
         })
@@ -396,6 +405,7 @@ impl Server {
             zones,
             forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
             tls,
+            ports,
             reports,
             quotas,
             reserved_topics: ReservedTopics::default(),
@@ -549,9 +559,9 @@ fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
 /// The shortest and the longest time between two looks at whether a checkpoint is due.
 const CHECKPOINTS_LOOKED_AT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
 
-fn raft_config(config: &Config, member: raft::Member, tls: Arc<Tls>) -> raft::Config {
+fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport) -> raft::Config {
     raft::Config {
-        transport: tls,
+        transport: Arc::new(transport),
         announce: knows_its_addresses(config, &member),
         partitions: config.partitions,
         timing: raft::Timing {

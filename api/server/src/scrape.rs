@@ -21,6 +21,7 @@ pub async fn page(node: &Node) -> String {
     let mut page = Page::new(&[("cluster", config.cluster.clone()), ("node", config.node.to_string())]);
     let led: Vec<&Partition> = node.partitions().iter().filter(|partition| partition.leads()).collect();
     node.tls().figures(&mut page);
+    node.ports().figures(&mut page);
     canaries(&mut page, &led);
     forecast(&mut page, &led, node.clock().wall());
     dead_letters(&mut page, &led);

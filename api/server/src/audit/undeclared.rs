@@ -13,6 +13,7 @@ use tonic::Status;
 
 use super::{OK, WRITE_WITHIN, outcome_of};
 use crate::error::Error;
+use crate::gzip;
 use crate::keys::{Caller, Role};
 use crate::services::Services;
 
@@ -29,6 +30,13 @@ pub(crate) fn audited_method(caller: &Caller, path: &str, over_http: bool) -> Op
     let service =
         protojson::describe("bosingak.admin.v1.AuditEntry").ok()?.parent_pool().get_service_by_name(service)?;
     service.methods().find(|method| method.name() == name)
+}
+
+/// Returns the message in the body of a gRPC request, or an empty one if it cannot be decompressed.
+fn message_in(body: &Bytes, bytes_max: usize) -> Bytes {
+    let message = body.slice(PREFIX_BYTES.min(body.len())..);
+    let is_compressed = body.first() == Some(&1);
+    if is_compressed { gzip::decompress(&message, bytes_max).unwrap_or_default().into() } else { message }
 }
 
 impl Services {
@@ -51,7 +59,7 @@ impl Services {
                 ))
                 .into_http());
             };
-            (message, body) = (whole.slice(PREFIX_BYTES.min(whole.len())..), whole.into());
+            (message, body) = (message_in(&whole, max), whole.into());
         }
         let mut entry = self.audit_entry(
             &Caller::of(&head.extensions),

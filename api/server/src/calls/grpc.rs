@@ -8,13 +8,14 @@ use axum::extract::Request as HttpRequest;
 use bytes::{Buf, BufMut, Bytes};
 use futures::future::BoxFuture;
 use http::uri::PathAndQuery;
-use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Request, Response, Status};
 use tower::Service;
 
 use super::{SERVED, Served};
 use crate::error::Error;
 use crate::forward::{self, ANSWER_BYTES_MAX, Passage};
+use crate::gzip;
 use crate::keys::Caller;
 use crate::services::Services;
 
@@ -46,7 +47,13 @@ impl Service<HttpRequest> for Endpoint {
     fn call(&mut self, request: HttpRequest) -> Self::Future {
         let endpoint = Unary(self.clone());
         Box::pin(async move {
-            let mut grpc = tonic::server::Grpc::new(AsBytes).max_decoding_message_size(endpoint.0.size);
+            let size = match request.headers().get("grpc-encoding") {
+                Some(coding) if coding == "gzip" => gzip::limit_for(&Caller::of(request.extensions()), endpoint.0.size),
+                _ => endpoint.0.size,
+            };
+            let mut grpc = tonic::server::Grpc::new(AsBytes)
+                .accept_compressed(CompressionEncoding::Gzip)
+                .max_decoding_message_size(size);
             Ok(grpc.unary(endpoint, request).await)
         })
     }

@@ -2,6 +2,7 @@
 
 pub mod networks;
 mod options;
+mod ports;
 mod source;
 mod tls;
 pub mod units;
@@ -14,6 +15,7 @@ use std::time::Duration;
 pub use self::tls::{PairFiles, TlsConfig};
 pub use networks::Networks;
 pub use options::{Kind, OPTIONS, Opt, reference};
+pub use ports::PortLimits;
 pub use source::{Origin, Values};
 
 /// A wrong configuration: which key, where it was set, to what, and what was expected.
@@ -121,6 +123,8 @@ pub struct Config {
     pub message_bytes_max: usize,
     /// `limits.connection_age_max`; `None` is never.
     pub connection_age_max: Option<Duration>,
+    /// The limits on connections and request bodies.
+    pub port_limits: PortLimits,
     /// `api.keys_file`; `None`: nobody is asked.
     pub api_keys_file: Option<PathBuf>,
     /// `api.anonymous`: callers without a key may do everything.
@@ -303,6 +307,7 @@ impl Config {
             call_timeout: values.duration("limits.call_timeout")?,
             message_bytes_max: values.size("limits.message_bytes_max")? as usize,
             connection_age_max: Some(connection_age_max).filter(|age| !age.is_zero()),
+            port_limits: PortLimits::check(values)?,
             api_keys_file: values.file("api.keys_file")?,
             anonymous: values.text("api.anonymous")? == "true",
             public_namespaces: public_namespaces(values)?,

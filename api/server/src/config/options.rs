@@ -266,6 +266,57 @@ pub const OPTIONS: &[Opt] = &[
         default: "72MiB",
     },
     Opt {
+        key: "limits.connections_max",
+        meaning: "open connections of the client port, at least 16; 0: half of the limit of open files minus 128, and \
+                  at most 16384",
+        kind: Kind::Integer(0, 1_000_000),
+        default: "0",
+    },
+    Opt {
+        key: "limits.anonymous_connections_max",
+        meaning: "client connections that have shown no API key; one more closes the least recently used",
+        kind: Kind::Integer(16, 1_000_000),
+        default: "4096",
+    },
+    Opt {
+        key: "limits.first_byte_timeout",
+        meaning: "time for a new connection to finish its TLS handshake and send its first byte",
+        kind: Kind::Duration(100, 600 * SECOND),
+        default: "10s",
+    },
+    Opt {
+        key: "limits.idle_timeout",
+        meaning: "a connection without requests is closed after this, except HTTP/2 with an API key; keep it above \
+                  the idle timeout of your load balancer",
+        kind: Kind::Duration(100, DAY),
+        default: "2m",
+    },
+    Opt {
+        key: "limits.body_timeout",
+        meaning: "time to send a request body, or one message of a stream; every 64 KiB received add one second",
+        kind: Kind::Duration(100, 3_600 * SECOND),
+        default: "30s",
+    },
+    Opt {
+        key: "limits.body_budget",
+        meaning: "memory for all request bodies; at least twice message_bytes_max, and the default grows to that",
+        kind: Kind::Size(256 * KIB, 1024 * GIB),
+        default: "192MiB",
+    },
+    Opt {
+        key: "limits.anonymous_body_max",
+        meaning: "largest request body of a caller without an API key, which includes signed-in users",
+        kind: Kind::Size(16 * KIB, 256 * MIB),
+        default: "64KiB",
+    },
+    Opt {
+        key: "limits.anonymous_budget",
+        meaning: "memory for the requests and responses of connections that have shown no API key; above it, the \
+                  connection that holds the most is closed",
+        kind: Kind::Size(4 * MIB, 1024 * GIB),
+        default: "64MiB",
+    },
+    Opt {
         key: "limits.connection_age_max",
         meaning: "after this a client is asked to reconnect, so that load spreads again; 0ms: never",
         kind: Kind::Duration(0, DAY),

@@ -9,10 +9,16 @@ use axum::http::{HeaderMap, StatusCode};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 
+use super::LineToken;
 use super::problem::Problem;
+use crate::gzip;
+use crate::keys::Caller;
+use crate::ports::Meter;
 
 /// Largest body in bytes: a payload of 64 KiB, every character of it escaped, and some room.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
+/// The content codings that compress.
+const COMPRESSIONS: &[&str] = &["gzip", "deflate", "br", "zstd", "compress"];
 
 /// A body in JSON. An empty body is `{}`.
 ///
@@ -29,13 +35,12 @@ impl<S: Send + Sync> FromRequest<S> for Json {
             let expected = "expected application/json, also where there is no body";
             return Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Type", expected));
         };
-        // Other values are passed over: some libraries put the character set there.
-        let coding = request.headers().get(CONTENT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        if ["gzip", "deflate", "br", "zstd", "compress"].iter().any(|name| coding.to_ascii_lowercase().contains(name)) {
-            let expected = format!("expected a body without compression, got {coding}");
-            return Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Encoding", expected));
-        }
+        let decompressed_bytes_max = is_gzip(request.headers())?.then(|| decompression_limit(&request));
+        let meter = request.extensions().get::<Meter>().cloned();
         let body = Bytes::from_request(request, state).await.map_err(|rejection| {
+            if let Some(limit) = meter.as_ref().and_then(Meter::rejection) {
+                return limit.into();
+            }
             let status = rejection.status();
             let expected = match status {
                 StatusCode::PAYLOAD_TOO_LARGE => format!("expected at most {BODY_BYTES_MAX} bytes"),
@@ -43,6 +48,14 @@ impl<S: Send + Sync> FromRequest<S> for Json {
             };
             Problem::transport(status, "body", expected)
         })?;
+        let received_bytes = body.len();
+        let body = match decompressed_bytes_max {
+            Some(bytes_max) if !body.is_empty() => decompress(&body, bytes_max)?,
+            _ => body,
+        };
+        if let Some(meter) = meter.filter(|_| body.len() > received_bytes) {
+            meter.add(body.len() - received_bytes)?;
+        }
         let text = input::file::in_charset(&body, &charset).ok_or_else(|| {
             Problem::field(
                 "body",
@@ -51,6 +64,39 @@ impl<S: Send + Sync> FromRequest<S> for Json {
         })?;
         Ok(Json(protojson::object(&text)?))
     }
+}
+
+/// Returns whether the body is compressed with gzip, and rejects any other compression.
+fn is_gzip(headers: &HeaderMap) -> Result<bool, Problem> {
+    let given = headers.get(CONTENT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let lowercase = given.to_ascii_lowercase();
+    // Other values are ignored: some libraries put the character set there.
+    let is_compression = |coding: &&str| COMPRESSIONS.iter().any(|name| coding.contains(name));
+    match lowercase.split(',').map(str::trim).filter(is_compression).collect::<Vec<_>>()[..] {
+        [] => Ok(false),
+        ["gzip" | "x-gzip"] => Ok(true),
+        _ => {
+            let expected = format!("expected gzip or no compression, got {given}");
+            Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Encoding", expected))
+        }
+    }
+}
+
+fn decompression_limit(request: &Request) -> usize {
+    match LineToken::of(request.headers(), request.uri()).0 {
+        Some(_) => gzip::SMALL_BYTES_MAX,
+        None => gzip::limit_for(&Caller::of(request.extensions()), BODY_BYTES_MAX),
+    }
+}
+
+fn decompress(body: &[u8], bytes_max: usize) -> Result<Bytes, Problem> {
+    gzip::decompress(body, bytes_max).map(Bytes::from).map_err(|error| {
+        let status = match error {
+            gzip::Error::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            gzip::Error::Invalid(_) => StatusCode::BAD_REQUEST,
+        };
+        Problem::transport(status, "body", error.to_string())
+    })
 }
 
 /// The character set of a body in JSON, empty if none is named. `None`: it is no JSON.

@@ -16,8 +16,11 @@ mod json;
 mod line_token;
 mod origins;
 mod page;
+mod prefix;
 mod problem;
 mod sale_watch;
+mod security;
+mod socket;
 mod trial;
 mod triggers;
 mod watch;
@@ -33,6 +36,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::{Json, Router};
 use futures::Stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::task::TaskTracker;
 use tonic::Status;
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
@@ -57,6 +61,7 @@ pub const WATCHES_MAX: usize = 1_000;
 struct Api {
     services: Services,
     watches: Arc<Semaphore>,
+    sockets: TaskTracker,
 }
 
 impl Api {
@@ -112,7 +117,7 @@ struct Document;
 
 /// Every call there is, and what describes it.
 fn calls() -> OpenApiRouter<Api> {
-    OpenApiRouter::with_openapi(Document::openapi().merge_from(declared::document()))
+    let mut calls = OpenApiRouter::with_openapi(Document::openapi().merge_from(declared::document()))
         .merge(triggers::routes())
         .merge(watch::routes())
         .merge(work::routes())
@@ -120,7 +125,9 @@ fn calls() -> OpenApiRouter<Api> {
         .merge(sale_watch::routes())
         .merge(declared::routes())
         .routes(routes!(list_problems))
-        .routes(routes!(get_problem))
+        .routes(routes!(get_problem));
+    security::describe(calls.get_openapi_mut());
+    calls
 }
 
 /// The OpenAPI document of all of it.
@@ -130,18 +137,21 @@ pub(crate) fn document() -> utoipa::openapi::OpenApi {
 }
 
 /// Everything over HTTP, without a fallback: what programs call, and the pages of gifts. The middleware of each is around its own
-/// routes alone.
-pub fn router(services: Services) -> Router {
+/// routes alone. `sockets` tracks the open WebSockets.
+pub fn router(services: Services, sockets: TaskTracker) -> Router {
     let pages = page::router(services.clone());
     let pages = if services.node.config().trial_page { pages.merge(trial::router()) } else { pages };
-    let api = Api { services, watches: Arc::new(Semaphore::new(WATCHES_MAX)) };
+    let api = Api { services, watches: Arc::new(Semaphore::new(WATCHES_MAX)), sockets };
     let (router, document) = calls().with_state(api).split_for_parts();
-    let browser: Router = SwaggerUi::new("/docs").url("/openapi.json", document).into();
+    // A relative address also works under a path prefix.
+    let relative = utoipa_swagger_ui::Config::from("../openapi.json");
+    let browser: Router = SwaggerUi::new("/docs").url("/openapi.json", document).config(relative).into();
     router
         .merge(browser)
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(axum::middleware::from_fn(exchange::exchange))
         .merge(pages)
+        .layer(axum::middleware::from_fn(prefix::restore))
 }
 
 /// A response that did not come through [`router`], as one that did.

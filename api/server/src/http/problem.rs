@@ -157,10 +157,14 @@ impl Problem {
         if let Some(seconds) = self.retry_after_s() {
             response.headers_mut().insert("retry-after", seconds.into());
         }
+        // RFC 9110, section 15.5.16.
+        if self.errors.iter().any(|error| error.field == "Content-Encoding") {
+            response.headers_mut().insert("accept-encoding", axum::http::HeaderValue::from_static("gzip"));
+        }
         response
     }
 
-    fn status(&self) -> StatusCode {
+    pub(super) fn status(&self) -> StatusCode {
         StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
     }
 }

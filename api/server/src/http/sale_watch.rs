@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::extract::State;
 use axum::extract::ws::rejection::WebSocketUpgradeRejection;
-use axum::extract::ws::{CloseFrame, Message, WebSocket, WebSocketUpgrade, close_code};
+use axum::extract::ws::{Message, WebSocketUpgrade};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::sse::Event;
 use axum::response::{IntoResponse, Response};
@@ -19,7 +19,7 @@ use utoipa_axum::routes;
 
 use super::json::{Path, Query};
 use super::watch::with_json;
-use super::{Api, LineToken, Problem, origins};
+use super::{Api, LineToken, Problem, origins, socket};
 use crate::error::Error;
 use crate::keys::{Caller, cut_off};
 use crate::sale::Watched;
@@ -53,11 +53,19 @@ struct Told {
     name: &'static str,
     data: Value,
     is_last: bool,
+    /// The close frame that follows a problem on a WebSocket.
+    close: Option<Message>,
 }
 
 impl Told {
     fn problem(error: Error, uri: &Uri) -> Told {
-        Told { name: "problem", data: json!(Problem::from(error).about(uri.path(), "")), is_last: false }
+        let close = Some(socket::close_after(&error));
+        Told { name: "problem", data: json!(Problem::from(error).about(uri.path(), "")), is_last: false, close }
+    }
+
+    fn into_messages(self) -> impl Stream<Item = Message> {
+        let text = Message::text(json!({ self.name: self.data }).to_string());
+        stream::iter(std::iter::once(text).chain(self.close))
     }
 }
 
@@ -165,7 +173,11 @@ async fn place_socket(
         .read_buffer_size(INCOMING_BYTES_MAX)
         .max_frame_size(INCOMING_BYTES_MAX)
         .max_message_size(INCOMING_BYTES_MAX);
-    Ok(upgrade.on_upgrade(move |socket| send(socket, told, heartbeat)))
+    let (messages, open) = (told.flat_map(Told::into_messages).boxed(), api.sockets.token());
+    Ok(upgrade.on_upgrade(move |upgraded| async move {
+        socket::serve(upgraded, messages, heartbeat).await;
+        drop(open);
+    }))
 }
 
 async fn places(
@@ -201,7 +213,9 @@ async fn begin<T: Watched + prost::Name>(
         // It lives as long as the stream does.
         let _ = &permit;
         match change {
-            Ok(now) => Told { name, data: protojson::answer(&now).unwrap_or_default(), is_last: now.is_last() },
+            Ok(now) => {
+                Told { name, data: protojson::answer(&now).unwrap_or_default(), is_last: now.is_last(), close: None }
+            }
             Err(error) => Told::problem(error, &uri),
         }
     });
@@ -216,32 +230,4 @@ fn events(api: &Api, headers: &HeaderMap, told: BoxStream<'static, Told>) -> Res
         let event = with_json(Event::default().event(told.name), &told.data);
         Ok(if told.is_last { event.id(LAST) } else { event })
     }))
-}
-
-/// Sends until the stream ends or the client is gone. A client that answers no ping loses its socket.
-async fn send(mut socket: WebSocket, mut told: BoxStream<'static, Told>, heartbeat: Duration) {
-    let mut pings = tokio::time::interval_at(tokio::time::Instant::now() + heartbeat, heartbeat);
-    pings.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let (mut unanswered, mut closed) = (0, false);
-    while unanswered <= 2 {
-        let message = tokio::select! {
-            next = told.next(), if !closed => match next {
-                Some(told) => Message::text(json!({ told.name: told.data }).to_string()),
-                None => {
-                    closed = true;
-                    Message::Close(Some(CloseFrame { code: close_code::NORMAL, reason: "".into() }))
-                }
-            },
-            heard = socket.recv() => {
-                let Some(Ok(_)) = heard else { return };
-                unanswered = 0;
-                continue;
-            }
-            _ = pings.tick() => {
-                unanswered += 1;
-                Message::Ping(bytes::Bytes::new())
-            }
-        };
-        let Ok(Ok(())) = tokio::time::timeout(heartbeat, socket.send(message)).await else { return };
-    }
 }

@@ -3,8 +3,10 @@
 use axum::http::Method;
 use proto::calls::CALLS;
 
-/// Open to everybody: what describes the API, and the pages of gifts, whose links are keys of their own.
+/// Open to everybody: health checks, the description of the API, and the pages of gifts, whose links are secrets.
 const OPEN: &[&str] = &[
+    "/healthz",
+    "/readyz",
     "/problems",
     "/problems/{reason}",
     "/openapi.json",

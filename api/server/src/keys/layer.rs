@@ -15,8 +15,9 @@ use futures::FutureExt;
 use tonic::Status;
 use tower::Service;
 
-use super::{Caller, caller, host, http_routes, roles, streams};
+use super::{Caller, Role, caller, host, http_routes, roles, streams};
 use crate::error::Error;
+use crate::ports::{Meter, Trust};
 use crate::services::Services;
 use crate::users::Token;
 use crate::{audit, forward, http};
@@ -35,6 +36,7 @@ pub(crate) fn authenticate(router: Router, services: Services) -> Router {
             if gate.has_work(&request) {
                 gate.clone().pass(request, route.clone()).boxed().left_future()
             } else {
+                gate.report_trust(&request, &Caller::Anonymous);
                 route.call(request).right_future()
             }
         })
@@ -79,6 +81,7 @@ impl Gate {
             Ok(caller) => caller,
             Err(error) => return Ok(refuse(&request, error)),
         };
+        self.report_trust(&request, &caller);
         let method = over_http.unwrap_or(request.uri().path());
         let (is_long, audited) =
             (streams::is_long(method), audit::audited_method(&caller, method, over_http.is_some()));
@@ -89,6 +92,24 @@ impl Gate {
             self.services.audited_request(method, address, request, |request| self.answer(request, route, is_long)),
         )
         .await
+    }
+
+    /// Selects the port limits that apply to the request and its connection.
+    fn report_trust(&self, request: &Request, caller: &Caller) {
+        let (node, path) = (&self.services.node, request.uri().path());
+        let needs_keys = node.keys().are_asked_for() && !node.config().anonymous;
+        let trust = match caller {
+            Caller::Node(_) => Trust::Essential,
+            Caller::Key(key) if matches!(key.role, Role::Operator | Role::Executor) => Trust::Essential,
+            Caller::Key(_) => Trust::Key,
+            Caller::User(_) | Caller::Public(_) => return,
+            Caller::Anonymous if needs_keys || path.starts_with(HEALTH) || http_routes::is_open(path) => return,
+            Caller::Anonymous if is_for_executors_or_operators(path) => Trust::Essential,
+            Caller::Anonymous => Trust::Key,
+        };
+        if let Some(meter) = request.extensions().get::<Meter>() {
+            meter.set_trust(trust);
+        }
     }
 
     async fn answer(&self, request: Request, mut route: Route, is_long: bool) -> Result<Response, Infallible> {
@@ -179,6 +200,12 @@ impl Gate {
         }
         within_path(Caller::Public(self.public.clone()), head.uri.path())
     }
+}
+
+/// Without keys, only the path shows who calls.
+fn is_for_executors_or_operators(path: &str) -> bool {
+    ["/bosingak.v1.ExecutorService/", "/bosingak.admin.", "/v1/cluster"].iter().any(|start| path.starts_with(start))
+        || path.split('/').nth(4) == Some("work")
 }
 
 /// The caller, unless the path names a namespace that is not for it.

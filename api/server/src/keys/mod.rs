@@ -17,6 +17,7 @@
 //! file is a secret all the same: whoever shows one of its `node_secrets` is taken for a node, which may call everything. It
 //! is read again when it changes; one with a mistake is reported and not taken.
 
+mod access;
 mod caller;
 mod host;
 mod http_routes;
@@ -40,6 +41,7 @@ use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
+pub(crate) use access::Access;
 pub(crate) use caller::Caller;
 pub(crate) use layer::authenticate;
 pub use roles::Role;

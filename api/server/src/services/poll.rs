@@ -22,6 +22,8 @@ use crate::partition::Partition;
 use crate::validate::Violations;
 
 const WAIT_MS_MAX: u64 = 60_000;
+/// An empty poll ends after this at the latest. Proxies and load balancers give up on a response after 60 s.
+const HELD_MAX: Duration = Duration::from_secs(55);
 const DELIVERIES_MAX: u32 = 1_000;
 const LOST_POLLS_MAX: usize = 16;
 /// More than the largest delivery takes in an answer: 64 KiB of payload, 20 KiB of labels, names.
@@ -54,7 +56,7 @@ impl Services {
         let is_own = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
         v.require(!is_own, "poll_id", || "expected a new number for each poll, got one of lost_poll_ids".into());
         v.finish(())?;
-        let wait = Duration::from_millis(wait.map_or(0, |wait| wait.as_millis()));
+        let wait = time_held(wait.map_or(0, |wait| wait.as_millis()));
         let topics: Vec<Arc<str>> = message.topics.into_iter().map(Arc::from).collect();
 
         let asked = Asked {
@@ -112,6 +114,10 @@ impl Services {
         let bounds_bytes = self.node.levels().of(leader.node).is_some_and(|level| level >= LEVEL_CORRECTED);
         Some((partition.number(), Place::There { endpoint: leader.endpoint, bounds_bytes }))
     }
+}
+
+fn time_held(wait_ms: u64) -> Duration {
+    Duration::from_millis(wait_ms).min(HELD_MAX)
 }
 
 pub(super) fn check_lost_polls(v: &mut Violations, field: &str, ids: &[u64]) {
@@ -397,5 +403,11 @@ mod tests {
         assert!(polled.end().now_or_never().is_none(), "there is no room");
         assert!(matches!(events.recv().await, Some(Event::Drain(SessionId(1)))));
         assert!(matches!(events.recv().await, Some(Event::Abandon(SessionId(2)))));
+    }
+
+    #[test]
+    fn the_longest_poll_ends_before_a_proxy_gives_up() {
+        assert_eq!(time_held(30_000), Duration::from_secs(30));
+        assert!(time_held(WAIT_MS_MAX) + THERE_WITHIN * 2 < Duration::from_secs(60));
     }
 }

@@ -2,6 +2,8 @@
 
 mod audit;
 mod erasure;
+mod gzip;
+mod limits;
 mod rates;
 mod scopes;
 mod shops;

@@ -1,5 +1,6 @@
 //! What clients in any language expect of gRPC and HTTP/2: health, reflection, cancelled calls, and a node that stops.
 
+use prost::Message;
 use proto::admin::v1 as admin;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -50,6 +51,38 @@ async fn older_tools_have_reflection_too() {
     let mut client = reflection::server_reflection_client::ServerReflectionClient::new(one.channel.clone());
     let answer = client.server_reflection_info(tokio_stream::once(request)).await.unwrap().into_inner().message().await;
     assert!(format!("{answer:?}").contains("bosingak.v1.SchedulerService"), "{answer:?}");
+}
+
+/// Like grpcurl, builds a pool from the reflected file of each detail and from the files that it imports.
+#[tokio::test(flavor = "multi_thread")]
+async fn error_details_can_be_decoded_through_reflection() {
+    use reflection::server_reflection_request::MessageRequest::{FileByFilename, FileContainingSymbol};
+    use reflection::server_reflection_response::MessageResponse::FileDescriptorResponse;
+    let one = One::start().await;
+    let status = within(one.scheduler().schedule(proto::v1::ScheduleRequest::default())).await.unwrap_err();
+    let details = proto::RpcStatus::decode(status.details()).unwrap().details;
+    let name = |any: &prost_types::Any| any.type_url.rsplit('/').next().unwrap().to_owned();
+    let others = ["google.rpc.Status", "google.rpc.RetryInfo", "bosingak.v1.Receipt"].map(String::from);
+    let mut pending: Vec<_> = details.iter().map(name).chain(others).map(FileContainingSymbol).collect();
+    let mut client = reflection::server_reflection_client::ServerReflectionClient::new(one.channel.clone());
+    let mut files = std::collections::BTreeMap::new();
+    while let Some(next) = pending.pop() {
+        let request = reflection::ServerReflectionRequest { message_request: Some(next.clone()), ..Default::default() };
+        let mut responses = client.server_reflection_info(tokio_stream::once(request)).await.unwrap().into_inner();
+        let response = within(responses.message()).await.ok().flatten().and_then(|it| it.message_response);
+        let Some(FileDescriptorResponse(found)) = response else { panic!("{next:?} is unknown") };
+        let file = prost_types::FileDescriptorProto::decode(found.file_descriptor_proto[0].as_slice()).unwrap();
+        pending.extend(file.dependency.iter().filter(|name| !files.contains_key(*name)).cloned().map(FileByFilename));
+        files.insert(file.name().to_owned(), file);
+    }
+    let mut pool = prost_reflect::DescriptorPool::new();
+    pool.add_file_descriptor_protos(files.into_values()).unwrap();
+    let decode = |any: &prost_types::Any| {
+        let descriptor = pool.get_message_by_name(&name(any)).unwrap();
+        prost_reflect::DynamicMessage::decode(descriptor, any.value.as_slice()).unwrap()
+    };
+    let decoded = serde_json::to_string(&details.iter().map(decode).collect::<Vec<_>>()).unwrap();
+    assert!(decoded.contains(r#""reason":"INVALID_FIELD""#) && decoded.contains(r#""field":"topic""#), "{decoded}");
 }
 
 /// MEMBERSHIP_BUSY would make clients try again.

@@ -304,7 +304,7 @@ async fn a_body_is_read_as_it_was_saved_or_its_fault_is_named() {
         ("identity", &cp949[..], "400 body: expected UTF-8"),
         ("identity", br#"{"name": "\ud83c"}"#, "400 name: expected whole characters, got half of an emoji"),
         ("identity", b"'{id:order-1}'", "begins with '{id:order-1}'"),
-        ("gzip", b"\x1f\x8b", "415 Content-Encoding: expected a body without compression, got gzip"),
+        ("br", b"\x0b\x00", "415 Content-Encoding: expected gzip or no compression, got br"),
     ] {
         let found = refusal(&put("", encoding, body).await);
         assert!(found.contains(said), "{found}");

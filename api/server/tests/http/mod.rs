@@ -5,6 +5,7 @@ mod calls;
 mod conditions;
 mod control;
 mod document;
+mod generators;
 mod gifts;
 mod inputs;
 mod life;

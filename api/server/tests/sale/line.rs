@@ -5,8 +5,11 @@ use futures::future::{join_all, try_join_all};
 use proto::sale::v1;
 use reqwest::Method;
 use serde_json::{Value, json};
-use tokio_tungstenite::connect_async;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::{Message, protocol::CloseFrame};
+use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 
 use super::{SALES, Three, open, refused};
 use crate::grpc::keys::write_keys;
@@ -204,9 +207,42 @@ async fn events_and_a_socket_tell_the_same() {
             assert_eq!((&place["state"], &place["position"]), (&json!(state), &json!(position)));
         }
     }
-    assert!(within(socket.next()).await.expect("a frame").expect("whole").is_close());
+    assert_eq!(close_code(socket).await, 1000);
     assert!(within(events.chunk()).await.expect("a clean end").is_none());
     let id = text.lines().find_map(|line| line.strip_prefix("id: ")).expect("the last one has an id");
     assert_eq!(within(watch().header("last-event-id", id).send()).await.expect("answered").status(), 204);
     shop.world.one.stop().await;
+}
+
+/// Reads to the end of the socket, and returns the code of the server's close frame.
+async fn close_code(socket: WebSocketStream<MaybeTlsStream<TcpStream>>) -> u16 {
+    let code = async |message| match message {
+        Ok(Message::Close(Some(CloseFrame { code, .. }))) => Some(u16::from(code)),
+        _ => None,
+    };
+    let codes: Vec<u16> = within(socket.filter_map(code).collect()).await;
+    *codes.first().expect("a close frame with a code")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_close_code_names_the_reason() {
+    let shop = Shop::open().await;
+    let connect =
+        async |user: &str| within(connect_async(socket_url(&shop, &shop.join(user).await))).await.expect("a socket").0;
+    // Raw frames. A mask of zeros leaves the payload unchanged.
+    let large = [&[0x81, 0xfe, 0x10, 0, 0, 0, 0, 0][..], &[b'x'; 4_096]].concat();
+    let cases: [(&str, &[u8], u16); 4] = [
+        ("too-large", &large, 1009),
+        ("not-utf-8", &[0x81, 0x81, 0, 0, 0, 0, 0xff], 1007),
+        ("unmasked", &[0x81, 0], 1002),
+        ("client-closes", &[0x88, 0x82, 0, 0, 0, 0, 0x03, 0xe8], 1000),
+    ];
+    join_all(cases.map(async |(name, frame, expected)| {
+        let mut socket = connect(name).await;
+        socket.get_mut().write_all(frame).await.expect("written");
+        assert_eq!(close_code(socket).await, expected, "{name}");
+    }))
+    .await;
+    let socket = connect("kim").await;
+    assert_eq!(tokio::join!(shop.world.one.stop(), close_code(socket)).1, 1001);
 }

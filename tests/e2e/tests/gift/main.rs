@@ -6,6 +6,7 @@ mod compare;
 mod demo;
 mod faults;
 mod import;
+mod proxy;
 mod released;
 mod restore;
 mod sales;

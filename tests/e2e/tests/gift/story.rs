@@ -11,7 +11,7 @@ use proto::gift::v1::GiftState;
 const WON: u64 = 4_500;
 
 /// Pays for a gift and reserves it, to be sent in an hour.
-async fn reserve(world: &World, id: &str, phone: &str) -> gift::Gift {
+pub async fn reserve(world: &World, id: &str, phone: &str) -> gift::Gift {
     let send_at = world.clock().now().await.expect("a time") + SignedDuration::from_hours(1);
     let at = prost_types::Timestamp { seconds: send_at.as_second(), nanos: send_at.subsec_nanosecond() };
     let request = gift::ReserveRequest {

@@ -1,0 +1,74 @@
+//! The options that limit connections and request bodies.
+
+use std::time::Duration;
+
+use super::{Error, Values, units};
+
+/// The limits of the ports. Each field is the option of the same name in the section `limits`.
+#[derive(Clone, Copy, Debug)]
+pub struct PortLimits {
+    /// `None`: derived from the limit of open files.
+    pub connections_max: Option<usize>,
+    /// `limits.anonymous_connections_max`.
+    pub anonymous_connections_max: usize,
+    /// `limits.first_byte_timeout`.
+    pub first_byte_timeout: Duration,
+    /// `limits.idle_timeout`.
+    pub idle_timeout: Duration,
+    /// `limits.body_timeout`.
+    pub body_timeout: Duration,
+    /// `limits.anonymous_body_max`.
+    pub anonymous_body_bytes_max: usize,
+    /// `limits.anonymous_budget`.
+    pub anonymous_budget_bytes: usize,
+    /// `limits.body_budget`; at least twice `limits.message_bytes_max`.
+    pub body_budget_bytes: usize,
+}
+
+impl PortLimits {
+    pub(super) fn check(values: &Values) -> Result<PortLimits, Error> {
+        let (budget, least) = (values.size("limits.body_budget")?, 2 * values.size("limits.message_bytes_max")?);
+        // A configuration that only raises the size of messages stays valid.
+        if budget < least && !values.is_default("limits.body_budget") {
+            let expected = format!("at least twice limits.message_bytes_max, {}", units::format_size(least));
+            return Err(values.refuse("limits.body_budget", expected));
+        }
+        let connections_max = values.integer("limits.connections_max")? as usize;
+        if (1..16).contains(&connections_max) {
+            return Err(values.refuse("limits.connections_max", "0 for automatic, or at least 16".into()));
+        }
+        Ok(PortLimits {
+            connections_max: Some(connections_max).filter(|most| *most > 0),
+            anonymous_connections_max: values.integer("limits.anonymous_connections_max")? as usize,
+            first_byte_timeout: values.duration("limits.first_byte_timeout")?,
+            idle_timeout: values.duration("limits.idle_timeout")?,
+            body_timeout: values.duration("limits.body_timeout")?,
+            anonymous_body_bytes_max: values.size("limits.anonymous_body_max")? as usize,
+            anonymous_budget_bytes: values.size("limits.anonymous_budget")? as usize,
+            body_budget_bytes: budget.max(least) as usize,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn limits(text: &str) -> Result<PortLimits, Error> {
+        let mut values = Values::defaults();
+        values.read_text("node.toml", &format!("[limits]\n{text}"))?;
+        PortLimits::check(&values)
+    }
+
+    #[test]
+    fn the_body_budget_always_holds_the_largest_message() {
+        assert_eq!(limits("message_bytes_max = '256MiB'").expect("valid").body_budget_bytes, 512 << 20);
+        let error = limits("body_budget = '100MiB'").expect_err("too small").to_string();
+        assert!(error.contains("at least twice limits.message_bytes_max, 144MiB"), "{error}");
+    }
+
+    #[test]
+    fn idle_connections_outlast_those_of_a_load_balancer() {
+        assert!(limits("").expect("valid").idle_timeout > Duration::from_secs(75));
+    }
+}

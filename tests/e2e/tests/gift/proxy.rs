@@ -1,0 +1,122 @@
+//! A node under a path prefix behind a real nginx, configured as docs/proxy.md shows.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use gifts::{Options, World};
+use harness::ports::Ports;
+use harness::process::{Process, Program};
+use jiff::SignedDuration;
+use proto::gift::v1::GiftState;
+use reqwest::{RequestBuilder, StatusCode, Url};
+use serde_json::{Value, json};
+
+const PAGE: &str = include_str!("../../../../docs/proxy.md");
+
+/// Returns `None` if `BOSINGAK_NGINX` is `skip`. Otherwise the variable may name the program's directory.
+fn find_nginx() -> Option<PathBuf> {
+    let named = std::env::var_os("BOSINGAK_NGINX").unwrap_or_default();
+    if named == "skip" {
+        eprintln!("skipped: BOSINGAK_NGINX=skip");
+        return None;
+    }
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let places = [named.into(), "/usr/sbin".into()].into_iter().chain(std::env::split_paths(&path));
+    let found = places.map(|place: PathBuf| place.join("nginx")).find(|program| program.is_file());
+    Some(found.expect("nginx is missing: run `./dev test`, or set BOSINGAK_NGINX to its directory or to \"skip\""))
+}
+
+fn start_nginx(binary: PathBuf, directory: &Path, listen: SocketAddr, node: SocketAddr) -> Process {
+    let shown = between(PAGE, "```nginx\n", "```");
+    let shown = shown.replace("10.0.0.1:7300", &node.to_string()).replace("listen 80;", &format!("listen {listen};"));
+    let shown: Vec<&str> = shown.lines().filter(|line| !line.contains(":7300")).collect();
+    let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|name| format!("{name}_temp_path {name};"));
+    let text = format!(
+        "daemon off; master_process off; pid pid; error_log stderr; events {{}}\nhttp {{ access_log off; {}\n{}\n}}\n",
+        folders.join(" "),
+        shown.join("\n")
+    );
+    let file = directory.join("nginx.conf");
+    std::fs::write(&file, text).expect("written");
+    let arguments = vec!["-p".into(), directory.into(), "-c".into(), file.into()];
+    let log = directory.join("log");
+    Process::start(Program { name: "nginx".into(), binary, arguments, environment: Vec::new(), log, piped: false })
+        .expect("started")
+}
+
+fn between<'a>(text: &'a str, before: &str, after: &str) -> &'a str {
+    let rest = text.split_once(before).unwrap_or_else(|| panic!("no {before} in {text}")).1;
+    rest.split_once(after).expect("an end").0
+}
+
+/// Returns the address after redirects, and the body.
+async fn fetch(request: RequestBuilder) -> (Url, String) {
+    let response = request.send().await.expect("a response").error_for_status().expect("a success");
+    (response.url().clone(), response.text().await.expect("a body"))
+}
+
+/// Submits the first form of a page, as a browser does.
+async fn submit(http: &reqwest::Client, (url, page): (Url, String), fields: &str) -> (Url, String) {
+    let action = url.join(between(&page, " action=\"", "\"")).expect("an address");
+    let body = format!("nonce={}{fields}", between(&page, "name=\"nonce\" value=\"", "\""));
+    fetch(http.post(action).header("content-type", "application/x-www-form-urlencoded").body(body)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_api_its_documentation_and_gifts_work_under_a_prefix() {
+    let Some(binary) = find_nginx() else { return };
+    let world = World::start(Options { nodes: 1, executors: 1, ..Options::default() }).await.expect("started");
+    let (directory, mut ports) = (tempfile::tempdir().expect("a directory"), Ports::reserve().expect("ports"));
+    let listen = ports.take().expect("a port");
+    let nginx = start_nginx(binary, directory.path(), listen, world.addresses()[0]);
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let (http, base) = (reqwest::Client::new(), format!("http://{listen}/jobs"));
+    let get = |path: &str| http.get(format!("{base}{path}"));
+    let post = |path: &str, body: Value| {
+        let request = http.post(format!("{base}/v1/namespaces/default/{path}"));
+        request.header("content-type", "application/json").body(body.to_string())
+    };
+    let ready = harness::wait::until("/readyz through nginx", Duration::from_secs(20), || async {
+        get("/readyz").send().await.and_then(reqwest::Response::error_for_status)
+    });
+    ready.await.unwrap_or_else(|error| panic!("{error}: {}", nginx.log_tail(20)));
+
+    let (docs, _) = fetch(get("/docs")).await;
+    assert_eq!(docs.path(), "/jobs/docs/");
+    let (_, script) = fetch(get("/docs/swagger-initializer.js")).await;
+    let (_, document) = fetch(http.get(docs.join(between(&script, "\"url\": \"", "\"")).expect("an address"))).await;
+    assert_eq!(serde_json::from_str::<Value>(&document).expect("JSON")["servers"], json!([{ "url": "/jobs" }]));
+
+    world.put_on_sale("coffee", "cafe", "coffee", 4_500).await.expect("on sale");
+    crate::story::reserve(&world, "gift-behind-nginx", "010-3333-0001").await;
+    world.clock().advance_by(SignedDuration::from_hours(1)).await.expect("moved");
+    world.until_state("gift-behind-nginx", GiftState::Sent).await.expect("sent");
+    let link = world.links("010-3333-0001").remove(0);
+    let token = link.rsplit('/').next().expect("a token");
+
+    // This location of the configuration sends no prefix, and hides `/g/`.
+    let (url, page) = submit(&http, fetch(http.get(format!("http://{listen}/gift/{token}"))).await, "").await;
+    assert_eq!(url.path(), format!("/gift/{token}"));
+    world.until_state("gift-behind-nginx", GiftState::Accepted).await.expect("accepted");
+    let transfer = url.join(between(&page, "class=\"button quiet\" href=\"", "\"")).expect("an address");
+    assert_eq!(transfer.path(), format!("/gift/{token}/transfer"));
+
+    let (form, recipient) = (fetch(get(&format!("/g/{token}/transfer"))).await, "&name=Park&contact=010-3333-0002");
+    let (url, page) = submit(&http, form, recipient).await;
+    let confirm = url.join(between(&page, " action=\"", "\"")).expect("an address");
+    assert_eq!(confirm.path(), format!("/jobs/g/{token}/transfer/confirm"));
+
+    // This comes last: the virtual clock would wait for the delivery, which is never completed.
+    let created = post("triggers", json!({ "id": "a", "topic": "t", "when": { "after": "0s" } })).send().await;
+    let created = created.expect("a response");
+    assert_eq!(created.status(), StatusCode::CREATED);
+    assert_eq!(created.headers()["location"], "/jobs/v1/namespaces/default/triggers/a");
+    let (_, work) =
+        fetch(post("work/poll", json!({ "executor": "e", "topics": ["t"], "max": 8, "wait": "60s" }))).await;
+    assert!(work.contains(r#""id":"a""#), "{work}");
+    let mut events = get("/v1/namespaces/default/watch").send().await.expect("a stream");
+    assert!(events.chunk().await.expect("an event").is_some());
+    drop(events);
+    world.end().await.expect("ended");
+}
