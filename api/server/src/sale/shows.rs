@@ -43,11 +43,11 @@ impl Anywhere<v1::ListShowsRequest> for Services {
 
 fn shown(found: Answer, now: Timestamp) -> v1::ListShowsResponse {
     // An item without a show is one of its own, even if a show has the same name.
-    let mut groups: BTreeMap<(u64, &str, bool), Vec<(&Item, &Stocked)>> = BTreeMap::new();
+    let mut groups: BTreeMap<_, Vec<(&Item, &Stocked)>> = BTreeMap::new();
     for stocked in &found.items {
         if let Some(item) = stocked.item.as_ref().filter(|item| item.is_ticket()) {
             let id = if item.show.is_empty() { &item.id } else { &item.show };
-            groups.entry((item.starts_at, id, item.show.is_empty())).or_default().push((item, stocked));
+            groups.entry((item.starts_at, id.as_str(), item.show.is_empty())).or_default().push((item, stocked));
         }
     }
     let shows = groups.into_iter().map(|((_, id, _), classes)| show(id, &classes, now)).collect();

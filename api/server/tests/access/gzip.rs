@@ -72,7 +72,7 @@ async fn grpc_messages_are_decompressed_up_to_the_limit_of_the_caller() {
     let mut scheduler = SchedulerServiceClient::new(nodes.channel(0)).send_compressed(Gzip);
     for (size, expected) in [(60 * KIB, None), (128 * KIB, Some(Code::ResourceExhausted))] {
         let trigger = ScheduleRequest { payload: vec![0; size].into(), ..after("", "t", Duration::from_secs(3_600)) };
-        let batch = BatchScheduleRequest { items: vec![trigger.clone()], ..Default::default() };
+        let batch = BatchScheduleRequest { items: vec![trigger.clone()] };
         let one = within(scheduler.schedule(by("app.s", trigger))).await.err();
         let many = within(scheduler.batch_schedule(by("app.s", batch))).await.err();
         assert_eq!([one, many].map(|error| error.map(|status| status.code())), [expected; 2], "{size}");

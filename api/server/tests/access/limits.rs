@@ -168,7 +168,7 @@ async fn unfinished_uploads_fill_the_budget_but_small_requests_are_served() {
 
     let mut client = SchedulerServiceClient::new(nodes.channel(0));
     let item = ScheduleRequest { payload: vec![0; 50 << 10].into(), ..after("", "t", HOUR) };
-    let batch = BatchScheduleRequest { items: vec![item.clone(); 8], ..Default::default() };
+    let batch = BatchScheduleRequest { items: vec![item.clone(); 8] };
     let rejected = within(client.batch_schedule(by("app.s", batch.clone()))).await;
     assert_eq!(reason(rejected), (Code::ResourceExhausted, "OVERLOADED".into()));
     let second = post(TRIGGERS, "app.s", 1 << 20, &" ".repeat((128 << 10) + 1));
