@@ -46,7 +46,7 @@ pub struct Options {
     /// File with the secret key of the merchant account.
     #[arg(long, value_name = "FILE")]
     toss_key_file: Option<PathBuf>,
-    /// Address of Toss Payments (default: https://api.tosspayments.com).
+    /// Address of Toss Payments (default: `https://api.tosspayments.com`).
     #[arg(long, value_name = "URL")]
     toss_url: Option<String>,
     /// Your gift ids start with this text. Other unknown ids, except SALE=ORDER, are foreign. Can be repeated.
