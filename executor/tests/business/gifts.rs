@@ -391,7 +391,8 @@ async fn what_the_cluster_does_not_know_is_given_up_and_what_it_cannot_say_is_no
     let mut world = World::open().await;
     assert!(failure(world.send("nobody", 1, 1).await).contains("gift"));
     let payload = bytes::Bytes::from_static(b"\xff");
-    let nonsense = executor::Delivery::from_proto(Facts { payload, ..Facts::default() });
+    let nonsense =
+        executor::Delivery::from_proto(Facts { id: "bosingak.gift.{g}.send.7".into(), payload, ..Facts::default() });
     assert!(failure(send(&world.services).handle(nonsense).await).starts_with("payload: "));
     // Nobody listens there.
     let policy = client::retry::Policy { attempts_max: 1, ..world.services.client.policy() };
