@@ -180,7 +180,7 @@ pub fn parse(id: &str) -> Option<Named> {
 ///
 /// # Errors
 ///
-/// What to do instead. The gift or the order has moved on, so the same work again could move money or send twice.
+/// Advice for the operator. The gift or order has changed since, so a requeue could move money or send twice.
 pub fn check_requeue(id: &str) -> Result<(), &'static str> {
     match parse(id).map(|named| named.purpose) {
         Some(Purpose::Pay | Purpose::Query) => Err("see `payment get`, and use `payment resolve` if it stays UNKNOWN"),
@@ -194,7 +194,7 @@ pub fn check_requeue(id: &str) -> Result<(), &'static str> {
 ///
 /// # Errors
 ///
-/// What to do instead. Nothing else would do the work of this trigger.
+/// Advice for the operator. The trigger cannot be dropped, because nothing else would do its work.
 pub fn check_drop(id: &str) -> Result<(), &'static str> {
     match parse(id).map(|named| named.purpose) {
         Some(Purpose::Remind | Purpose::Expire | Purpose::EndPlace) => {

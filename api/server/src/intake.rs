@@ -1,4 +1,4 @@
-//! What a leader does with new triggers before it proposes them: it checks their topics, seals their payloads and checks
+//! Prepares new triggers before the leader proposes them: checks their topics, encrypts their payloads and checks
 //! the quotas of their namespace.
 //!
 //! Every call that stores a caller's payload, or creates triggers for a caller, goes through an [`Intake`].

@@ -22,8 +22,8 @@ const RESULT_ATTEMPTS_MAX: u32 = 28;
 
 /// Asks the provider for a message that may have been sent, and reports [`SendFound`].
 ///
-/// Found is sent, unless the provider says that it did not reach anybody; not found is not sent. Who gives no answer is asked for some
-/// hours, then a human is; at once where nobody can be asked (SMTP).
+/// A message counts as sent if the provider lists it and does not report it as failed. If the provider does not answer
+/// for some hours, the gift goes to manual review. With SMTP, which cannot be queried, that happens at once.
 /// A message that is not listed is searched for again, once the call of the gift's last turn would be listed.
 ///
 /// Work that names a message is about one that was taken: it is reported as not sent when its provider says that it reached nobody, and

@@ -96,7 +96,7 @@ fn chosen(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Refusal> {
     Ok(left)
 }
 
-/// What the terms give back for one unit.
+/// Returns the refund that the terms allow for one unit.
 fn refund(order: &Order, unit: usize, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
     let (voucher, terms) = (&order.vouchers[unit], order.terms.clone().unwrap_or_default());
     let which = Detail::text("voucher", unit + 1);
