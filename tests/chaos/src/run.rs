@@ -30,7 +30,7 @@ const SPARE_HOSTS: u8 = 8;
 /// How long everything that is due may take to end once all is healed.
 const SETTLED_WITHIN: Duration = Duration::from_secs(90);
 /// How early the recorder may see a delivery when clocks are stepped. What a leader stamps without a majority gains a tenth of the
-/// time it lasts and 50 ms, here 350 ms at most; what a majority confirms is within half a second of theirs (api/leader/src/time_rules.rs).
+/// time it lasts and 50 ms, here 350 ms at most; what a majority confirms is within half a second of theirs (scheduler/leader/src/time_rules.rs).
 const CLOCK_ERROR_US: i64 = 500_000;
 
 /// A leader may stand still, or be cut off with a delivery in its buffers, for as long as a fault is held: five seconds, and until

@@ -1,7 +1,7 @@
-//! Takes what leaders proposed out of the log of a node that was stopped, for the kept logs of `api/domain/tests/golden/log`: a file for each
+//! Takes what leaders proposed out of the log of a node that was stopped, for the kept logs of `domain/tests/golden/log`: a file for each
 //! partition beside the data directory.
 //!
-//! Usage: `take_log DATA`. `api/server/tests/golden/record.py` shows how to build it.
+//! Usage: `take_log DATA`. `server/tests/golden/record.py` shows how to build it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -209,7 +209,7 @@ fn short_date(at: &Moment, language: Language) -> String {
 }
 
 /// A moment as a deadline: what ends at 00:00 ends at 24:00 of the day before, which nobody takes for a day more. The page of a gift says
-/// the same (`api/pages/src/dates.rs`).
+/// the same (`server/pages/src/dates.rs`).
 fn deadline(at: &Moment, language: Language, length: Length) -> String {
     let Some(at) = at else { return String::new() };
     match at.yesterday() {

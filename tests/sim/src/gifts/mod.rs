@@ -1,7 +1,7 @@
 //! Gifts beside the triggers: in every eighth seed callers reserve, change, take back, accept, pass on and use gifts, executors
 //! do the work of the gift business, and providers outside take money and messages.
 //!
-//! What is real: the domains (`api/domain`), composed with the machine as the server does. Written again, small: what the server
+//! What is real: the domains (`domain`), composed with the machine as the server does. Written again, small: what the server
 //! draws before it proposes, the executors' rules of `executor/src/business` ([`executors`], [`sending`], [`paying`]), the node's own
 //! session for internal triggers. Simulated: providers of the three classes there are ([`provider`]), whose requests are lost before or after
 //! they took effect, or arrive when nobody waits any more.

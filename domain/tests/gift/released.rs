@@ -6,12 +6,12 @@
 //! - `triggers`: what `triggers.sh` there did to a node.
 //! - `gifts-…`: the partitions of `bosingak-gift-demo`, over which every node died.
 //! - `random`: the first runs of `random.rs`.
-//! - `business-…`: the partitions of release 0.2.0 after `api/server/tests/golden/record.py`.
+//! - `business-…`: the partitions of release 0.2.0 after `server/tests/golden/record.py`.
 //!
 //! Files named `*.1.txt` are from the first release. In later ones, a line ends with `=>` and a digest of each reply.
 //!
 //! `GOLDEN=write cargo test … released` gives tables to lines that have none; others are never edited. How a log is taken out of a data
-//! directory is said in `api/server/tests/golden/record.py`.
+//! directory is said in `server/tests/golden/record.py`.
 
 mod replies;
 

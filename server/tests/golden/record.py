@@ -12,12 +12,12 @@ writes a little more and kills the node. OUT then holds:
 Release 0.2.0 (commit e704b17) was recorded as follows. For a later release, extend this script, move START and NOW
 into the future, and use the next number in the file names.
 
-    api/server/tests/golden/record.py BINARIES OUT
+    server/tests/golden/record.py BINARIES OUT
     eval "$(./dev env)" && cargo build --workspace --example take_log
     "$CARGO_TARGET_DIR/debug/examples/take_log" OUT/data
-    for n in 0 1; do mv OUT/data.$((1024 + n)).txt api/domain/tests/golden/log/business-$n.2.txt; done
-    GOLDEN=write ./dev t api/domain released
-    GOLDEN=write RECORDING=OUT ./dev t api/server release_2
+    for n in 0 1; do mv OUT/data.$((1024 + n)).txt domain/tests/golden/log/business-$n.2.txt; done
+    GOLDEN=write ./dev t domain released
+    GOLDEN=write RECORDING=OUT ./dev t server release_2
 
 Run the last two steps with the product code of the release. They add the expected rows and replies to the logs, pack
 OUT into recording.2.txt, and add the answers to the request files.

@@ -18,6 +18,6 @@ mod refusals;
 mod released;
 pub mod support;
 mod three_nodes;
-#[path = "../../../pages/tests/tools/mod.rs"]
+#[path = "../../pages/tests/tools/mod.rs"]
 pub mod tools;
 mod watch;

@@ -7,8 +7,8 @@ use crate::http::support::Http;
 use crate::support::{One, within};
 use crate::world::{NOON_BEFORE, World};
 
-const PAGE: &str = include_str!("../../../../docs/http.md");
-const SALES: &str = include_str!("../../../../docs/sales-http.md");
+const PAGE: &str = include_str!("../../../docs/http.md");
+const SALES: &str = include_str!("../../../docs/sales-http.md");
 const ADDRESS: &str = "localhost:7300";
 
 /// A command and what the page says it answers.

@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::reply::Reply;
 use crate::{audit, debounce, gift, recovery, sale, series, users, wallet};
 
-/// A business. It is a folder of this crate, and the folder of the same name in `api/server` has its calls.
+/// A business. It is a folder of this crate, and the folder of the same name in `server` has its calls.
 pub trait Business {
     /// Its number in logs, which no other business ever gets.
     const NUMBER: u32;
