@@ -29,7 +29,7 @@ pub struct RunOptions {
     pub exec: Option<String>,
     /// POST the payload to this URL per trigger, as application/json when it is JSON. 2xx is success; 400, 409, 410 and the
     /// like fail for good; no answer, 5xx, 401, 403, 404, 405, 408, 415, 422, 425 and 429 are retried. 429 with
-    /// Retry-After uses no attempt. See docs/http-delivery.md.
+    /// Retry-After uses no attempt. See docs/guides/http-delivery.md.
     #[arg(long, value_name = "URL", group = "work")]
     pub http: Option<String>,
     /// With --http: send this header too; may be given more than once. @FILE reads headers from a file, one a line, which
@@ -37,7 +37,7 @@ pub struct RunOptions {
     #[arg(long = "header", value_name = "NAME: VALUE", requires = "http")]
     pub headers: Vec<String>,
     /// With --http: sign each request with the key in this file, as the Standard Webhooks specification defines. During
-    /// a rotation the file has a second key, on a line that starts with "whsec_". See docs/http-delivery.md.
+    /// a rotation the file has a second key, on a line that starts with "whsec_". See docs/guides/http-delivery.md.
     #[arg(long, requires = "http", value_name = "FILE")]
     pub sign_key_file: Option<PathBuf>,
     /// Do the work of the gift business (payments, messages) with the providers in this TOML file.

@@ -376,7 +376,7 @@ PORTS = [
     graph(
         "Limits hit",
         "ops",
-        """Connections closed and requests rejected. Normal is a few timeouts and nothing else. docs/limits.md explains each limit.""",
+        """Connections closed and requests rejected. Normal is a few timeouts and nothing else. docs/operations/limits.md explains each limit.""",
         query(
             f"sum by (port, limit) (rate(bosingak_limit_hits_total{{{NODES}}}[$__rate_interval]))",
             "{{limit}}, {{port}}",

@@ -159,6 +159,6 @@ PANELS: list[dict[str, Any]] = [
 
 DASHBOARD: dict[str, Any] = dashboard(
     "bosingak-sales",
-    "Stock, orders, waiting lines and payments of sales. What the words mean is in docs/sales.md.",
+    "Stock, orders, waiting lines and payments of sales. What the words mean is in docs/guides/sales.md.",
     PANELS,
 )

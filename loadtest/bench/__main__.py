@@ -1,4 +1,4 @@
-"""One run of every measurement in docs/performance.md. `./dev bench` calls this.
+"""One run of every measurement in docs/internals/performance.md. `./dev bench` calls this.
 
 It leaves each report as JSON and as text, and the tables in table.md. Exit code 0: every run had a good verdict;
 a missed floor is shown in the table. 1: a run failed or a peer is missing. 2: wrong usage.
@@ -33,7 +33,7 @@ def programs(text: str) -> Path:
 
 
 def arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="./dev bench", description="Writes the tables of docs/performance.md.")
+    parser = argparse.ArgumentParser(prog="./dev bench", description="Writes the tables of docs/internals/performance.md.")
     add = parser.add_argument
     add("reports", nargs="?", type=Path, metavar="DIR", help="where the reports go (default: bench-TIME)")
     add("--from", dest="programs", type=programs, metavar="FOLDER", help="measure these programs, not ./dev build's")

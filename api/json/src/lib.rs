@@ -1,7 +1,7 @@
 //! Messages of the public protocol in JSON, for HTTP and the command line.
 //!
 //! What is written is ProtoJSON, with fields at their default; over HTTP some fields are written otherwise ([`form`]). What is read is that and what people write: moments with their zone, lengths of
-//! time as `5m`, enums by their short names. `docs/http.md` says it to users.
+//! time as `5m`, enums by their short names. `docs/reference/http.md` says it to users.
 
 mod day;
 mod form;

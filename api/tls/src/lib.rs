@@ -1,4 +1,4 @@
-//! Certificates, access files and TLS connections, for nodes and their callers. See docs/tls.md.
+//! Certificates, access files and TLS connections, for nodes and their callers. See docs/operations/tls.md.
 
 mod access;
 mod api_key;

@@ -7,7 +7,7 @@ use domain::gift::State;
 /// Red when a way is added to or taken from [`State::next`], or the diagram.
 #[test]
 fn the_diagram_shows_every_way_and_no_other() {
-    let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/gift.md")).expect("there");
+    let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/gift.md")).expect("there");
     let diagram = text.split("```mermaid").nth(1).and_then(|rest| rest.split("```").next()).expect("a diagram");
     let drawn: Vec<(String, String)> = diagram
         .lines()

@@ -25,7 +25,8 @@ fn coded<S: TryFrom<i32> + Copy>(
 /// Red when an order or a place can go another way than its diagram shows.
 #[test]
 fn the_diagrams_show_every_way_and_no_other() {
-    let (sales, tickets) = (include_str!("../../../docs/sales.md"), include_str!("../../../docs/tickets.md"));
+    let (sales, tickets) =
+        (include_str!("../../../docs/guides/sales.md"), include_str!("../../../docs/guides/tickets.md"));
     assert_eq!(drawn(sales), coded(OrderState::name, OrderState::leads_to));
     assert_eq!(drawn(tickets), coded(PlaceState::name, PlaceState::leads_to));
 }

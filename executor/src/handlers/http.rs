@@ -45,7 +45,7 @@ pub struct UrlError(String);
 /// else what [`Http::header`] says, else `application/json` for JSON and `application/octet-stream` for anything else. An empty payload has
 /// none.
 ///
-/// `docs/http-delivery.md` says the same to whoever writes a receiver.
+/// `docs/guides/http-delivery.md` says the same to whoever writes a receiver.
 #[derive(Clone, Debug)]
 pub struct Http {
     client: Client,

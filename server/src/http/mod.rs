@@ -1,5 +1,5 @@
 //! HTTP/JSON on the client port, beside gRPC: the same functions of [`Services`], the same reasons, the same JSON as the command
-//! line prints. `docs/http.md` is its page for users.
+//! line prints. `docs/reference/http.md` is its page for users.
 //!
 //! A service is a file: its bodies and answers, its handlers, and `routes()`, which is merged in [`router`] and by that documented.
 //! A handler takes apart what came (`json`, `idempotency`, `exchange::Deadline`), makes the protocol's message of it, and gives

@@ -1,4 +1,4 @@
-//! Serving under a path prefix that a proxy removes, and names in `X-Forwarded-Prefix`. See docs/proxy.md.
+//! Serving under a path prefix that a proxy removes, and names in `X-Forwarded-Prefix`. See docs/operations/proxy.md.
 //!
 //! The header is accepted from any caller, because it changes only paths in that caller's own response.
 

@@ -1,4 +1,4 @@
-//! Limits on what callers can hold on a node's ports: connections, memory and time. See docs/limits.md.
+//! Limits on what callers can hold on a node's ports: connections, memory and time. See docs/operations/limits.md.
 //!
 //! A new connection is *anonymous*. It becomes *protected* when a request on it shows an API key. A port at its limit
 //! closes an anonymous connection rather than the new one, because the new caller may be an operator.

@@ -1,4 +1,4 @@
-//! TLS on the ports of a node and on its connections to other nodes. See docs/tls.md.
+//! TLS on the ports of a node and on its connections to other nodes. See docs/operations/tls.md.
 
 mod certificates;
 mod watched;

@@ -1,4 +1,4 @@
-//! The examples of docs/http.md and docs/sales-http.md, run in their order by a small imitation of curl.
+//! The examples of docs/reference/http.md and docs/guides/sales-http.md, run in their order by a small imitation of curl.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -7,8 +7,8 @@ use crate::http::support::Http;
 use crate::support::{One, within};
 use crate::world::{NOON_BEFORE, World};
 
-const PAGE: &str = include_str!("../../../docs/http.md");
-const SALES: &str = include_str!("../../../docs/sales-http.md");
+const PAGE: &str = include_str!("../../../docs/reference/http.md");
+const SALES: &str = include_str!("../../../docs/guides/sales-http.md");
 const ADDRESS: &str = "localhost:7300";
 
 /// A command and what the page says it answers.

@@ -140,7 +140,7 @@ mod tests {
     /// Red when a header is sent that the page for receivers does not name.
     #[test]
     fn the_docs_name_every_header() {
-        let page = include_str!("../../../../docs/http-delivery.md");
+        let page = include_str!("../../../../docs/guides/http-delivery.md");
         let delivery = Delivery::from_proto(proto::v1::Delivery::default());
         for (name, _) in facts(&delivery) {
             assert!(page.to_lowercase().contains(&format!("`{name}")), "{name}");

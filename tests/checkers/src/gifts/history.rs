@@ -79,7 +79,7 @@ impl State {
         }
     }
 
-    /// The ways of the diagram in `docs/gift.md`, and the one out of it: a payment that was never begun.
+    /// The ways of the diagram in `docs/guides/gift.md`, and the one out of it: a payment that was never begun.
     fn next(self) -> &'static [State] {
         match self {
             State::PendingPayment => &[State::Reserved, State::Cancelled, State::Failed, State::Absent],

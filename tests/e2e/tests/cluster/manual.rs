@@ -132,28 +132,28 @@ async fn recipes(terminal: &Terminal) {
 }
 
 async fn coupons(terminal: &Terminal) {
-    sale_example(terminal, "docs/sales.md", "noon").await;
+    sale_example(terminal, "docs/guides/sales.md", "noon").await;
     let sale = terminal.json("bosingak sale get noon").await;
     assert_eq!([&sale["items"][0]["stock"], &sale["items"][0]["sold"]], [5, 1], "{sale}");
 }
 
 async fn approval(terminal: &Terminal) {
-    sale_example(terminal, "docs/sales.md", "vip").await;
+    sale_example(terminal, "docs/guides/sales.md", "vip").await;
     let sale = terminal.json("bosingak sale get vip").await;
     assert!(sale["items"][0]["free"] == 10 && sale["items"][0]["results"]["rejected"] == "1", "{sale}");
 }
 
 async fn concert(terminal: &Terminal) {
-    sale_example(terminal, "docs/tickets.md", "bell").await;
+    sale_example(terminal, "docs/guides/tickets.md", "bell").await;
     let sale = terminal.json("bosingak sale get bell").await;
     assert_eq!([&sale["items"][0]["sold"], &sale["items"][1]["free"]], [1, 14], "{sale}");
-    terminal.run(&with_code(terminal, "bell", &block("docs/tickets.md", "--show sun --shop")[0]).await).await;
+    terminal.run(&with_code(terminal, "bell", &block("docs/guides/tickets.md", "--show sun --shop")[0]).await).await;
 }
 
 async fn gift_cards_and_wallets(terminal: &Terminal) {
-    sale_example(terminal, "docs/vouchers.md", "cards").await;
+    sale_example(terminal, "docs/guides/vouchers.md", "cards").await;
     assert_eq!(terminal.json("bosingak order quote cards order-1").await["refundWon"], "10000");
-    for line in commands("docs/vouchers.md", "wallet payout") {
+    for line in commands("docs/guides/vouchers.md", "wallet payout") {
         terminal.run(&line).await;
     }
     assert_eq!(terminal.json("bosingak wallet get choi").await["balanceWon"], "0");
@@ -181,7 +181,7 @@ fn commands(page: &str, has: &str) -> Vec<String> {
 
 /// Node after node is drained, exchanged and taken back; each comes back under another name, as behind another address.
 async fn upgrade(terminal: &Terminal, scene: &mut Scene) {
-    let lines = block("docs/upgrade.md", "cluster drain 2");
+    let lines = block("docs/operations/upgrade.md", "cluster drain 2");
     for node in 1..=3 {
         for line in &lines {
             if !line.starts_with('#') {
@@ -211,7 +211,7 @@ async fn upgrade(terminal: &Terminal, scene: &mut Scene) {
 }
 
 async fn api_keys(terminal: &Terminal, scene: &mut Scene) {
-    let lines = block("docs/api-keys.md", "api-key new");
+    let lines = block("docs/operations/api-keys.md", "api-key new");
     let typed: Vec<&str> = lines.iter().filter_map(|line| line.strip_prefix("$ ")).collect();
     let [node_secret, new, serve, get, _curl] = typed[..] else { panic!("{typed:?}") };
     terminal.run(node_secret).await;

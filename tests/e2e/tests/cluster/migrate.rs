@@ -1,4 +1,4 @@
-//! A cluster without TLS and keys gets both under load, as docs/tls.md says.
+//! A cluster without TLS and keys gets both under load, as docs/operations/tls.md says.
 //!
 //! `./dev upgrade-test` sets `BOSINGAK_RELEASED` to a folder with the programs of a release. The cluster then starts
 //! with those and is upgraded first, while the release's executor keeps working.

@@ -1,4 +1,4 @@
-//! The success handler of docs/toss-checkout.md, run as written.
+//! The success handler of docs/guides/toss-checkout.md, run as written.
 
 use fakes::switches::{Mode, Switch};
 use fakes::toss::{NAME, NewPayment};
@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use crate::cli::bosingak;
 
-const PAGE: &str = include_str!("../../../../docs/toss-checkout.md");
+const PAGE: &str = include_str!("../../../../docs/guides/toss-checkout.md");
 const MAIN: &str = "import sys\nprint(payment_success(json.loads(sys.argv[1]), sys.argv[2])[0])";
 
 async fn run(world: &World, command: &str) {

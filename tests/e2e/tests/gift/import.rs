@@ -61,7 +61,7 @@ async fn lists_are_imported_as_spreadsheets_save_them() {
 }
 
 async fn the_manual_works(desk: &Desk) {
-    let page = String::from_utf8(repository("docs/import.md")).unwrap();
+    let page = String::from_utf8(repository("docs/guides/import.md")).unwrap();
     let mut printed = String::new();
     for line in page.lines().filter_map(|line| line.strip_prefix("bosingak import docs/samples/campaign.csv ")) {
         let said = desk.import(repository("docs/samples/campaign.csv"), line.split('#').next().unwrap().trim()).await;

@@ -1,4 +1,4 @@
-//! A node under a path prefix behind a real nginx, configured as docs/proxy.md shows.
+//! A node under a path prefix behind a real nginx, configured as docs/operations/proxy.md shows.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use proto::gift::v1::GiftState;
 use reqwest::{RequestBuilder, StatusCode, Url};
 use serde_json::{Value, json};
 
-const PAGE: &str = include_str!("../../../../docs/proxy.md");
+const PAGE: &str = include_str!("../../../../docs/operations/proxy.md");
 
 /// Returns `None` if `BOSINGAK_NGINX` is `skip`. Otherwise the variable may name the program's directory.
 fn find_nginx() -> Option<PathBuf> {

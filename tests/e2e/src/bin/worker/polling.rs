@@ -1,4 +1,4 @@
-//! A worker that uses only the HTTP calls of docs/http.md. Each slot polls for one job when it is free.
+//! A worker that uses only the HTTP calls of docs/reference/http.md. Each slot polls for one job when it is free.
 
 use std::cell::Cell;
 use std::time::Duration;
