@@ -24,6 +24,8 @@
 //! Every decision (credit, leases, what is held, what must be reported again, where to connect) is made by
 //! [`engine::Engine`], a calculation without clock and I/O; the rest carries it out.
 
+#![warn(missing_docs)]
+
 mod builder;
 pub mod business;
 mod delivery;

@@ -21,6 +21,8 @@
 //! Decisions are pure modules (events in, decisions out; no clock, no I/O, no dice): [`retry`], [`leaders`],
 //! [`route`], [`window`].
 
+#![warn(missing_docs)]
+
 #[doc(hidden)]
 pub mod amount;
 mod backup;
