@@ -1,12 +1,11 @@
-//! Businesses with commands, answers and rows of their own. [`businesses`] lists them, and nothing else here knows one.
+//! Businesses with commands, answers and rows of their own. `registry.rs` lists them.
 
 use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::DomainError;
 
 use crate::context::Context;
-use crate::reply::Reply;
-use crate::{audit, debounce, gift, recovery, sale, series, users, wallet};
+use crate::stored;
 
 /// A business. It is a folder of this crate, and the folder of the same name in `server` has its calls.
 pub trait Business {
@@ -57,6 +56,11 @@ impl<A> Answered<A> {
     pub(crate) fn again(answer: A) -> Answered<A> {
         Answered { replayed: true, ..Answered::now(answer) }
     }
+
+    /// Converts the answer and keeps the receipt.
+    pub(crate) fn map<B>(self, convert: impl FnOnce(A) -> B) -> Answered<B> {
+        Answered { answer: convert(self.answer), replayed: self.replayed, log_index: self.log_index, time: self.time }
+    }
 }
 
 /// A command of a business, as logs have it.
@@ -75,81 +79,9 @@ impl Own {
     pub fn of<B: Business>(command: &B::Command) -> Own {
         Own { business: B::NUMBER, command: command.encode_to_vec().into() }
     }
-}
 
-impl Reply {
-    /// The answer of this business.
-    ///
-    /// # Errors
-    ///
-    /// Another business answered, or a build that is not compatible.
-    pub fn own<B: Business>(self) -> Result<Answered<B::Answer>, prost::DecodeError> {
-        let answer = B::Answer::decode(self.own)?;
-        Ok(Answered { answer, replayed: self.replayed, log_index: self.log_index, time: self.time })
-    }
-}
-
-/// Defines what is done with a command, by the number of its business.
-macro_rules! businesses {
-    ($($business:ty),+ $(,)?) => {
-        pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, own: Own) -> Result<Reply, DomainError> {
-            match own.business {
-                $(<$business>::NUMBER => apply_to::<$business>(cx, own.command),)+
-                number => Err(DomainError::Halt(format!("a command of business {number}, which this build does not know"))),
-            }
-        }
-
-        pub(crate) fn reads(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-            match own.business {
-                $(<$business>::NUMBER => reads_of::<$business>(own, namespace, call),)+
-                _ => {}
-            }
-        }
-
-        #[cfg(test)]
-        const NUMBERS: &[u32] = &[$(<$business>::NUMBER),+];
-    };
-}
-
-businesses!(
-    sale::Sales,
-    wallet::Wallets,
-    users::Users,
-    audit::Audit,
-    recovery::Recovery,
-    debounce::Debounces,
-    series::Recurring,
-    gift::Privacy,
-    gift::Moves
-);
-
-fn apply_to<B: Business>(cx: &mut Context<'_, '_, '_, '_>, command: Bytes) -> Result<Reply, DomainError> {
-    if cx.level() < B::LEVEL {
-        return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
-    }
-    let command = B::Command::decode(command).map_err(|error| {
-        DomainError::Halt(format!("a command of business {} cannot be decoded: {error}", B::NUMBER))
-    })?;
-    let Answered { answer, replayed, log_index, time } = B::apply(cx, command)?;
-    Ok(Reply { own: answer.encode_to_vec().into(), replayed, log_index, time, ..Reply::default() })
-}
-
-fn reads_of<B: Business>(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-    // What cannot be decoded is refused when it is applied.
-    if let Ok(command) = B::Command::decode(own.command.clone()) {
-        B::reads(&command, namespace, call);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Red when a business gets the number of another.
-    #[test]
-    fn every_business_has_a_number_of_its_own() {
-        let distinct: std::collections::BTreeSet<u32> = NUMBERS.iter().copied().collect();
-        assert_eq!(distinct.len(), NUMBERS.len());
-        assert!(!distinct.contains(&0), "what has no number would be taken for it");
+    /// Returns the encoded [`Command`](crate::Command) that holds this one.
+    pub(crate) fn to_log_command(&self) -> Vec<u8> {
+        stored::command(28, self)
     }
 }

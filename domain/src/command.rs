@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::product::{self, PutProduct};
 use crate::refusal::Refusal;
 use crate::reply::Reply;
-use crate::{business, gift, notification, payment, sale, shop, subject};
+use crate::{business, gift, notification, payment, registry, sale, shop, subject};
 
 /// One command. `None` after decoding means a kind this build does not know.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -107,9 +107,14 @@ pub enum Kind {
     Own(business::Own),
 }
 
-/// The business whose payment it is.
-fn owner(payment: &str) -> &'static dyn payment::Owner {
-    if subject::order_of(payment).is_some() { &sale::Orders } else { &gift::Gifts }
+/// Applies a payment command with the business that owns the payment.
+macro_rules! with_owner {
+    ($apply:path, $cx:ident, $command:ident) => {
+        match subject::order_of(&$command.payment) {
+            Some(_) => $apply($cx, &sale::Orders, $command)?.into(),
+            None => $apply($cx, &gift::Gifts, $command)?.into(),
+        }
+    };
 }
 
 /// The first release counts code points. While its nodes may apply the log, every node refuses what they refuse.
@@ -147,32 +152,32 @@ pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, kind: Kind) -> Result<Repl
     let (log_index, time) = (cx.index(), cx.now().as_millis());
     let mut reply = match kind {
         Kind::PutProduct(command) => Reply { product: Some(product::put(cx, command)?), ..Reply::default() },
-        Kind::Reserve(command) => gift::reserve(cx, command)?,
-        Kind::SettlePayment(command) => payment::settle(cx, owner(&command.payment), command)?,
-        Kind::SettleRefund(command) => payment::settle_refund(cx, owner(&command.payment), command)?,
-        Kind::Edit(command) => gift::edit(cx, command)?,
-        Kind::Cancel(command) => gift::cancel(cx, command)?,
-        Kind::BeginSend(command) => gift::begin_send(cx, command)?,
-        Kind::Sent(command) => gift::sent(cx, command)?,
-        Kind::SendLater(command) => gift::send_later(cx, command)?,
-        Kind::SendUnknown(command) => gift::send_unknown(cx, command)?,
-        Kind::ResolveSend(command) => gift::resolve_send(cx, command)?,
-        Kind::Accept(command) => gift::accept(cx, command)?,
-        Kind::Transfer(command) => gift::transfer(cx, command)?,
-        Kind::Redeem(command) => gift::redeem(cx, command)?,
-        Kind::Remind(command) => gift::remind(cx, &command)?,
-        Kind::Expire(command) => gift::expire(cx, &command)?,
-        Kind::Told(command) => gift::told(cx, command)?,
+        Kind::Reserve(command) => gift::reserve(cx, command)?.into(),
+        Kind::SettlePayment(command) => with_owner!(payment::settle, cx, command),
+        Kind::SettleRefund(command) => with_owner!(payment::settle_refund, cx, command),
+        Kind::Edit(command) => gift::edit(cx, command)?.into(),
+        Kind::Cancel(command) => gift::cancel(cx, command)?.into(),
+        Kind::BeginSend(command) => gift::begin_send(cx, command)?.into(),
+        Kind::Sent(command) => gift::sent(cx, command)?.into(),
+        Kind::SendLater(command) => gift::send_later(cx, command)?.into(),
+        Kind::SendUnknown(command) => gift::send_unknown(cx, command)?.into(),
+        Kind::ResolveSend(command) => gift::resolve_send(cx, command)?.into(),
+        Kind::Accept(command) => gift::accept(cx, command)?.into(),
+        Kind::Transfer(command) => gift::transfer(cx, command)?.into(),
+        Kind::Redeem(command) => gift::redeem(cx, command)?.into(),
+        Kind::Remind(command) => gift::remind(cx, &command)?.into(),
+        Kind::Expire(command) => gift::expire(cx, &command)?.into(),
+        Kind::Told(command) => gift::told(cx, command)?.into(),
         Kind::PutShop(command) => Reply { shop: Some(shop::put(cx, command)?), ..Reply::default() },
-        Kind::AddTerminal(command) => shop::add(cx, command)?,
-        Kind::RevokeTerminal(command) => shop::revoke(cx, command)?,
-        Kind::Count(command) => shop::count(cx, command)?,
-        Kind::Forget(command) => shop::forget(cx, command)?,
-        Kind::Unlock(command) => shop::unlock(cx, command)?,
-        Kind::ResolvePayment(command) => payment::resolve(cx, owner(&command.payment), command)?,
-        Kind::ResolveRefund(command) => payment::resolve_refund(cx, owner(&command.payment), command)?,
-        Kind::RetryRefund(command) => payment::retry_refund(cx, owner(&command.payment), command)?,
-        Kind::Own(command) => business::apply(cx, command)?,
+        Kind::AddTerminal(command) => shop::add(cx, command)?.into(),
+        Kind::RevokeTerminal(command) => shop::revoke(cx, command)?.into(),
+        Kind::Count(command) => shop::count(cx, command)?.into(),
+        Kind::Forget(command) => shop::forget(cx, command)?.into(),
+        Kind::Unlock(command) => shop::unlock(cx, command)?.into(),
+        Kind::ResolvePayment(command) => with_owner!(payment::resolve, cx, command),
+        Kind::ResolveRefund(command) => with_owner!(payment::resolve_refund, cx, command),
+        Kind::RetryRefund(command) => with_owner!(payment::retry_refund, cx, command),
+        Kind::Own(command) => registry::apply(cx, command)?,
     };
     if reply.log_index == 0 {
         (reply.log_index, reply.time) = (log_index, time);
@@ -199,5 +204,8 @@ mod tests {
         let logged = |kind| Command { kind: Some(kind) }.encode_to_vec();
         assert_eq!(stored::command(gift::Remind::NUMBER, &remind), logged(Kind::Remind(remind)));
         assert_eq!(stored::command(gift::Expire::NUMBER, &expire), logged(Kind::Expire(expire)));
+        let (settle, own) = (payment::Settle::default(), business::Own { business: 1, command: "c".into() });
+        assert_eq!(stored::command(payment::Settle::NUMBER, &settle), logged(Kind::SettlePayment(settle)));
+        assert_eq!(own.to_log_command(), logged(Kind::Own(own)));
     }
 }

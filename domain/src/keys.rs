@@ -4,8 +4,6 @@
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 
-use crate::ledger::{Account, Day};
-
 /// (namespace, product) → product.
 pub const PRODUCT: u8 = 0x81;
 /// (namespace, gift) → gift.
@@ -200,22 +198,22 @@ pub fn journal_from(namespace: &str, time: Timestamp) -> Vec<u8> {
 }
 
 /// What an account gained on a day.
-pub fn day(namespace: &str, day: Day, account: Account) -> Vec<u8> {
+pub fn day(namespace: &str, day: u32, account: u8) -> Vec<u8> {
     let mut key = day_from(namespace, day);
-    key.push(account as u8);
+    key.push(account);
     key
 }
 
 /// The first account of a day.
-pub fn day_from(namespace: &str, day: Day) -> Vec<u8> {
-    named(DAY, namespace, &day.0.to_be_bytes())
+pub fn day_from(namespace: &str, day: u32) -> Vec<u8> {
+    named(DAY, namespace, &day.to_be_bytes())
 }
 
 /// The day and the number of the account in a key of [`day`].
-pub fn day_fields(key: &[u8]) -> Option<(Day, u8)> {
+pub fn day_fields(key: &[u8]) -> Option<(u32, u8)> {
     let (rest, account) = key.split_last_chunk::<1>()?;
     let (_, day) = rest.split_last_chunk::<4>()?;
-    Some((Day(u32::from_be_bytes(*day)), account[0]))
+    Some((u32::from_be_bytes(*day), account[0]))
 }
 
 /// A gift that waits for a human.
@@ -535,8 +533,8 @@ mod tests {
 
     #[test]
     fn days_are_read_back() {
-        let key = day("shop", Day(20_000), Account::Held);
-        assert_eq!(day_fields(&key), Some((Day(20_000), Account::Held as u8)));
+        let key = day("shop", 20_000, 2);
+        assert_eq!(day_fields(&key), Some((20_000, 2)));
         assert_eq!(day_fields(&[1, 2]), None);
     }
 }

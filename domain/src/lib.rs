@@ -13,7 +13,6 @@ pub mod gifticon;
 pub mod keys;
 pub mod ledger;
 pub mod notification;
-pub mod party;
 pub mod payment;
 pub mod product;
 pub mod recovery;
@@ -32,7 +31,9 @@ pub mod wallet;
 
 mod business;
 mod context;
+mod gift_state;
 mod reads;
+mod registry;
 mod repeat;
 mod reply;
 pub mod text;

@@ -2,7 +2,7 @@
 //! thousand is worth it, which is what reserving and sending a gift consists of. A row that is missing here is read when it is needed.
 
 use crate::command::Kind;
-use crate::{business, keys, subject};
+use crate::{keys, registry, subject};
 
 /// Calls with the key of each.
 pub(crate) fn of(kind: &Kind, namespace: &str, mut call: impl FnMut(Vec<u8>)) {
@@ -31,7 +31,7 @@ pub(crate) fn of(kind: &Kind, namespace: &str, mut call: impl FnMut(Vec<u8>)) {
             call(keys::notifications(namespace, &command.gift));
         }
         Kind::Told(command) => call(keys::notifications(namespace, &command.gift)),
-        Kind::Own(command) => business::reads(command, namespace, &mut call),
+        Kind::Own(command) => registry::reads(command, namespace, &mut call),
         _ => {}
     }
 }

@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 use scheduler::reply::Receipt;
 use scheduler::time::Timestamp;
 
-use crate::gift::State;
+use crate::gift_state::State;
 
 /// Why, for programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]

@@ -8,10 +8,10 @@ use scheduler::domain::DomainError;
 use scheduler::store::Read;
 use sha2::{Digest, Sha256};
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
 use crate::refusal::Refusal;
-use crate::reply::Reply;
 
 /// Requests whose repetition is known of one record; the oldest is forgotten for one more.
 const REQUESTS_MAX: usize = 8;
@@ -47,8 +47,8 @@ impl Decided {
     }
 
     /// The answer to a repetition: the record as it is now, and the receipt of the first time.
-    pub fn again(self, now: Reply) -> Reply {
-        Reply { log_index: self.log_index, time: self.time, replayed: true, ..now }
+    pub fn again<A>(self, answer: A) -> Answered<A> {
+        Answered { answer, replayed: true, log_index: self.log_index, time: self.time }
     }
 }
 

@@ -1,9 +1,11 @@
 //! The answer to a command, of whichever domain: a field for each kind of record. A field, once answered, keeps its number and meaning.
 
 use bytes::Bytes;
+use prost::Message;
 
+use crate::business::{Answered, Business};
 use crate::gift::{Gift, Turn};
-use crate::payment::Payment;
+use crate::payment::{Payment, Settled};
 use crate::product::Product;
 use crate::shop::{Shop, Terminal, Verdict};
 
@@ -41,17 +43,50 @@ pub struct Reply {
     /// What becomes of an attempt.
     #[prost(message, optional, tag = "10")]
     pub verdict: Option<Verdict>,
-    /// The answer of a [`Business`](crate::Business), in its own schema.
+    /// The answer of a [`Business`], in its own schema.
     #[prost(bytes = "bytes", tag = "11")]
     pub own: Bytes,
 }
 
 impl Reply {
-    pub(crate) fn gift(gift: Gift) -> Reply {
-        Reply { gift: Some(gift), ..Reply::default() }
+    /// The answer of this business.
+    ///
+    /// # Errors
+    ///
+    /// Another business answered, or a build that is not compatible.
+    pub fn own<B: Business>(self) -> Result<Answered<B::Answer>, prost::DecodeError> {
+        let answer = B::Answer::decode(self.own)?;
+        Ok(Answered { answer, replayed: self.replayed, log_index: self.log_index, time: self.time })
     }
+}
 
-    pub(crate) fn replay(gift: Gift) -> Reply {
-        Reply { replayed: true, ..Reply::gift(gift) }
+impl<A: Into<Reply>> From<Answered<A>> for Reply {
+    fn from(Answered { answer, replayed, log_index, time }: Answered<A>) -> Reply {
+        Reply { replayed, log_index, time, ..answer.into() }
     }
+}
+
+impl<R: Into<Reply>> From<Settled<R>> for Reply {
+    fn from(Settled { payment, record }: Settled<R>) -> Reply {
+        Reply { payment, ..record.map(Into::into).unwrap_or_default() }
+    }
+}
+
+/// Defines in which fields of [`Reply`] each type of answer goes.
+macro_rules! answers {
+    ($($answer:ty: |$value:pat_param| { $($field:ident: $content:expr),* },)+) => {
+        $(impl From<$answer> for Reply {
+            fn from($value: $answer) -> Reply {
+                Reply { $($field: $content,)* ..Reply::default() }
+            }
+        })+
+    };
+}
+
+answers! {
+    (): |_| {},
+    Gift: |gift| { gift: Some(gift) },
+    (Gift, Turn): |(gift, turn)| { gift: Some(gift), turn: Some(turn) },
+    Terminal: |terminal| { terminal: Some(terminal) },
+    (Verdict, Option<Terminal>): |(verdict, shown)| { verdict: Some(verdict), terminal: shown },
 }

@@ -1,6 +1,5 @@
 //! The timer of a debounce id. It unparks a round when the previous one has ended, and removes the row at the end.
 
-use prost::Message;
 use scheduler::command::{Reschedule, Schedule, When};
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
@@ -86,7 +85,7 @@ fn set(cx: &mut Context<'_, '_, '_, '_>, id: &str, row: &mut Debounce) -> Result
         id: format!("bosingak.debounce-timer.{{{id}}}.{}", cx.generation().number()),
         topic: triggers::INTERNAL.to_owned(),
         when: Some(When::At(row.timer_due)),
-        payload: crate::Command { kind: Some(crate::Kind::Own(own)) }.encode_to_vec().into(),
+        payload: own.to_log_command().into(),
         priority: Class::Normal as u32,
         retry: Some(triggers::retry(100, 1_000, 60_000)),
         ..Schedule::default()

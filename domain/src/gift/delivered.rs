@@ -9,10 +9,10 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
 use crate::notification::{self, Channel, Fate, News, Notification, Told};
-use crate::reply::Reply;
 use crate::triggers::{self, Planned, Purpose};
 
 use super::{Found, Gift, ResolveSend, SendWork, State, news, note, save, untold};
@@ -23,13 +23,14 @@ const ASK_AFTER: Delay = Delay::from_secs(300);
 const NOT_DELIVERED: &str = "NOT_DELIVERED";
 
 /// An executor says what came of telling news.
-pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<Reply, DomainError> {
+pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<Answered<()>, DomainError> {
     let gift = command.gift.clone();
-    let (reply, news) = notification::told(cx, command)?;
+    let news = notification::told(cx, command)?;
+    let replayed = news.is_none();
     if let Some(news) = news.filter(|news| news.news().has_link()) {
         link_told(cx, &gift, &news)?;
     }
-    Ok(reply)
+    Ok(Answered { replayed, ..Answered::now(()) })
 }
 
 /// News with the link was told, or there was nothing left to tell.
@@ -84,13 +85,13 @@ pub(super) fn said(
     cx: &mut Context<'_, '_, '_, '_>,
     mut gift: Gift,
     command: &ResolveSend,
-) -> Result<Reply, DomainError> {
+) -> Result<Answered<Gift>, DomainError> {
     if cx.has_control_level() && command.found() == Found::Nothing {
         return unconfirmed(cx, gift, &command.provider_id);
     }
     let has_failed = command.found() == Found::NotSent && !command.provider_id.is_empty();
     if !cx.is_corrected() || !has_failed || !gift.state().is_held() {
-        return Ok(Reply::replay(gift));
+        return Ok(Answered::again(gift));
     }
     let (news, mut failed) = notification::not_delivered(cx, &gift.id, gift.holder, &command.provider_id)?;
     // The gift message itself, as long as its link is the gift's.
@@ -105,7 +106,7 @@ pub(super) fn said(
             failed.push(own.channel());
         }
     }
-    let Some(news) = news.or(is_own.then_some(News::Arrived)) else { return Ok(Reply::replay(gift)) };
+    let Some(news) = news.or(is_own.then_some(News::Arrived)) else { return Ok(Answered::again(gift)) };
     let goes_on = gift.is_valid_at(cx.now()) && news::tell_otherwise(cx, &gift, news, &failed)?;
     let what =
         if goes_on { "its message reached nobody, the next channel is tried" } else { "its message reached nobody" };
@@ -114,23 +115,27 @@ pub(super) fn said(
     if !goes_on {
         gift = untold::reached_nobody(cx, &gift.id)?;
     }
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// Puts a gift up for manual review, because the last check found the message with its link neither delivered nor
 /// failed. The message may still arrive, so no other channel is tried.
-fn unconfirmed(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift, provider_id: &str) -> Result<Reply, DomainError> {
+fn unconfirmed(
+    cx: &mut Context<'_, '_, '_, '_>,
+    mut gift: Gift,
+    provider_id: &str,
+) -> Result<Answered<Gift>, DomainError> {
     // A later holder can inherit the state ACCEPTED without ever seeing the link.
     let has_link = gift.state() == State::Accepted && gift.holder == 1;
     if provider_id.is_empty() || !gift.state().is_held() || has_link || untold::is_untold(&gift) {
-        return Ok(Reply::replay(gift));
+        return Ok(Answered::again(gift));
     }
     let own = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| gift.holder == 1);
     let is_own = own.is_some_and(|own| own.provider_id == provider_id && own.error.is_empty());
     if !is_own && !notification::may_have_brought_link(cx, &gift.id, gift.holder, provider_id)? {
-        return Ok(Reply::replay(gift));
+        return Ok(Answered::again(gift));
     }
     note(cx, &mut gift, "the provider has not confirmed the delivery of its message");
     save(cx, &mut gift)?;
-    Ok(Reply::gift(untold::reached_nobody(cx, &gift.id)?))
+    Ok(Answered::now(untold::reached_nobody(cx, &gift.id)?))
 }

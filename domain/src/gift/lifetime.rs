@@ -3,10 +3,10 @@
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::ledger::Account;
 use crate::notification::News;
-use crate::reply::Reply;
 use crate::stored;
 use crate::triggers::{self, Purpose};
 
@@ -30,12 +30,12 @@ pub(super) fn plan_next(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, from:
 }
 
 /// Tells the recipient, unless the gift is used by now.
-pub(crate) fn remind(cx: &mut Context<'_, '_, '_, '_>, command: &Remind) -> Result<Reply, DomainError> {
+pub(crate) fn remind(cx: &mut Context<'_, '_, '_, '_>, command: &Remind) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     let due = usize::try_from(command.number).ok().and_then(|number| gift.remind_at.get(number).copied());
     if !gift.state().is_held() || command.number != gift.reminded {
         // The gift is over, or this was done before: the next one comes by itself.
-        return Ok(Reply::replay(gift));
+        return Ok(Answered::again(gift));
     }
     if due.is_none_or(|due| due > cx.now().as_millis()) {
         return too_early(cx, gift);
@@ -50,14 +50,14 @@ pub(crate) fn remind(cx: &mut Context<'_, '_, '_, '_>, command: &Remind) -> Resu
     untold::settle_all_else(cx, &mut gift)?;
     plan_next(cx, &mut gift, command.number.saturating_add(1))?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// Lets the gift expire, unless it is used by now, and gives the money back.
-pub(crate) fn expire(cx: &mut Context<'_, '_, '_, '_>, command: &Expire) -> Result<Reply, DomainError> {
+pub(crate) fn expire(cx: &mut Context<'_, '_, '_, '_>, command: &Expire) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     if !gift.state().is_held() {
-        return Ok(Reply::replay(gift));
+        return Ok(Answered::again(gift));
     }
     if gift.is_valid_at(cx.now()) {
         return too_early(cx, gift);
@@ -68,13 +68,13 @@ pub(crate) fn expire(cx: &mut Context<'_, '_, '_, '_>, command: &Expire) -> Resu
     settle_attention(cx, &mut gift)?;
     give_back(cx, &gift, Account::Delivered, "the gift was not used in time")?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// Somebody made the trigger run before its time: it was the only one, so there has to be another.
-fn too_early(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift) -> Result<Reply, DomainError> {
+fn too_early(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift) -> Result<Answered<Gift>, DomainError> {
     let from = gift.reminded;
     plan_next(cx, &mut gift, from)?;
     save(cx, &mut gift)?;
-    Ok(Reply::replay(gift))
+    Ok(Answered::again(gift))
 }

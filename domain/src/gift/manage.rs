@@ -4,6 +4,7 @@ use scheduler::command::{Reschedule, When};
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
 use crate::ledger::Account;
@@ -11,18 +12,17 @@ use crate::notification::News;
 use crate::payment::Payment;
 use crate::refusal::Refusal;
 use crate::repeat::{Asked, Request};
-use crate::reply::Reply;
 
 use super::{
     Cancel, EDIT_BEFORE, Edit, Gift, State, check, expect_version, find, give_back, go, news, note, receive, save,
     untold,
 };
 
-pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Reply, DomainError> {
+pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Answered<Gift>, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
     let request = Request::new(Asked::Edit, &command.request, &command.checksum);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-        return Ok(first.again(Reply::gift(gift)));
+        return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
     if cx.is_corrected() && gift.state().is_held() && untold::is_untold(&gift) {
@@ -63,7 +63,7 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Re
     }
     note(cx, &mut gift, "changed by the sender");
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// Nobody has the link: it was mistyped where it was to go. The one there was is void, in case it was not quite nobody.
@@ -72,7 +72,7 @@ fn redirect(
     mut gift: Gift,
     command: Edit,
     request: &Request,
-) -> Result<Reply, DomainError> {
+) -> Result<Answered<Gift>, DomainError> {
     let state = gift.state();
     receive::in_time(cx, &gift, state)?;
     if command.message.is_some() || command.send_at != 0 {
@@ -96,14 +96,14 @@ fn redirect(
     note(cx, &mut gift, "its link reached nobody, it goes to another address");
     news::tell(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
-pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Result<Reply, DomainError> {
+pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Result<Answered<Gift>, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
     let request = Request::new(Asked::Cancel, &command.request, &());
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-        return Ok(first.again(Reply::gift(gift)));
+        return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
     if gift.state() == State::PendingPayment {
@@ -115,7 +115,7 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
             note(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");
         }
         save(cx, &mut gift)?;
-        return Ok(Reply::gift(gift));
+        return Ok(Answered::now(gift));
     }
     if gift.state() != State::Reserved {
         return Err(Refusal::wrong_state(gift.state(), State::Cancelled).into());
@@ -128,7 +128,7 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
     request.remember(cx, &gift.id, &mut gift.requests)?;
     take_back(cx, &mut gift)?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// A gift that is paid and will not be sent: the money goes back.

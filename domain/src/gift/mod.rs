@@ -26,11 +26,11 @@ mod reserve;
 mod restored;
 mod retention;
 mod send;
-mod state;
 mod store;
 mod untold;
 
-pub use crate::party::Party;
+pub use crate::gift_state::State;
+pub use crate::notification::Party;
 pub use crate::secret::Secret;
 pub use address::{is_email, is_phone, is_push_token};
 pub use check::{EDIT_BEFORE, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party};
@@ -56,7 +56,6 @@ pub(crate) use restored::mark_restored;
 pub use retention::{DELETE_GIFTS_MAX, Delete, FirstLinks, KEEP_DAYS, OldGift, first_links, retention, retentions};
 pub use send::rounds_within;
 pub(crate) use send::{begin_send, resolve_send, send_later, send_unknown, sent};
-pub use state::State;
 pub use store::watched;
 
 use attention::{needs_attention, settle_attention};

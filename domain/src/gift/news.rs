@@ -3,8 +3,7 @@
 use scheduler::domain::DomainError;
 
 use crate::context::Context;
-use crate::notification::{self, Channel, News, Notice};
-use crate::party::Party;
+use crate::notification::{self, Channel, News, Notice, Party};
 
 use super::record::Gift;
 

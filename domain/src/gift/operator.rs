@@ -3,9 +3,9 @@
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::repeat::Request;
-use crate::reply::Reply;
 
 use super::{Gift, find, note, save, settle_attention};
 
@@ -27,9 +27,9 @@ pub(crate) fn decided_before(
     cx: &Context<'_, '_, '_, '_>,
     id: &str,
     request: &Request,
-) -> Result<Option<Reply>, DomainError> {
+) -> Result<Option<Answered<Gift>>, DomainError> {
     let gift = find(cx, id)?;
-    Ok(request.decided(cx, id, &gift.requests)?.map(|first| first.again(Reply::gift(gift))))
+    Ok(request.decided(cx, id, &gift.requests)?.map(|first| first.again(gift)))
 }
 
 /// Somebody has seen to it: the gift leaves the list. What comes of it is the caller's to apply.

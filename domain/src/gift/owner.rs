@@ -2,45 +2,42 @@
 
 use scheduler::domain::DomainError;
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::payment::{self, Payment};
 use crate::repeat::Request;
-use crate::reply::Reply;
 
-use super::{needs_attention, operator, reserve};
+use super::{Gift, needs_attention, operator, reserve};
 
 /// See the module.
 pub(crate) struct Gifts;
 
 impl payment::Owner for Gifts {
+    type Record = Gift;
+
     fn paid(
         &self,
         cx: &mut Context<'_, '_, '_, '_>,
         payment: &mut Payment,
         refundable_until: u64,
-    ) -> Result<Reply, DomainError> {
+    ) -> Result<Gift, DomainError> {
         reserve::paid(cx, payment, refundable_until)
     }
 
-    fn unpaid(
-        &self,
-        cx: &mut Context<'_, '_, '_, '_>,
-        payment: &Payment,
-        captured: bool,
-    ) -> Result<Reply, DomainError> {
+    fn unpaid(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
         reserve::unpaid(cx, payment, captured)
     }
 
-    fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Reply, DomainError> {
+    fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
         reserve::withdraw(cx, id)
     }
 
-    fn refunded(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Reply, DomainError> {
+    fn refunded(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Gift, DomainError> {
         reserve::refunded(cx, payment)
     }
 
-    fn needs_attention(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &str) -> Result<Reply, DomainError> {
-        needs_attention(cx, id, why).map(Reply::gift)
+    fn needs_attention(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &str) -> Result<Gift, DomainError> {
+        needs_attention(cx, id, why)
     }
 
     fn waits_for_human(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
@@ -56,7 +53,7 @@ impl payment::Owner for Gifts {
         cx: &Context<'_, '_, '_, '_>,
         id: &str,
         request: &Request,
-    ) -> Result<Option<Reply>, DomainError> {
+    ) -> Result<Option<Answered<Gift>>, DomainError> {
         operator::decided_before(cx, id, request)
     }
 
@@ -66,7 +63,7 @@ impl payment::Owner for Gifts {
         id: &str,
         request: &Request,
         what: &str,
-    ) -> Result<Reply, DomainError> {
-        operator::decided_by(cx, id, request, what).map(Reply::gift)
+    ) -> Result<Gift, DomainError> {
+        operator::decided_by(cx, id, request, what)
     }
 }

@@ -3,27 +3,27 @@
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
 use crate::notification::News;
 use crate::product::CodeForm;
 use crate::refusal::Refusal;
 use crate::repeat::{Asked, Request};
-use crate::reply::Reply;
 use crate::triggers;
 
 use super::{
     Accept, Draw, Gift, Party, Redeem, State, Transfer, check, find_by, go, news, note, save, settle_attention, untold,
 };
 
-pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Result<Reply, DomainError> {
+pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Result<Answered<Gift>, DomainError> {
     let mut gift = held(cx, &command.link, State::Accepted)?;
     let request = Request::new(Asked::Accept, &command.request, &command.link);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-        return Ok(first.again(Reply::gift(gift)));
+        return Ok(first.again(gift));
     }
     if gift.state() == State::Accepted {
-        return Ok(Reply::replay(gift));
+        return Ok(Answered::again(gift));
     }
     in_time(cx, &gift, State::Accepted)?;
     go(cx, &mut gift, State::Accepted, "accepted by the recipient")?;
@@ -31,15 +31,15 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
     untold::settle(cx, &mut gift)?;
     news::tell(cx, &gift, News::Received)?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
-pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> Result<Reply, DomainError> {
+pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> Result<Answered<Gift>, DomainError> {
     let mut gift = held(cx, &command.link, State::Sent)?;
     // The digest outlives an erasure, so it leaves out the new recipient.
     let request = Request::new(Asked::Transfer, &command.request, &command.link);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-        return Ok(first.again(Reply::gift(gift)));
+        return Ok(first.again(gift));
     }
     if !gift.state().is_held() {
         return Err(Refusal::wrong_state(gift.state(), State::Sent).into());
@@ -60,7 +60,7 @@ pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> R
     note(cx, &mut gift, "passed on to somebody else");
     news::tell(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// The gift is somebody else's: another link and code are drawn for it.
@@ -93,7 +93,7 @@ pub(super) fn hand_over(
     Ok(())
 }
 
-pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Result<Reply, DomainError> {
+pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find_by(cx, &keys::code(cx.namespace(), &command.code), "code")?;
     // The node that looks a code up asks for a terminal before it does; so this is never the first to say so.
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
@@ -101,7 +101,7 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
     }
     let request = Request::new(Asked::Redeem, &command.request, &command);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
-        return Ok(first.again(Reply::gift(gift)));
+        return Ok(first.again(gift));
     }
     in_time(cx, &gift, State::Used)?;
     go(cx, &mut gift, State::Used, "used")?;
@@ -112,7 +112,7 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
     triggers::drop_quietly(cx, &clock)?;
     settle_attention(cx, &mut gift)?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// The gift of a link, when the link is not an earlier holder's.

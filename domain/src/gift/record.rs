@@ -6,8 +6,7 @@ use std::sync::LazyLock;
 use bytes::Bytes;
 use scheduler::command::LocalTime;
 
-use crate::notification::Channel;
-use crate::party::Party;
+use crate::notification::{Channel, Party};
 use crate::product::Product;
 
 use super::State;

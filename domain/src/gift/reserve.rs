@@ -5,6 +5,7 @@ use scheduler::domain::DomainError;
 use scheduler::lane::{Class, Generation};
 use scheduler::time::{Delay, Timestamp};
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
 use crate::ledger::Account;
@@ -13,7 +14,6 @@ use crate::payment::{self, Payment};
 use crate::product;
 use crate::refusal::Refusal;
 use crate::repeat::Decided;
-use crate::reply::Reply;
 use crate::triggers::{self, Planned, Purpose};
 
 use super::manage::take_back;
@@ -24,7 +24,7 @@ const ANSWERED_WITHIN: Delay = Delay::from_secs(10);
 /// How long after its moment a gift is still sent when its payment took that long; later it is given back.
 const PAID_LATE_MAX: Delay = Delay::from_secs(3_600);
 
-pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Result<Reply, DomainError> {
+pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Result<Answered<Gift>, DomainError> {
     let key = keys::gift(cx.namespace(), &command.gift);
     if let Some(found) = cx.get::<Gift>("gift", &key)? {
         return match found.fingerprint == command.fingerprint {
@@ -32,7 +32,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
                 // What happened first is never dropped.
                 let first =
                     found.events.first().map_or(Decided::default(), |event| Decided::by(event.log_index, event.at));
-                Ok(first.again(Reply::gift(found)))
+                Ok(first.again(found))
             }
             false => Err(Refusal::already_exists("gift").into()),
         };
@@ -68,7 +68,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     let listed = keys::gift_of_sender(cx.namespace(), &gift.sender().id, made);
     cx.put_raw(&listed, gift.id.as_bytes())?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// The money is there: the gift waits for its moment.
@@ -76,13 +76,13 @@ pub(crate) fn paid(
     cx: &mut Context<'_, '_, '_, '_>,
     payment: &mut Payment,
     refundable_until: u64,
-) -> Result<Reply, DomainError> {
+) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     if gift.taken_back {
         settle_attention(cx, &mut gift)?;
         *payment = take_back(cx, &mut gift)?;
         save(cx, &mut gift)?;
-        return Ok(Reply::gift(gift));
+        return Ok(gift);
     }
     let send_at = Timestamp::from_millis(gift.send_at);
     if cx.now() > send_at.after(PAID_LATE_MAX) {
@@ -92,7 +92,7 @@ pub(crate) fn paid(
         *payment = give_back(cx, &gift, Account::Held, "the gift could not be sent in time")?;
         news::tell(cx, &gift, News::Failed)?;
         save(cx, &mut gift)?;
-        return Ok(Reply::gift(gift));
+        return Ok(gift);
     }
     // If it could not be sent then, nobody could give the money back.
     if refundable_until != 0 && gift.send_at >= refundable_until {
@@ -102,22 +102,18 @@ pub(crate) fn paid(
         *payment = give_back(cx, &gift, Account::Held, "a gift so far ahead has to be paid in another way")?;
         news::tell(cx, &gift, News::Failed)?;
         save(cx, &mut gift)?;
-        return Ok(Reply::gift(gift));
+        return Ok(gift);
     }
     go(cx, &mut gift, State::Reserved, "paid")?;
     plan_send(cx, &mut gift, send_at, 1)?;
     settle_attention(cx, &mut gift)?;
     news::tell(cx, &gift, News::Reserved)?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(gift)
 }
 
 /// The money is not there, or is on its way back already.
-pub(crate) fn unpaid(
-    cx: &mut Context<'_, '_, '_, '_>,
-    payment: &Payment,
-    captured: bool,
-) -> Result<Reply, DomainError> {
+pub(crate) fn unpaid(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     gift.trouble = format!("not paid: {}", payment.error);
     gift.unpaid = !captured;
@@ -132,11 +128,11 @@ pub(crate) fn unpaid(
         news::tell(cx, &gift, News::Declined)?;
     }
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(gift)
 }
 
 /// The provider was never asked: as if nobody had reserved it.
-pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Reply, DomainError> {
+pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
     let gift = find(cx, id)?;
     if gift.state() != State::PendingPayment {
         return Err(Refusal::wrong_state(gift.state(), State::Unspecified).into());
@@ -148,17 +144,17 @@ pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Rep
         cx.delete(&key)?;
     }
     cx.changed(&super::watched(id));
-    Ok(Reply::default())
+    Ok(())
 }
 
 /// The money is back.
-pub(crate) fn refunded(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Reply, DomainError> {
+pub(crate) fn refunded(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     go(cx, &mut gift, State::Refunded, "the money is back")?;
     settle_attention(cx, &mut gift)?;
     news::tell(cx, &gift, News::Refunded)?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(gift)
 }
 
 /// Schedules the sending.

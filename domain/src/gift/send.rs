@@ -13,13 +13,13 @@ use scheduler::lane::Class;
 use scheduler::planted::{self, Bug};
 use scheduler::time::{Delay, Timestamp};
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
 use crate::ledger::{self, Account};
 use crate::notification::{Channel, News};
 use crate::product;
 use crate::refusal::Refusal;
-use crate::reply::Reply;
 use crate::text::cut;
 use crate::triggers::{self, Planned, Purpose};
 
@@ -49,7 +49,10 @@ pub fn rounds_within(ms: u64) -> u32 {
     2 + RETRIES_MAX + outages as u32
 }
 
-pub(crate) fn begin_send(cx: &mut Context<'_, '_, '_, '_>, command: BeginSend) -> Result<Reply, DomainError> {
+pub(crate) fn begin_send(
+    cx: &mut Context<'_, '_, '_, '_>,
+    command: BeginSend,
+) -> Result<Answered<(Gift, Turn)>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     match gift.state() {
         State::Reserved => first_turn(cx, &mut gift, &command)?,
@@ -81,7 +84,7 @@ pub(crate) fn begin_send(cx: &mut Context<'_, '_, '_, '_>, command: BeginSend) -
             sending.begun = None;
             gift.sending = Some(sending);
             save(cx, &mut gift)?;
-            return Ok(Reply { turn: Some(turn), ..Reply::gift(gift) });
+            return Ok(Answered::now((gift, turn)));
         }
         gift.sending = Some(sending);
         fail(cx, &mut gift, "no channel takes it for this recipient")?;
@@ -103,7 +106,7 @@ pub(crate) fn begin_send(cx: &mut Context<'_, '_, '_, '_>, command: BeginSend) -
     gift.sending = Some(sending);
     save(cx, &mut gift)?;
     let turn = Turn { channel: channel.into(), resumed, begun_at, over: false, gift: None, number, later: false };
-    Ok(Reply { turn: Some(turn), ..Reply::gift(gift) })
+    Ok(Answered::now((gift, turn)))
 }
 
 /// Until when the gift can be used if it is sent now.
@@ -157,15 +160,15 @@ fn draw_anew(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, command: &BeginSend)
     Ok(draw.clone())
 }
 
-fn over(gift: Gift) -> Reply {
-    Reply { turn: Some(Turn { over: true, ..Turn::default() }), ..Reply::gift(gift) }
+fn over(gift: Gift) -> Answered<(Gift, Turn)> {
+    Answered::now((gift, Turn { over: true, ..Turn::default() }))
 }
 
 /// The gift, when it is being sent in this round; else the answer, for there is nothing left to do.
-fn in_round(cx: &Context<'_, '_, '_, '_>, id: &str, round: u32) -> Result<Result<Gift, Reply>, DomainError> {
+fn in_round(cx: &Context<'_, '_, '_, '_>, id: &str, round: u32) -> Result<Result<Gift, Answered<Gift>>, DomainError> {
     let gift = find(cx, id)?;
     let current = gift.sending.as_ref().is_some_and(|sending| sending.round == round);
-    Ok(if gift.state() == State::Sending && current { Ok(gift) } else { Err(Reply::replay(gift)) })
+    Ok(if gift.state() == State::Sending && current { Ok(gift) } else { Err(Answered::again(gift)) })
 }
 
 /// Whether what is said of this turn counts: nobody has begun another since.
@@ -189,12 +192,12 @@ fn has_begun(gift: &Gift) -> Result<(), Refusal> {
     }
 }
 
-pub(crate) fn sent(cx: &mut Context<'_, '_, '_, '_>, command: Sent) -> Result<Reply, DomainError> {
+pub(crate) fn sent(cx: &mut Context<'_, '_, '_, '_>, command: Sent) -> Result<Answered<Gift>, DomainError> {
     match in_round(cx, &command.gift, command.round)? {
         Ok(mut gift) => {
             has_begun(&gift)?;
             has_arrived(cx, &mut gift, command.channel(), command.provider_id)?;
-            Ok(Reply::gift(gift))
+            Ok(Answered::now(gift))
         }
         Err(reply) => Ok(reply),
     }
@@ -222,7 +225,7 @@ fn has_arrived(
     save(cx, gift)
 }
 
-pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -> Result<Reply, DomainError> {
+pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -> Result<Answered<Gift>, DomainError> {
     let mut gift = match in_round(cx, &command.gift, command.round)? {
         Ok(gift) => gift,
         Err(reply) => return Ok(reply),
@@ -242,7 +245,7 @@ pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -
         if now.since(Timestamp::from_millis(sending.waiting_since)) > OUTAGE_MAX {
             gift.sending = Some(sending);
             fail(cx, &mut gift, "the provider was down for a day")?;
-            return Ok(Reply::gift(gift));
+            return Ok(Answered::now(gift));
         }
         OUTAGE_PAUSE
     } else {
@@ -251,7 +254,7 @@ pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -
         if sending.failures > RETRIES_MAX {
             gift.sending = Some(sending);
             fail(cx, &mut gift, "it could not be sent, four times")?;
-            return Ok(Reply::gift(gift));
+            return Ok(Answered::now(gift));
         }
         Delay::from_millis(RETRY_AFTER.as_millis() << (2 * (sending.failures - 1)))
     };
@@ -269,17 +272,20 @@ pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -
     }
     plan_send(cx, &mut gift, due, round)?;
     save(cx, &mut gift)?;
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
-pub(crate) fn send_unknown(cx: &mut Context<'_, '_, '_, '_>, command: SendUnknown) -> Result<Reply, DomainError> {
+pub(crate) fn send_unknown(
+    cx: &mut Context<'_, '_, '_, '_>,
+    command: SendUnknown,
+) -> Result<Answered<Gift>, DomainError> {
     match in_round(cx, &command.gift, command.round)? {
         Ok(mut gift) => {
             in_last_turn(cx, &gift, command.turn)?;
             has_begun(&gift)?;
             gift.trouble = cut(command.error, 256);
             lose_sight(cx, &mut gift)?;
-            Ok(Reply::gift(gift))
+            Ok(Answered::now(gift))
         }
         Err(reply) => Ok(reply),
     }
@@ -307,7 +313,10 @@ fn lose_sight(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), D
     save(cx, gift)
 }
 
-pub(crate) fn resolve_send(cx: &mut Context<'_, '_, '_, '_>, command: ResolveSend) -> Result<Reply, DomainError> {
+pub(crate) fn resolve_send(
+    cx: &mut Context<'_, '_, '_, '_>,
+    command: ResolveSend,
+) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     if gift.state() != State::SendUnknown {
         let wanted = if command.found() == Found::Sent { State::Sent } else { State::Failed };
@@ -329,7 +338,7 @@ pub(crate) fn resolve_send(cx: &mut Context<'_, '_, '_, '_>, command: ResolveSen
         }
         Found::Nothing => gift = super::needs_attention(cx, &command.gift, "nobody knows whether it was sent")?,
     }
-    Ok(Reply::gift(gift))
+    Ok(Answered::now(gift))
 }
 
 /// Every attempt to send it was given up: executors died over it.

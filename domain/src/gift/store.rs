@@ -6,8 +6,8 @@ use crate::context::Context;
 use crate::keys;
 use crate::refusal::Refusal;
 
+use super::State;
 use super::record::{EVENTS_MAX, Event, Gift};
-use super::state::State;
 
 /// The gift, or a refusal.
 pub(super) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, DomainError> {

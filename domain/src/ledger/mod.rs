@@ -12,6 +12,9 @@ use scheduler::domain::DomainError;
 use crate::context::Context;
 use crate::keys;
 
+/// The largest amount of one payment, in won.
+pub const WON_MAX: u64 = 100_000_000;
+
 /// A movement of money, as stored.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Movement {
@@ -29,7 +32,7 @@ pub struct Movement {
     pub won: u64,
 }
 
-/// Moves money. The amount of a payment is at most [`crate::payment::WON_MAX`], so that sums stay far from their bounds.
+/// Moves money. The amount of a payment is at most [`WON_MAX`], so that sums stay far from their bounds.
 pub(crate) fn post(
     cx: &mut Context<'_, '_, '_, '_>,
     payment: &str,
@@ -42,6 +45,6 @@ pub(crate) fn post(
     cx.movements += 1;
     cx.put(&key, &Movement { payment: payment.to_owned(), from: from.into(), to: to.into(), won })?;
     let won = i64::try_from(won).map_err(|_| DomainError::Halt("an amount beyond every bound".to_owned()))?;
-    cx.add(&keys::day(cx.namespace(), day, from), -won)?;
-    cx.add(&keys::day(cx.namespace(), day, to), won)
+    cx.add(&keys::day(cx.namespace(), day.0, from as u8), -won)?;
+    cx.add(&keys::day(cx.namespace(), day.0, to as u8), won)
 }

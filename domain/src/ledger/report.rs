@@ -117,9 +117,10 @@ pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Repo
     let last = Day::of(as_of);
     let mut days: BTreeMap<Day, DayReport> = BTreeMap::new();
     let mut broken = false;
-    let first = keys::day_from(namespace, Day(0));
-    rows.scan(&first, &keys::day_from(namespace, last), &mut |key, value| {
-        match keys::day_fields(key).and_then(|(day, account)| Some((day, Account::try_from(i32::from(account)).ok()?)))
+    let first = keys::day_from(namespace, 0);
+    rows.scan(&first, &keys::day_from(namespace, last.0), &mut |key, value| {
+        match keys::day_fields(key)
+            .and_then(|(day, account)| Some((Day(day), Account::try_from(i32::from(account)).ok()?)))
         {
             Some((day, account)) => {
                 let entry = days.entry(day).or_insert(DayReport { day, ..DayReport::default() });
@@ -135,7 +136,7 @@ pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Repo
     rows.scan(&keys::journal_from(namespace, last.start()), &to, &mut |_, value| {
         match stored::decode::<Movement>("journal", value) {
             // More than a payment can be is damage.
-            Ok(movement) if movement.won > crate::payment::WON_MAX => broken = true,
+            Ok(movement) if movement.won > super::WON_MAX => broken = true,
             Ok(movement) => {
                 let won = movement.won as i64;
                 today.add(movement.from(), -won);

@@ -1,8 +1,6 @@
 //! Names and addresses as they may be shown to whoever looks after messages: enough to tell two apart, not enough to use.
 
-use crate::party::Party;
-
-use super::Channel;
+use super::{Channel, Party};
 
 /// What stands for what is left out, however long that is.
 const HIDDEN: &str = "***";

@@ -5,10 +5,12 @@
 mod channel;
 mod mask;
 mod news;
+mod party;
 mod record;
 
 pub use channel::Channel;
 pub use news::News;
+pub use party::Party;
 pub use record::{Fate, KEPT_MAX, Notification, Told, Way, list};
 pub(crate) use record::{delete_all, erase_readers, given_up, may_have_brought_link, not_delivered, told};
 
@@ -18,7 +20,6 @@ use scheduler::lane::Class;
 use scheduler::time::Timestamp;
 
 use crate::context::Context;
-use crate::party::Party;
 use crate::triggers::{self, Planned, Purpose};
 
 /// Payload of the triggers. The same bytes as `bosingak.notification.v1.Notice`.

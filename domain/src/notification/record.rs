@@ -5,7 +5,6 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
 use crate::context::Context;
-use crate::reply::Reply;
 use crate::text::cut;
 use crate::triggers::{self, Purpose};
 use crate::{keys, stored};
@@ -151,17 +150,13 @@ fn decide(
 }
 
 /// Keeps what came of telling it. With which news that was, unless that was known.
-pub(crate) fn told(
-    cx: &mut Context<'_, '_, '_, '_>,
-    command: Told,
-) -> Result<(Reply, Option<Notification>), DomainError> {
+pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<Option<Notification>, DomainError> {
     let fate = if command.moot { Fate::Moot } else { Fate::Told };
     let channel = command.channel();
     let provider_id = cut(command.provider_id, 128);
-    let news = decide(cx, &command.gift, command.number, fate, |one| {
+    decide(cx, &command.gift, command.number, fate, |one| {
         (one.channel, one.provider_id) = (channel.into(), provider_id);
-    })?;
-    Ok((Reply { replayed: news.is_none(), ..Reply::default() }, news))
+    })
 }
 
 /// Its trigger has become a dead letter. Which news that was, if it was not told meanwhile.

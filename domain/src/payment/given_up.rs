@@ -11,7 +11,7 @@ use crate::triggers::Purpose;
 /// A trigger of a payment has become a dead letter. One that the payment does not wait for any more changes nothing.
 pub(crate) fn given_up(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &impl Owner,
     trigger: &str,
     purpose: Purpose,
     mut payment: Payment,

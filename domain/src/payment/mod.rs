@@ -13,11 +13,12 @@ mod refund;
 mod resolve;
 mod settle;
 
+pub use crate::ledger::WON_MAX;
 pub use archive::archived;
 pub(crate) use archive::{archive, is_settled};
 pub(crate) use given_up::given_up;
 pub use list::{list, list_possibly_unknown};
-pub(crate) use owner::Owner;
+pub(crate) use owner::{Owner, Settled};
 pub use record::{Ask, PayWork, Payment, PaymentState, RefundState, RefundWork, WALLET};
 pub use refund::{RefundOutcome, SettleRefund};
 pub(crate) use refund::{refund, refund_part, settle_refund};
@@ -35,9 +36,6 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::triggers::{self, Planned, Purpose};
 use crate::{keys, stored, subject};
-
-/// The largest amount of one payment, in won.
-pub const WON_MAX: u64 = 100_000_000;
 
 /// Begins to take money for a gift or an order: the provider is asked to confirm, which captures it.
 pub(crate) fn begin(

@@ -4,11 +4,11 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 
-use super::{Owner, Payment, RefundState, RefundWork, find, save};
+use super::{Owner, Payment, RefundState, RefundWork, Settled, find, save};
+use crate::business::Answered;
 use crate::context::Context;
 use crate::ledger::{self, Account};
 use crate::refusal::Refusal;
-use crate::reply::Reply;
 use crate::text::cut;
 use crate::triggers::{self, Planned, Purpose};
 
@@ -117,19 +117,19 @@ fn ask(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment, idempotency_key:
     Ok(())
 }
 
-pub(crate) fn settle_refund(
+pub(crate) fn settle_refund<O: Owner>(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &O,
     command: SettleRefund,
-) -> Result<Reply, DomainError> {
+) -> Result<Answered<Settled<O::Record>>, DomainError> {
     let mut payment = find(cx, &command.payment)?;
     if payment.part != 0 && !(1..=payment.part).contains(&command.part) {
         return Err(Refusal::invalid("part", "the number in the work that was done").into());
     }
     let waits = payment.is_refunding() && (payment.part == 0 || command.part == payment.part);
-    let reply = match (waits, command.outcome()) {
+    let record = match (waits, command.outcome()) {
         (_, RefundOutcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
-        (false, _) => Reply { replayed: true, ..Reply::default() },
+        (false, _) => return Ok(Answered::again(Settled::new(payment, None))),
         (true, RefundOutcome::Done) => {
             payment.refund = RefundState::Done.into();
             payment.refunded_at = cx.now().as_millis();
@@ -154,13 +154,13 @@ pub(crate) fn settle_refund(
             owner.needs_attention(cx, &payment.id, "the provider refuses the refund")?
         }
     };
-    Ok(Reply { payment: Some(payment), ..reply })
+    Ok(Answered::now(Settled::new(payment, Some(record))))
 }
 
 /// Every attempt to give it back was given up: a human has to see to it, as when the provider refuses.
 pub(super) fn refund_given_up(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &impl Owner,
     mut payment: Payment,
 ) -> Result<(), DomainError> {
     payment.refund = RefundState::Failed.into();

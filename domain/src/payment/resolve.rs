@@ -6,13 +6,13 @@ use scheduler::domain::DomainError;
 use super::refund::refund_again;
 use super::settle::{QUERIES_MAX, ask_later};
 use super::{
-    Outcome, Owner, Payment, PaymentState, RefundOutcome, RefundState, Settle, SettleRefund, find, settle,
+    Outcome, Owner, Payment, PaymentState, RefundOutcome, RefundState, Settle, SettleRefund, Settled, find, settle,
     settle_refund,
 };
+use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::repeat::{Asked, Request};
-use crate::reply::Reply;
 
 /// Characters of an operator's name that are kept.
 pub const NAME_CHARS_MAX: usize = 64;
@@ -73,16 +73,16 @@ pub struct RetryRefund {
     pub request: Bytes,
 }
 
-pub(crate) fn resolve(
+pub(crate) fn resolve<O: Owner>(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &O,
     command: Resolve,
-) -> Result<Reply, DomainError> {
+) -> Result<Answered<Settled<O::Record>>, DomainError> {
     let request = Request::new(Asked::ResolvePayment, &command.request, &command);
     let Resolve { payment: id, captured, payment_key, captured_won, by, .. } = command;
     let payment = find(cx, &id)?;
-    if let Some(reply) = owner.decided_before(cx, &id, &request)? {
-        return Ok(Reply { payment: Some(payment), ..reply });
+    if let Some(first) = owner.decided_before(cx, &id, &request)? {
+        return Ok(first.map(|record| Settled::new(payment, Some(record))));
     }
     // While programs still ask, what a human saw a moment ago may be out of date.
     let is_waiting = payment.state() == PaymentState::Unknown && owner.waits_for_human(cx, &payment)?;
@@ -107,32 +107,33 @@ pub(crate) fn resolve(
         (true, captured_won) => Settle { captured_won, ..of(&id, Outcome::Captured) },
         (false, _) => Settle { error: "an operator found no capture".to_owned(), ..of(&id, Outcome::Declined) },
     };
-    let reply = settle(cx, owner, said)?;
-    match reply.payment {
-        // The provider may still say that it took the money.
-        Some(mut payment) if !captured && cx.is_corrected() && payment.queries < QUERIES_MAX => {
-            payment.doubted = true;
-            ask_later(cx, &mut payment)?;
-            Ok(Reply { payment: Some(payment), ..reply })
-        }
-        _ => Ok(reply),
+    let mut reply = settle(cx, owner, said)?;
+    // The provider may still say that it took the money.
+    if let Some(payment) = &mut reply.answer.payment
+        && !captured
+        && cx.is_corrected()
+        && payment.queries < QUERIES_MAX
+    {
+        payment.doubted = true;
+        ask_later(cx, payment)?;
     }
+    Ok(reply)
 }
 
 fn of(payment: &str, outcome: Outcome) -> Settle {
     Settle { payment: payment.to_owned(), outcome: outcome.into(), ..Settle::default() }
 }
 
-pub(crate) fn resolve_refund(
+pub(crate) fn resolve_refund<O: Owner>(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &O,
     command: ResolveRefund,
-) -> Result<Reply, DomainError> {
+) -> Result<Answered<Settled<O::Record>>, DomainError> {
     let request = Request::new(Asked::ResolveRefund, &command.request, &command);
     let ResolveRefund { payment: id, note, by, .. } = command;
     let payment = find(cx, &id)?;
-    if let Some(reply) = owner.decided_before(cx, &id, &request)? {
-        return Ok(Reply { payment: Some(payment), ..reply });
+    if let Some(first) = owner.decided_before(cx, &id, &request)? {
+        return Ok(first.map(|record| Settled::new(payment, Some(record))));
     }
     must_have_failed(&payment, RefundState::Done)?;
     must_be_outside(&payment)?;
@@ -145,22 +146,22 @@ pub(crate) fn resolve_refund(
     )
 }
 
-pub(crate) fn retry_refund(
+pub(crate) fn retry_refund<O: Owner>(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &O,
     command: RetryRefund,
-) -> Result<Reply, DomainError> {
+) -> Result<Answered<Settled<O::Record>>, DomainError> {
     let request = Request::new(Asked::RetryRefund, &command.request, &command);
     let RetryRefund { payment: id, by, .. } = command;
     let mut payment = find(cx, &id)?;
-    if let Some(reply) = owner.decided_before(cx, &id, &request)? {
-        return Ok(Reply { payment: Some(payment), ..reply });
+    if let Some(first) = owner.decided_before(cx, &id, &request)? {
+        return Ok(first.map(|record| Settled::new(payment, Some(record))));
     }
     must_have_failed(&payment, RefundState::Requested)?;
     let what = format!("{} has the provider asked for the money again", cx.kept(by, NAME_CHARS_MAX));
-    let reply = owner.decided_by(cx, &id, &request, &what)?;
+    let record = owner.decided_by(cx, &id, &request, &what)?;
     refund_again(cx, &mut payment)?;
-    Ok(Reply { payment: Some(payment), ..reply })
+    Ok(Answered::now(Settled::new(payment, Some(record))))
 }
 
 /// A refund that is under way could be made twice, and one that was made needs nobody.

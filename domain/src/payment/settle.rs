@@ -5,11 +5,11 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
-use super::{Owner, Payment, PaymentState, find, refund, save, work};
+use super::{Owner, Payment, PaymentState, Settled, find, refund, save, work};
+use crate::business::Answered;
 use crate::context::Context;
 use crate::ledger::{self, Account};
 use crate::refusal::Refusal;
-use crate::reply::Reply;
 use crate::text::cut;
 use crate::triggers::{self, Planned, Purpose};
 
@@ -56,15 +56,20 @@ pub struct Settle {
     pub refundable_until: u64,
 }
 
-pub(crate) fn settle(
+impl Settle {
+    /// The field number in [`Command`](crate::Command).
+    pub(crate) const NUMBER: u32 = 3;
+}
+
+pub(crate) fn settle<O: Owner>(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &O,
     command: Settle,
-) -> Result<Reply, DomainError> {
+) -> Result<Answered<Settled<O::Record>>, DomainError> {
     let mut payment = match find(cx, &command.payment) {
         // It was withdrawn: a report that was repeated. Money that was taken is not passed over in silence, though.
         Err(DomainError::Refused(_)) if command.outcome() != Outcome::Captured => {
-            return Ok(Reply { replayed: true, ..Reply::default() });
+            return Ok(Answered::again(Settled { payment: None, record: None }));
         }
         found => found?,
     };
@@ -81,13 +86,13 @@ pub(crate) fn settle(
         let trigger = std::mem::take(&mut payment.trigger);
         triggers::drop_quietly(cx, &trigger)?;
     }
-    let reply = match (open, outcome) {
+    let record = match (open, outcome) {
         (true, Outcome::Captured) if command.captured_won == payment.amount_won => {
             capture(cx, &mut payment, command.captured_won, command.method, Account::Held)?;
             payment.state = PaymentState::Done.into();
             save(cx, &payment)?;
             let until = if cx.is_corrected() { command.refundable_until } else { 0 };
-            owner.paid(cx, &mut payment, until)?
+            Some(owner.paid(cx, &mut payment, until)?)
         }
         // More or less than was asked for, or after it was given up: back it goes.
         (true, Outcome::Captured) => {
@@ -96,39 +101,39 @@ pub(crate) fn settle(
             payment.error = format!("{captured} won were captured, {asked} were asked for");
             payment.state = PaymentState::Fail.into();
             refund(cx, &mut payment, "the amount was not the price")?;
-            owner.unpaid(cx, &payment, true)?
+            Some(owner.unpaid(cx, &payment, true)?)
         }
         (false, Outcome::Captured) if payment.state() == PaymentState::Fail && payment.captured_won == 0 => {
             capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
             payment.doubted = false;
             refund(cx, &mut payment, "captured after it had failed")?;
-            owner.unpaid(cx, &payment, true)?
+            Some(owner.unpaid(cx, &payment, true)?)
         }
         (true, Outcome::Declined) => {
             payment.state = PaymentState::Fail.into();
             save(cx, &payment)?;
-            owner.unpaid(cx, &payment, false)?
+            Some(owner.unpaid(cx, &payment, false)?)
         }
         // Nothing was asked of the provider before: as if nothing had ever been ordered.
         (true, Outcome::NotReached) if payment.is_confirming() => {
-            let reply = owner.withdraw(cx, &payment.id)?;
-            return Ok(Reply { payment: Some(payment), ..reply });
+            owner.withdraw(cx, &payment.id)?;
+            None
         }
         (true, Outcome::NotReached | Outcome::Unknown) => ask_again(cx, owner, &mut payment)?,
         (_, Outcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
         (false, Outcome::NotReached | Outcome::Unknown) if payment.doubted => {
             ask_later(cx, &mut payment)?;
-            Reply::default()
+            None
         }
-        (false, _) => Reply { replayed: true, ..Reply::default() },
+        (false, _) => return Ok(Answered::again(Settled::new(payment, None))),
     };
-    Ok(Reply { payment: Some(payment), ..reply })
+    Ok(Answered::now(Settled::new(payment, record)))
 }
 
 /// An executor that was to ask the provider, or did, is not heard of again.
 pub(super) fn fate_unknown(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &impl Owner,
     mut payment: Payment,
     error: &str,
 ) -> Result<(), DomainError> {
@@ -140,7 +145,7 @@ pub(super) fn fate_unknown(
 /// overtook the confirmation could fail a payment that is about to succeed.
 pub(crate) fn mark_overdue(
     cx: &mut Context<'_, '_, '_, '_>,
-    owner: &dyn Owner,
+    owner: &impl Owner,
     mut payment: Payment,
 ) -> Result<(), DomainError> {
     owner.unknown(cx, &payment)?;
@@ -164,14 +169,18 @@ fn capture(
 }
 
 /// Asks what became of it, later; when that was done often enough, a human.
-fn ask_again(cx: &mut Context<'_, '_, '_, '_>, owner: &dyn Owner, payment: &mut Payment) -> Result<Reply, DomainError> {
+fn ask_again<O: Owner>(
+    cx: &mut Context<'_, '_, '_, '_>,
+    owner: &O,
+    payment: &mut Payment,
+) -> Result<Option<O::Record>, DomainError> {
     if payment.state() != PaymentState::Unknown {
         owner.unknown(cx, payment)?;
     }
     payment.state = PaymentState::Unknown.into();
     match ask_later(cx, payment)? {
-        true => Ok(Reply::default()),
-        false => owner.needs_attention(cx, &payment.id, "the payment's fate is unknown"),
+        true => Ok(None),
+        false => owner.needs_attention(cx, &payment.id, "the payment's fate is unknown").map(Some),
     }
 }
 

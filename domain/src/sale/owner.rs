@@ -13,7 +13,6 @@ use crate::ledger::{self, Account};
 use crate::payment::{self, Outcome, Payment, PaymentState};
 use crate::refusal::Refusal;
 use crate::repeat::Request;
-use crate::reply::Reply;
 use crate::triggers::{Named, Purpose};
 use crate::{keys, subject};
 
@@ -24,12 +23,14 @@ const DOUBTED_AFTER: Delay = Delay::from_secs(600);
 pub(crate) struct Orders;
 
 impl payment::Owner for Orders {
+    type Record = ();
+
     fn paid(
         &self,
         cx: &mut Context<'_, '_, '_, '_>,
         payment: &mut Payment,
         _refundable_until: u64,
-    ) -> Result<Reply, DomainError> {
+    ) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         unpaid::settled(cx, &order)?;
@@ -45,16 +46,10 @@ impl payment::Owner for Orders {
             go(cx, &mut order, OrderState::Completed, "paid")?;
             ledger::post(cx, &payment.id, Account::Held, Account::Delivered, payment.captured_won)?;
         }
-        save(cx, &mut order)?;
-        Ok(Reply::default())
+        save(cx, &mut order)
     }
 
-    fn unpaid(
-        &self,
-        cx: &mut Context<'_, '_, '_, '_>,
-        payment: &Payment,
-        captured: bool,
-    ) -> Result<Reply, DomainError> {
+    fn unpaid(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captured: bool) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         if order.state() == OrderState::Pending {
@@ -64,12 +59,11 @@ impl payment::Owner for Orders {
         } else if captured {
             note(cx, &mut order, "money arrived late, it goes back");
         }
-        save(cx, &mut order)?;
-        Ok(Reply::default())
+        save(cx, &mut order)
     }
 
     /// The order can be paid again, in what is left of its time.
-    fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Reply, DomainError> {
+    fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
         let mut order = find(cx, id)?;
         if order.state() != OrderState::Pending {
             return Err(wrong_state(order.state(), "the order does not wait for its payment").into());
@@ -82,8 +76,7 @@ impl payment::Owner for Orders {
             OrderState::Failed => unpaid::give_up(cx, &mut order, OrderState::Failed, "not paid in time")?,
             _ => unpaid::hold(cx, &order)?,
         }
-        save(cx, &mut order)?;
-        Ok(Reply::default())
+        save(cx, &mut order)
     }
 
     fn unknown(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<(), DomainError> {
@@ -93,7 +86,7 @@ impl payment::Owner for Orders {
         save(cx, &mut order)
     }
 
-    fn refunded(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Reply, DomainError> {
+    fn refunded(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         match order.state() {
@@ -101,17 +94,15 @@ impl payment::Owner for Orders {
             OrderState::Cancelled => go(cx, &mut order, OrderState::Refunded, "the money is back")?,
             _ => note(cx, &mut order, "the money is back"),
         }
-        save(cx, &mut order)?;
-        Ok(Reply::default())
+        save(cx, &mut order)
     }
 
-    fn needs_attention(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &str) -> Result<Reply, DomainError> {
+    fn needs_attention(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &str) -> Result<(), DomainError> {
         let mut order = find(cx, id)?;
         order.attention = true;
         cx.put_raw(&keys::order_attention(cx.namespace(), &order.sale, &order.id), &[])?;
         note(cx, &mut order, why);
-        save(cx, &mut order)?;
-        Ok(Reply::default())
+        save(cx, &mut order)
     }
 
     fn waits_for_human(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
@@ -131,9 +122,9 @@ impl payment::Owner for Orders {
         cx: &Context<'_, '_, '_, '_>,
         id: &str,
         request: &Request,
-    ) -> Result<Option<Reply>, DomainError> {
+    ) -> Result<Option<Answered<()>>, DomainError> {
         let order = find(cx, id)?;
-        Ok(request.decided(cx, id, &order.requests)?.map(|first| first.again(Reply::default())))
+        Ok(request.decided(cx, id, &order.requests)?.map(|first| first.again(())))
     }
 
     fn decided_by(
@@ -142,13 +133,12 @@ impl payment::Owner for Orders {
         id: &str,
         request: &Request,
         what: &str,
-    ) -> Result<Reply, DomainError> {
+    ) -> Result<(), DomainError> {
         let mut order = find(cx, id)?;
         request.remember(cx, id, &mut order.requests)?;
         settle_attention(cx, &mut order)?;
         note(cx, &mut order, what);
-        save(cx, &mut order)?;
-        Ok(Reply::default())
+        save(cx, &mut order)
     }
 }
 

@@ -1,13 +1,11 @@
 //! Commands of sales that the node applies later.
 
-use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
 
 use super::Sales;
 use super::command::{Command, Kind};
 use crate::business::Own;
-use crate::command;
 use crate::context::Context;
 use crate::triggers::{self, Purpose};
 
@@ -19,7 +17,6 @@ pub(super) fn set(
     due: u64,
     kind: Kind,
 ) -> Result<String, DomainError> {
-    let own = Own::of::<Sales>(&Command { kind: Some(kind) });
-    let payload = command::Command { kind: Some(command::Kind::Own(own)) }.encode_to_vec();
+    let payload = Own::of::<Sales>(&Command { kind: Some(kind) }).to_log_command();
     triggers::plan_internal(cx, subject, purpose, Timestamp::from_millis(due), payload)
 }

@@ -2,13 +2,12 @@
 //!
 //! Only the leader's dispatcher knows whether an executor ever received the payment, so apply cannot decide this.
 
-use prost::Message;
 use scheduler::dispatcher::Withdrawal;
 use scheduler::read;
 use scheduler::store::{Read, StoreError};
 
-use crate::command::{Command, Kind};
 use crate::payment::{self, Outcome, Payment, Settle};
+use crate::stored;
 use crate::triggers::{self, Purpose};
 
 /// Returns the withdrawal to pass to the dispatcher before the internal trigger `trigger` is completed. There is one
@@ -24,6 +23,6 @@ pub fn withdrawal(rows: &dyn Read, namespace: &str, trigger: &str) -> Result<Opt
     };
     let Some(view) = read::get(rows, namespace, &payment.trigger)? else { return Ok(None) };
     let settle = Settle { payment: payment.id, outcome: Outcome::NotReached.into(), ..Settle::default() };
-    let business = Command { kind: Some(Kind::SettlePayment(settle)) }.encode_to_vec().into();
+    let business = stored::command(Settle::NUMBER, &settle).into();
     Ok(Some(Withdrawal { namespace: namespace.to_owned(), id: payment.trigger, generation: view.generation, business }))
 }

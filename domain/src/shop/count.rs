@@ -7,10 +7,10 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp};
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::notification::{Channel, News, Notice};
 use crate::refusal::Refusal;
-use crate::reply::Reply;
 use crate::triggers;
 
 use super::record::{Counted, Terminal, Verdict, VerdictKind};
@@ -64,7 +64,10 @@ pub struct Unlock {
     pub terminal: String,
 }
 
-pub(crate) fn count(cx: &mut Context<'_, '_, '_, '_>, command: Count) -> Result<Reply, DomainError> {
+pub(crate) fn count(
+    cx: &mut Context<'_, '_, '_, '_>,
+    command: Count,
+) -> Result<Answered<(Verdict, Option<Terminal>)>, DomainError> {
     if command.code.is_empty() || command.code.len() > 64 {
         return Err(Refusal::invalid("code", "a hash of 1..64 bytes").into());
     }
@@ -85,7 +88,7 @@ pub(crate) fn count(cx: &mut Context<'_, '_, '_, '_>, command: Count) -> Result<
     });
     if let Some(known) = known {
         let verdict = Verdict { kind: VerdictKind::Admitted.into(), number: known.number, locks: false };
-        return Ok(Reply { verdict: Some(verdict), replayed: true, ..Reply::default() });
+        return Ok(Answered::again((verdict, None)));
     }
     if let Some(until) = terminal.locked_until(now) {
         return Err(Refusal::locked(until, now).into());
@@ -100,10 +103,10 @@ pub(crate) fn count(cx: &mut Context<'_, '_, '_, '_>, command: Count) -> Result<
     save(cx, &terminal)?;
     let kind = if proven { VerdictKind::Admitted } else { VerdictKind::Wrong };
     let verdict = Verdict { kind: kind.into(), number, locks: until.is_some() };
-    Ok(Reply { verdict: Some(verdict), terminal: Some(terminal.shown()), ..Reply::default() })
+    Ok(Answered::now((verdict, Some(terminal.shown()))))
 }
 
-pub(crate) fn forget(cx: &mut Context<'_, '_, '_, '_>, command: Forget) -> Result<Reply, DomainError> {
+pub(crate) fn forget(cx: &mut Context<'_, '_, '_, '_>, command: Forget) -> Result<Answered<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
     let before = terminal.counted.len();
     terminal.counted.retain(|one| one.number != command.number);
@@ -112,10 +115,10 @@ pub(crate) fn forget(cx: &mut Context<'_, '_, '_, '_>, command: Forget) -> Resul
         call_off(cx, &mut terminal)?;
         save(cx, &terminal)?;
     }
-    Ok(Reply { terminal: Some(terminal.shown()), replayed, ..Reply::default() })
+    Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
 }
 
-pub(crate) fn unlock(cx: &mut Context<'_, '_, '_, '_>, command: Unlock) -> Result<Reply, DomainError> {
+pub(crate) fn unlock(cx: &mut Context<'_, '_, '_, '_>, command: Unlock) -> Result<Answered<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
     let replayed = terminal.counted.is_empty();
     if !replayed {
@@ -123,7 +126,7 @@ pub(crate) fn unlock(cx: &mut Context<'_, '_, '_, '_>, command: Unlock) -> Resul
         call_off(cx, &mut terminal)?;
         save(cx, &terminal)?;
     }
-    Ok(Reply { terminal: Some(terminal.shown()), replayed, ..Reply::default() })
+    Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
 }
 
 /// It is not locked any more: operators are not told, unless they have been.

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
+use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::Refusal;
-use crate::reply::Reply;
 use crate::{keys, stored};
 
 use super::record::Terminal;
@@ -43,7 +43,7 @@ pub struct RevokeTerminal {
     pub terminal: String,
 }
 
-pub(crate) fn add(cx: &mut Context<'_, '_, '_, '_>, command: AddTerminal) -> Result<Reply, DomainError> {
+pub(crate) fn add(cx: &mut Context<'_, '_, '_, '_>, command: AddTerminal) -> Result<Answered<Terminal>, DomainError> {
     check_id("terminal_id", &command.terminal)?;
     if !(8..=64).contains(&command.secret.len()) {
         return Err(Refusal::invalid("secret", "a hash of 8..64 bytes").into());
@@ -80,10 +80,13 @@ pub(crate) fn add(cx: &mut Context<'_, '_, '_, '_>, command: AddTerminal) -> Res
         ..before.unwrap_or_default()
     };
     cx.put(&key, &terminal)?;
-    Ok(Reply { terminal: Some(terminal.shown()), replayed, ..Reply::default() })
+    Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
 }
 
-pub(crate) fn revoke(cx: &mut Context<'_, '_, '_, '_>, command: RevokeTerminal) -> Result<Reply, DomainError> {
+pub(crate) fn revoke(
+    cx: &mut Context<'_, '_, '_, '_>,
+    command: RevokeTerminal,
+) -> Result<Answered<Terminal>, DomainError> {
     let mut terminal = find(cx, &command.shop, &command.terminal)?;
     let replayed = terminal.revoked != 0;
     if !replayed {
@@ -91,7 +94,7 @@ pub(crate) fn revoke(cx: &mut Context<'_, '_, '_, '_>, command: RevokeTerminal) 
         terminal.secret = Bytes::new();
         save(cx, &terminal)?;
     }
-    Ok(Reply { terminal: Some(terminal.shown()), replayed, ..Reply::default() })
+    Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
 }
 
 /// The terminal, or a refusal.

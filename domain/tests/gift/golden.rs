@@ -7,7 +7,7 @@ use domain::gift::{
     Accept, Attempt, BeginSend, Cancel, Edit, Event, Expire, Gift, Party, Redeem, Remind, ResolveSend, SendLater,
     SendUnknown, SendWork, Sending, Transfer, Turn,
 };
-use domain::ledger::{Account, Day, Movement};
+use domain::ledger::{Account, Movement};
 use domain::notification::{Notice, Notification, Told, Way};
 use domain::payment::{PayWork, Payment, RefundOutcome, RefundWork, Resolve, ResolveRefund, RetryRefund};
 use domain::product::{Product, PutProduct};
@@ -128,7 +128,7 @@ fn keys_of_every_table(golden: &mut Golden) {
         ("code", keys::code("shop", &[8; 32])),
         ("payment", keys::payment("shop", "g-1")),
         ("journal", keys::journal("shop", time, made, 2)),
-        ("day", keys::day("shop", Day(20_863), Account::Held)),
+        ("day", keys::day("shop", 20_863, Account::Held as u8)),
         ("attention", keys::attention("shop", "g-1")),
         ("notifications", keys::notifications("shop", "g-1")),
         ("shop", keys::shop("shop", "jongno")),

@@ -1,6 +1,6 @@
 //! People, as far as the domains know them: their names and the ways to reach them.
 
-use crate::notification::Channel;
+use super::Channel;
 
 /// What phone numbers of Korea begin with, in E.164.
 const KOREA: &str = "+82";

@@ -1,0 +1,74 @@
+//! The list of all businesses, and the dispatch of a command to its business by number.
+
+use bytes::Bytes;
+use prost::Message;
+use scheduler::domain::DomainError;
+
+use crate::business::{Business, Own};
+use crate::context::Context;
+use crate::reply::Reply;
+use crate::{audit, debounce, gift, recovery, sale, series, users, wallet};
+
+/// Defines what is done with a command, by the number of its business.
+macro_rules! businesses {
+    ($($business:ty),+ $(,)?) => {
+        pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, own: Own) -> Result<Reply, DomainError> {
+            match own.business {
+                $(<$business>::NUMBER => apply_to::<$business>(cx, own.command),)+
+                number => Err(DomainError::Halt(format!("a command of business {number}, which this build does not know"))),
+            }
+        }
+
+        pub(crate) fn reads(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
+            match own.business {
+                $(<$business>::NUMBER => reads_of::<$business>(own, namespace, call),)+
+                _ => {}
+            }
+        }
+
+        #[cfg(test)]
+        const NUMBERS: &[u32] = &[$(<$business>::NUMBER),+];
+    };
+}
+
+businesses!(
+    sale::Sales,
+    wallet::Wallets,
+    users::Users,
+    audit::Audit,
+    recovery::Recovery,
+    debounce::Debounces,
+    series::Recurring,
+    gift::Privacy,
+    gift::Moves
+);
+
+fn apply_to<B: Business>(cx: &mut Context<'_, '_, '_, '_>, command: Bytes) -> Result<Reply, DomainError> {
+    if cx.level() < B::LEVEL {
+        return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
+    }
+    let command = B::Command::decode(command).map_err(|error| {
+        DomainError::Halt(format!("a command of business {} cannot be decoded: {error}", B::NUMBER))
+    })?;
+    Ok(B::apply(cx, command)?.map(|answer| Reply { own: answer.encode_to_vec().into(), ..Reply::default() }).into())
+}
+
+fn reads_of<B: Business>(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
+    // What cannot be decoded is refused when it is applied.
+    if let Ok(command) = B::Command::decode(own.command.clone()) {
+        B::reads(&command, namespace, call);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Red when a business gets the number of another.
+    #[test]
+    fn every_business_has_a_number_of_its_own() {
+        let distinct: std::collections::BTreeSet<u32> = NUMBERS.iter().copied().collect();
+        assert_eq!(distinct.len(), NUMBERS.len());
+        assert!(!distinct.contains(&0), "what has no number would be taken for it");
+    }
+}
