@@ -1,6 +1,6 @@
 //! `bosingak api-key`: what callers show to a cluster that asks them.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
 use serde_json::json;
@@ -102,14 +102,6 @@ pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
         Verb::NodeSecret if out.is_json() => out.json(&json!({ "nodeSecret": new_secret() })),
         Verb::NodeSecret => out.line(&format!("node_secrets = [\"{}\"]", new_secret())),
     }
-}
-
-/// The key in a file.
-pub fn read(path: &Path) -> Result<String, Failure> {
-    input::file::read(path).map(|text| input::text::plain(&text)).map_err(|error| {
-        let message = format!("{}: {error}", path.display());
-        Failure::usage("--api-key-file", message, "bosingak api-key new orders --role service")
-    })
 }
 
 /// Refuses here what would make the nodes refuse the whole keys file.

@@ -1,13 +1,11 @@
 //! What can be said on the command line, except for the verbs, which are with their nouns.
 
-use std::path::PathBuf;
-use std::time::Duration;
-
 use clap::{Parser, Subcommand};
 
+use crate::global::Global;
 use crate::{
-    api_key, clock, cluster, dead_letter, duration, executor, forecast, gift, notification, output::Format, payment,
-    product, sale, shop, top, topic, trigger,
+    alert, api_key, audit, bulk, clock, cluster, dead_letter, executor, forecast, gift, import, namespace,
+    notification, payment, product, sale, series, setup, shop, top, topic, trigger, user, wallet,
 };
 
 /// Schedules triggers and looks after the cluster that fires them.
@@ -25,44 +23,6 @@ pub struct Args {
     pub command: Command,
 }
 
-/// Options every command takes.
-#[derive(clap::Args)]
-pub struct Global {
-    /// Nodes of the cluster, separated by commas [default: those of --access, or `http://127.0.0.1:7300`].
-    #[arg(long, global = true, env = "BOSINGAK_ADDRESS")]
-    pub address: Option<String>,
-    /// Access file with addresses, CA, certificate and API key; see `bosingak setup`.
-    #[arg(long, global = true, env = "BOSINGAK_ACCESS", value_name = "FILE")]
-    pub access: Option<PathBuf>,
-    /// Tenant boundary.
-    #[arg(short, long, global = true, env = "BOSINGAK_NAMESPACE", default_value = "default")]
-    pub namespace: String,
-    /// File with the API key to show, ID.SECRET in one line; see `api-key new`.
-    #[arg(long, global = true, env = "BOSINGAK_API_KEY_FILE", value_name = "FILE")]
-    pub api_key_file: Option<PathBuf>,
-    /// Form of what is printed.
-    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table)]
-    pub output: Format,
-    /// How long a call may take over all its tries, as in 10s or 1m.
-    #[arg(long, global = true, value_parser = duration::parse, default_value = "10s")]
-    pub timeout: Duration,
-    /// More about what is going on, on stderr.
-    #[arg(short, long, global = true)]
-    pub verbose: bool,
-}
-
-impl Global {
-    /// Filter of the logs when the environment says nothing.
-    pub fn quiet_logs(&self) -> &'static str {
-        // Of an executor, that its trouble is over. The verifier would repeat the error of the command with every try.
-        if self.verbose {
-            "info,client=debug,executor=debug"
-        } else {
-            "warn,executor::runtime=info,rustls_platform_verifier=off"
-        }
-    }
-}
-
 /// Nouns.
 #[derive(Subcommand)]
 pub enum Command {
@@ -71,7 +31,7 @@ pub enum Command {
     Trigger(trigger::Verb),
     /// Work that recurs: by a cron rule, an interval or an rrule.
     #[command(subcommand)]
-    Series(crate::series::Verb),
+    Series(series::Verb),
     /// Triggers that were given up.
     #[command(subcommand, visible_alias = "dead-letters")]
     DeadLetter(dead_letter::Verb),
@@ -80,15 +40,15 @@ pub enum Command {
     Topic(topic::Verb),
     /// Tenants: pauses all their work.
     #[command(subcommand, visible_alias = "namespaces")]
-    Namespace(crate::namespace::Verb),
+    Namespace(namespace::Verb),
     /// Changes all triggers or dead letters that match a filter, after a preview.
     #[command(subcommand)]
-    Bulk(crate::bulk::Verb),
+    Bulk(bulk::Verb),
     /// Schedules triggers or reserves gifts from a spreadsheet, one for each row.
-    Import(Box<crate::import::Options>),
+    Import(Box<import::Options>),
     /// What the cluster tells its operators.
     #[command(subcommand)]
-    Alert(crate::alert::Verb),
+    Alert(alert::Verb),
     /// How many triggers are due when.
     Forecast(forecast::Options),
     /// Nodes, partitions, leaders.
@@ -128,13 +88,13 @@ pub enum Command {
     Line(sale::line::Verb),
     /// Prepaid money of users.
     #[command(subcommand, visible_alias = "wallets")]
-    Wallet(crate::wallet::Verb),
+    Wallet(wallet::Verb),
     /// Users and their sessions.
     #[command(subcommand, visible_alias = "users")]
-    User(crate::user::Verb),
+    User(user::Verb),
     /// The audit log: who did what.
     #[command(subcommand)]
-    Audit(crate::audit::Verb),
+    Audit(audit::Verb),
     /// The virtual clock of a development server.
     #[command(subcommand)]
     Clock(clock::Verb),
@@ -142,7 +102,7 @@ pub enum Command {
     #[command(subcommand)]
     ApiKey(api_key::Verb),
     /// Writes certificates, keys and configuration for the nodes of a cluster. Calls nobody.
-    Setup(crate::setup::Options),
+    Setup(setup::Options),
     /// Prints a completion script for a shell.
     Completion {
         /// Which shell.

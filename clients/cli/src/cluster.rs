@@ -9,6 +9,7 @@ use proto::admin::v1::{
 use crate::backlog;
 use crate::confirm::Confirm;
 use crate::context::Context;
+use crate::executor;
 use crate::failure::{Failure, PARTIAL};
 use crate::json;
 use crate::moment;
@@ -216,7 +217,7 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     out.table(&partitions(&status))?;
     if !status.executors.is_empty() {
         out.line("")?;
-        out.table(&executors(&status))?;
+        out.table(&executor::table(&status))?;
     }
     if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
         out.line("IN FLIGHT and executors are known only to a partition's leader; `bosingak top` shows them all")?;
@@ -364,22 +365,6 @@ fn canary(partition: &PartitionStatus) -> String {
         (Some(age), true) => format!("OVERDUE:{age}"),
         (age, _) => age.unwrap_or_default(),
     }
-}
-
-/// Executors for people; also of `bosingak executor list`.
-pub fn executors(status: &StatusResponse) -> Table {
-    let mut table = Table::new(&["EXECUTOR", "PARTITION", "TOPICS", "IN FLIGHT", "CREDIT"]);
-    for executor in &status.executors {
-        table.row([
-            executor.executor.clone(),
-            executor.partition.to_string(),
-            executor.topics.join(","),
-            executor.in_flight.to_string(),
-            // An executor that polls has no credit between its polls.
-            if executor.polls { "polls".to_owned() } else { executor.credit.to_string() },
-        ]);
-    }
-    table
 }
 
 #[cfg(test)]

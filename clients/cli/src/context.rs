@@ -1,13 +1,13 @@
 //! What every command has at hand.
 
+use std::path::Path;
 use std::time::Duration;
 
 use client::Client;
 use client::retry::Policy;
 
-use crate::api_key;
-use crate::args::Global;
 use crate::failure::Failure;
+use crate::global::Global;
 use crate::output::Output;
 
 /// How long a call may take when nothing is said: the default of `--timeout`.
@@ -38,7 +38,7 @@ impl Context {
             None => Client::builder().endpoints([global.address.as_deref().unwrap_or("http://127.0.0.1:7300")]),
         };
         if let Some(path) = &global.api_key_file {
-            builder = builder.api_key(api_key::read(path)?);
+            builder = builder.api_key(read_api_key(path)?);
         }
         let hint = match global.access {
             Some(_) => "the access file as it was written, without --address and BOSINGAK_ADDRESS",
@@ -61,4 +61,12 @@ impl Context {
         let total = if policy.total == TIMEOUT { PATIENCE } else { policy.total };
         self.client.with_policy(Policy { total, attempt: total, ..policy })
     }
+}
+
+/// The key in a file.
+fn read_api_key(path: &Path) -> Result<String, Failure> {
+    input::file::read(path).map(|text| input::text::plain(&text)).map_err(|error| {
+        let message = format!("{}: {error}", path.display());
+        Failure::usage("--api-key-file", message, "bosingak api-key new orders --role service")
+    })
 }

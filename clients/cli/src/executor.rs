@@ -6,15 +6,16 @@ use std::sync::{Arc, Mutex, PoisonError};
 use ::executor::options::RunOptions;
 use ::executor::{Delivery, Outcome, Reloader, Summary, Trouble};
 use clap::Subcommand;
+use proto::admin::v1::StatusResponse;
 use serde_json::json;
 use tokio::sync::{Notify, mpsc};
 
 use crate::context::Context;
 use crate::failure::{Failure, PARTIAL, UNAVAILABLE};
 use crate::output::{Format, remark};
-use crate::table::{clean, cut};
+use crate::table::{Table, clean, cut};
 use crate::trigger::payload;
-use crate::{cluster, json, moment};
+use crate::{json, moment};
 
 /// What can be done with executors.
 #[derive(Subcommand)]
@@ -45,7 +46,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::List => {
             let status = context.client.cluster_status().await?;
             if context.out.format == Format::Table {
-                context.out.table(&cluster::executors(&status))?;
+                context.out.table(&table(&status))?;
             } else {
                 let values: Result<Vec<_>, _> = status.executors.iter().map(json::value).collect();
                 context.out.list("executors", values?, None)?;
@@ -161,4 +162,20 @@ fn finish(context: &mut Context, summary: Summary, print: bool) -> Result<u8, Fa
         remark(context.out.format, &text);
     }
     Ok(if left == 0 { 0 } else { PARTIAL })
+}
+
+/// Returns the table of executors that `executor list` and `cluster status` print.
+pub fn table(status: &StatusResponse) -> Table {
+    let mut table = Table::new(&["EXECUTOR", "PARTITION", "TOPICS", "IN FLIGHT", "CREDIT"]);
+    for executor in &status.executors {
+        table.row([
+            executor.executor.clone(),
+            executor.partition.to_string(),
+            executor.topics.join(","),
+            executor.in_flight.to_string(),
+            // An executor that polls has no credit between its polls.
+            if executor.polls { "polls".to_owned() } else { executor.credit.to_string() },
+        ]);
+    }
+    table
 }

@@ -7,8 +7,7 @@ use proto::v1::Receipt;
 use serde_json::{Value, json};
 use tonic::Code;
 
-use crate::json;
-use crate::output::Format;
+use crate::format::Format;
 
 /// Anything not told apart below.
 pub const ERROR: u8 = 1;
@@ -110,7 +109,7 @@ impl Failure {
         if !self.fields.is_empty() {
             error["fields"] = fields.map(|v| json!({ "field": v.field, "description": v.description })).collect();
         }
-        if let Some(receipt) = self.receipt.as_deref().and_then(|r| json::value(r).ok()) {
+        if let Some(receipt) = self.receipt.as_deref().and_then(|r| protojson::value(r).ok()) {
             error["receipt"] = receipt;
         }
         if let Some(hint) = &self.hint {

@@ -16,10 +16,13 @@ mod dead_letter;
 mod duration;
 mod executor;
 mod failure;
+mod fit;
 mod forecast;
+mod format;
 #[cfg(test)]
 mod fuzzing;
 mod gift;
+mod global;
 mod import;
 mod json;
 mod moment;
@@ -63,7 +66,7 @@ fn main() -> ExitCode {
             return ExitCode::from(if error.use_stderr() { failure::USAGE } else { 0 });
         }
     };
-    let live = matches!(args.command, Command::Top(_)) && top::is_live(args.global.output);
+    let live = matches!(args.command, Command::Top(_)) && output::is_live(args.global.output);
     // A line of a log in the middle of the live view would only be in the way.
     log(if live { "off" } else { args.global.quiet_logs() });
     let format = args.global.output;

@@ -6,19 +6,9 @@ use prost::Name;
 use serde_json::Value;
 
 use crate::failure::Failure;
+pub use crate::format::Format;
 use crate::json;
 use crate::table::Table;
-
-/// Form of what is printed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum Format {
-    /// For people: columns, relative times.
-    Table,
-    /// One document, the message of the protocol in camelCase.
-    Json,
-    /// One object per line for lists and watches, else one line.
-    Jsonl,
-}
 
 /// Standard output. Every method fails quietly, with exit code 0, once nobody reads it.
 pub struct Output {
@@ -119,6 +109,11 @@ pub fn warn(format: Format, text: &str) {
         Format::Table => writeln!(std::io::stderr(), "warning: {text}"),
         Format::Json | Format::Jsonl => writeln!(std::io::stderr(), "{}", serde_json::json!({ "warning": text })),
     };
+}
+
+/// Whether the view takes over the terminal: logs have no place there.
+pub fn is_live(format: Format) -> bool {
+    format == Format::Table && std::io::stdout().is_terminal()
 }
 
 /// Whether the user has not turned colours off.

@@ -14,8 +14,7 @@ use unicode_width::UnicodeWidthStr;
 use crate::context::Context;
 use crate::failure::Failure;
 use crate::table::{Table, clean, cut};
-use crate::top::fit;
-use crate::{duration, json, moment, top};
+use crate::{duration, fit, json, moment, output};
 
 /// The live view reports an outage after this time, or after one interval if that is longer.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -65,7 +64,7 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
         return Err(Failure::usage("--interval", "expected at least 100ms", "--interval 2s"));
     }
     let Context { client, out, namespace, .. } = context;
-    let is_live = top::is_live(out.format);
+    let is_live = output::is_live(out.format);
     let (mut before, mut looked) = (super::get(client, &options.id).await?, Instant::now());
     let policy = client.policy();
     let total = if is_live { policy.total.min(PATIENCE.max(options.interval)) } else { policy.total };

@@ -10,11 +10,10 @@ use ratatui::text::{Line, Span as Piece};
 use ratatui::widgets::{Block, Clear, Paragraph, Sparkline};
 use unicode_width::UnicodeWidthStr;
 
-use super::fit;
 use super::round::{Health, Partition, Picture, if_known};
 use super::view::{Span, View};
-use crate::duration;
 use crate::table::{clean, cut};
+use crate::{duration, fit};
 
 /// Lines for what a person should know first; what is more than that is counted.
 const NOTES_MAX: usize = 4;

@@ -1,7 +1,6 @@
 //! `bosingak top`: the cluster as it goes, on a terminal or as data. Asks by the public protocol, every node for itself.
 
 mod draw;
-pub mod fit;
 #[cfg(test)]
 mod fixture;
 mod poll;
@@ -10,13 +9,12 @@ mod round;
 mod screen;
 mod view;
 
-use std::io::IsTerminal;
 use std::time::Duration;
 
 use crate::context::Context;
 use crate::duration;
 use crate::failure::Failure;
-use crate::output::Format;
+use crate::output::{self, Format};
 
 use poll::Poll;
 use round::Picture;
@@ -40,11 +38,6 @@ pub struct Options {
     count: u64,
 }
 
-/// Whether the view takes over the terminal: logs have no place there.
-pub fn is_live(format: Format) -> bool {
-    format == Format::Table && std::io::stdout().is_terminal()
-}
-
 /// Runs until it is left, or prints what was asked for.
 pub async fn run(context: Context, options: Options) -> Result<u8, Failure> {
     let interval = options.interval;
@@ -53,7 +46,7 @@ pub async fn run(context: Context, options: Options) -> Result<u8, Failure> {
         return Err(Failure::usage("--interval", message, "--interval 2s"));
     }
     let poll = Poll::new(&context.client, &context.addresses, interval);
-    if is_live(context.out.format) {
+    if output::is_live(context.out.format) {
         // The screen writes to the terminal itself; nobody else may hold standard output meanwhile.
         drop(context.out);
         return screen::run(poll, interval).await;
