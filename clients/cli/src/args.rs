@@ -2,11 +2,11 @@
 
 use clap::{Parser, Subcommand};
 
-use crate::global::Global;
-use crate::{
-    alert, api_key, audit, bulk, clock, cluster, dead_letter, executor, forecast, gift, import, namespace,
-    notification, payment, product, sale, series, setup, shop, top, topic, trigger, user, wallet,
-};
+use crate::commerce::{gift, notification, payment, product, sale, shop, user, wallet};
+use crate::common::global::Global;
+use crate::import;
+use crate::operations::{alert, api_key, audit, clock, cluster, setup, top};
+use crate::scheduling::{bulk, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
 /// Schedules triggers and looks after the cluster that fires them.
 ///

@@ -5,7 +5,7 @@ use fuzz::Target;
 use fuzz::allocations::Counted;
 use proto::v1::{ScheduleRequest, Trigger, when};
 
-use crate::{duration, json, moment, when as due};
+use crate::common::{duration, json, timestamp, when as due};
 
 #[global_allocator]
 static COUNTED: Counted = Counted;
@@ -32,7 +32,7 @@ fn a_moment(input: &[u8]) -> bool {
     let Some(Ok(when)) = text(input).map(due::at) else { return false };
     match when {
         when::When::At(at) => {
-            let shown = moment::show(Some(at));
+            let shown = timestamp::show(Some(at));
             assert_eq!(due::moment(&shown), Some(at), "{shown} is the same moment");
         }
         when::When::Local(local) => assert!(!local.time_zone.is_empty(), "a local time has a zone"),

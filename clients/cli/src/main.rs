@@ -1,51 +1,13 @@
 //! `bosingak`: the command line. Speaks the public protocol and links no storage.
 
-mod alert;
-mod api_key;
 mod args;
-mod audit;
-mod backlog;
-mod backup;
-mod bulk;
-mod clock;
-mod cluster;
-mod confirm;
-mod context;
-mod csv_file;
-mod dead_letter;
-mod duration;
-mod executor;
-mod failure;
-mod fit;
-mod forecast;
-mod format;
+mod commerce;
+mod common;
 #[cfg(test)]
 mod fuzzing;
-mod gift;
-mod global;
 mod import;
-mod json;
-mod moment;
-mod money;
-mod namespace;
-mod notification;
-mod operation_id;
-mod output;
-mod pause;
-mod payment;
-mod product;
-mod sale;
-mod series;
-mod setup;
-mod shop;
-mod table;
-mod text_file;
-mod top;
-mod topic;
-mod trigger;
-mod user;
-mod wallet;
-mod when;
+mod operations;
+mod scheduling;
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
@@ -53,9 +15,13 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Parser};
 
 use args::{Args, Command};
-use context::Context;
-use failure::Failure;
-use output::Output;
+use commerce::{gift, notification, payment, product, sale, shop, user, wallet};
+use common::context::Context;
+use common::failure::{self, Failure};
+use common::output::{self, Output};
+use common::timestamp;
+use operations::{alert, api_key, audit, clock, cluster, setup, top};
+use scheduling::{bulk, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
 fn main() -> ExitCode {
     let args = match Args::try_parse() {
@@ -91,7 +57,7 @@ fn main() -> ExitCode {
 
 async fn run(args: Args) -> Result<u8, Failure> {
     let mut out = Output::new(args.global.output);
-    moment::read_zone(out.is_json())?;
+    timestamp::read_zone(out.is_json())?;
     match args.command {
         Command::Completion { shell } => {
             let mut script = Vec::new();

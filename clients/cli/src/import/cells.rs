@@ -7,7 +7,7 @@ use input::text::{line, plain};
 use super::columns::{Column, Columns, Field};
 use super::sheet::{Row, is_blank};
 use super::workbook::NOT_CALCULATED;
-use crate::table::cut;
+use crate::common::table::cut;
 
 /// What spreadsheets show in place of a value.
 const ERRORS: [&str; 9] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#SPILL!", "#CALC!"];

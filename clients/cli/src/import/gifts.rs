@@ -13,7 +13,7 @@ use super::columns::{Column, Field};
 use super::due::Due;
 use super::entry::{Outcome, Verdict, cancelled, taken};
 use super::{Kind, if_found};
-use crate::money;
+use crate::common::money;
 
 #[derive(Default)]
 pub struct Gifts {
@@ -130,7 +130,7 @@ fn verdict(gift: &Gift, if_paid: Outcome) -> Verdict {
         GiftState::PendingPayment => (Outcome::Pending, "the payment is not decided yet".to_owned()),
         _ if was(GiftState::Cancelled) => cancelled(),
         _ if was(GiftState::Failed) => (Outcome::Failed, gift.trouble.clone()),
-        _ if if_paid == Outcome::Exists => (if_paid, crate::gift::show::state(gift)),
+        _ if if_paid == Outcome::Exists => (if_paid, crate::commerce::gift::show::state(gift)),
         _ => (if_paid, String::new()),
     }
 }

@@ -9,7 +9,7 @@ use super::due::Due;
 use super::entry::{Entry, Outcome};
 use super::options::Options;
 use super::sheet::{self, ROWS_MAX, Row, is_blank};
-use crate::table::cut;
+use crate::common::table::cut;
 
 /// How rows with sums begin.
 const SUMS: [&str; 7] = ["total", "totals", "sum", "합계", "총계", "소계", "계"];

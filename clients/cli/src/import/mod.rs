@@ -27,10 +27,10 @@ use entry::{Entry, Outcome, Verdict};
 use list::List;
 pub use options::Options;
 
-use crate::context::Context;
-use crate::failure::{DENIED, Failure, PARTIAL, UNAVAILABLE, USAGE};
-use crate::output::remark;
-use crate::table::clean;
+use crate::common::context::Context;
+use crate::common::failure::{DENIED, Failure, PARTIAL, UNAVAILABLE, USAGE};
+use crate::common::output::remark;
+use crate::common::table::clean;
 
 const LOOKUPS_AT_ONCE: usize = 128;
 

@@ -7,8 +7,8 @@ use input::written::Order;
 
 use super::columns::{self, Field};
 use super::due;
-use crate::failure::Failure;
-use crate::trigger::list::label;
+use crate::common::failure::Failure;
+use crate::scheduling::trigger::list::label;
 
 const FILLING: &str = "For rows that do not say";
 

@@ -6,10 +6,10 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::entry::{Entry, Outcome};
-use crate::csv_file::{self, text};
-use crate::failure::Failure;
-use crate::output::Output;
-use crate::table::clean;
+use crate::common::csv_file::{self, text};
+use crate::common::failure::Failure;
+use crate::common::output::Output;
+use crate::common::table::clean;
 
 /// Rows with trouble that are shown on the screen.
 const SHOWN_MAX: usize = 20;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::workbook;
-use crate::text_file;
+use crate::common::text_file;
 
 const FILE_MIB_MAX: u64 = 32;
 /// Rows below the header.

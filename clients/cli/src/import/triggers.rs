@@ -12,7 +12,7 @@ use super::cells::Cells;
 use super::columns::{Column, Columns, Field};
 use super::due::Due;
 use super::entry::{Entry, Outcome, Verdict, cancelled, taken};
-use crate::trigger::state_name;
+use crate::scheduling::trigger::state_name;
 
 const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
 /// The columns that say which trigger it is and when, and are no part of a payload.

@@ -1,0 +1,99 @@
+//! `bosingak gift erase` and `bosingak gift retention`: remove personal data from gifts.
+
+use clap::Args;
+use proto::gift::v1::{EraseGiftDataRequest, EraseGiftDataResponse, GetGiftRetentionRequest, SetGiftRetentionRequest};
+
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+
+/// The options of `gift erase`.
+#[derive(Args)]
+pub struct EraseOptions {
+    #[command(flatten)]
+    person: Person,
+    /// The reason, for the audit log. Do not put a name or an address into it.
+    #[arg(long)]
+    reason: Option<String>,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+#[derive(Args)]
+#[group(required = true, multiple = false)]
+struct Person {
+    /// The sender id with which the gifts were reserved.
+    #[arg(long, value_name = "ID")]
+    sender: Option<String>,
+    /// A recipient's phone number or e-mail address.
+    #[arg(long, value_name = "ADDRESS")]
+    recipient: Option<String>,
+    /// A recipient's Kakao id.
+    #[arg(long, value_name = "ID")]
+    recipient_kakao: Option<String>,
+}
+
+/// The options of `gift retention`.
+#[derive(Args)]
+pub struct RetentionOptions {
+    /// Delete gifts this many days after they have ended: 7 to 36500. This applies to existing gifts too.
+    #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(7..=36_500))]
+    keep_days: Option<u32>,
+    /// Stop deleting gifts.
+    #[arg(long, conflicts_with = "keep_days")]
+    forever: bool,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+pub async fn erase(context: &mut Context, options: EraseOptions) -> Result<u8, Failure> {
+    let EraseOptions { person, reason, confirm } = options;
+    confirm.ask("erasing a person from gifts")?;
+    let mut request = EraseGiftDataRequest {
+        sender_id: person.sender.unwrap_or_default(),
+        recipient_address: person.recipient.unwrap_or_default(),
+        recipient_kakao: person.recipient_kakao.unwrap_or_default(),
+        reason: reason.unwrap_or_default(),
+        ..Default::default()
+    };
+    let mut total = EraseGiftDataResponse::default();
+    loop {
+        let page = context.client.send(request.clone()).await?;
+        total.erased += page.erased;
+        total.pending += page.pending;
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            break;
+        }
+    }
+    if context.out.is_json() {
+        context.out.message(&total)?;
+    } else {
+        let EraseGiftDataResponse { erased, pending, .. } = total;
+        context.out.line(&format!("gifts erased: {erased}; gifts that will be erased when they end: {pending}"))?;
+    }
+    Ok(0)
+}
+
+pub async fn retention(context: &mut Context, options: RetentionOptions) -> Result<u8, Failure> {
+    if let Some(days) = options.keep_days {
+        let namespace = &context.namespace;
+        options.confirm.ask(&format!("deleting the gifts of {namespace} that ended more than {days} days ago"))?;
+    }
+    if let Some(keep_days) = options.keep_days.or(options.forever.then_some(0)) {
+        let answer = context.client.send(SetGiftRetentionRequest { keep_days, ..Default::default() }).await?;
+        if context.out.is_json() { context.out.message(&answer) } else { context.out.line(&describe(keep_days)) }?;
+    } else {
+        let answer = context.client.send(GetGiftRetentionRequest::default()).await?;
+        let text = describe(answer.keep_days);
+        if context.out.is_json() { context.out.message(&answer) } else { context.out.line(&text) }?;
+    }
+    Ok(0)
+}
+
+fn describe(keep_days: u32) -> String {
+    match keep_days {
+        0 => "ended gifts are kept forever".to_owned(),
+        days => format!("gifts are deleted {days} days after they have ended"),
+    }
+}

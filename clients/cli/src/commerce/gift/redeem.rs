@@ -1,0 +1,103 @@
+//! `bosingak gift redeem`: a shop takes a code, by itself or at a terminal that proves who it is.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use proto::gift::v1::RedeemGiftRequest;
+
+use super::decided;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::money;
+use crate::common::table::clean;
+
+/// Holds the secret of the terminal, where there is no file of it.
+const SECRET_VARIABLE: &str = "BOSINGAK_TERMINAL_SECRET";
+
+/// Which code, where, and who says so.
+#[derive(Args)]
+pub struct Options {
+    /// As it was typed or scanned.
+    code: String,
+    /// Which shop: its id where there is a terminal.
+    #[arg(long)]
+    shop: String,
+    /// Id of the shop's terminal that takes it; codes of digits need one. Its secret comes from a file, or else from
+    /// BOSINGAK_TERMINAL_SECRET: everybody on this machine could read it here.
+    #[arg(long, value_name = "ID")]
+    terminal: Option<String>,
+    /// File with the secret of the terminal, as `shop add-terminal` printed it.
+    #[arg(long, value_name = "FILE", requires = "terminal")]
+    terminal_secret_file: Option<PathBuf>,
+}
+
+pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+    let terminal_secret = match &options.terminal {
+        Some(_) => secret(options.terminal_secret_file.as_deref(), std::env::var(SECRET_VARIABLE).ok())?,
+        None => String::new(),
+    };
+    let request = RedeemGiftRequest {
+        code: options.code,
+        shop: options.shop,
+        terminal: options.terminal.unwrap_or_default(),
+        terminal_secret,
+        ..RedeemGiftRequest::default()
+    };
+    let answer = context.client.redeem_gift(request).await?;
+    if context.out.is_json() {
+        context.out.message(&answer)?;
+        return Ok(0);
+    }
+    let product = answer.gift.unwrap_or_default().product.unwrap_or_default();
+    let what = clean(&format!("{} {}", product.brand, product.name));
+    let line = format!("{what} for {}{}", money::price(product.price_won), decided(answer.receipt));
+    context.out.line(&line)?;
+    Ok(0)
+}
+
+/// The secret in the file, or else that of the environment.
+fn secret(file: Option<&Path>, variable: Option<String>) -> Result<String, Failure> {
+    let refused = |argument: &str, message: String| {
+        Failure::usage(argument, message, "the secret that `bosingak shop add-terminal SHOP TERMINAL` printed")
+    };
+    let (argument, text) = match (file, variable) {
+        (Some(file), _) => {
+            let argument = "--terminal-secret-file";
+            let read = input::file::read(file);
+            (argument, read.map_err(|error| refused(argument, format!("{}: {error}", file.display())))?)
+        }
+        (None, Some(text)) => (SECRET_VARIABLE, text),
+        (None, None) => {
+            let message = format!("its secret is needed too: --terminal-secret-file FILE, or {SECRET_VARIABLE}");
+            return Err(refused("--terminal", message));
+        }
+    };
+    match input::text::plain(&text).as_str() {
+        "" => Err(refused(argument, "there is no secret in it".to_owned())),
+        secret => Ok(secret.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_comes_before_the_environment_and_nothing_is_no_secret() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(file.path(), "0123abcd\n").expect("written");
+        let of = |file: Option<&Path>, variable: Option<&str>| secret(file, variable.map(str::to_owned));
+        assert_eq!(of(Some(file.path()), Some("other")).ok().as_deref(), Some("0123abcd"));
+        assert_eq!(of(None, Some(" 0123abcd ")).ok().as_deref(), Some("0123abcd"));
+        std::fs::write(file.path(), "\n").expect("written");
+        for (file, variable, said) in [
+            (None, None, "--terminal: its secret is needed"),
+            (None, Some(""), "BOSINGAK_TERMINAL_SECRET: there is no secret"),
+            (Some(file.path()), Some("other"), "--terminal-secret-file: there is no secret"),
+            (Some(Path::new("/nowhere/secret")), None, "--terminal-secret-file: /nowhere/secret: "),
+        ] {
+            let failure = of(file, variable).expect_err("refused");
+            assert!(failure.message().starts_with(said), "{}", failure.message());
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! `bosingak payment list`.
+
+use proto::payment::v1::{ListPaymentsRequest, Payment, PaymentState};
+
+use super::{refund, state};
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::output::remark;
+use crate::common::table::{Table, clean, cut};
+use crate::common::{json, money};
+
+/// The options of `payment list`.
+#[derive(clap::Args, Debug)]
+pub struct Options {
+    /// Only payments whose result is UNKNOWN.
+    #[arg(long)]
+    unknown: bool,
+    /// Only payments that wait for their confirmation. Reads all payments, unless --sale is given.
+    #[arg(long, conflicts_with = "unknown")]
+    in_progress: bool,
+    /// Only the payments of this sale's orders.
+    #[arg(long, value_name = "SALE")]
+    sale: Option<String>,
+    /// At most this many; 0 is all.
+    #[arg(long, default_value_t = 1_000, value_name = "N")]
+    limit: usize,
+}
+
+pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+    let state = match (options.unknown, options.in_progress) {
+        (true, _) => PaymentState::Unknown,
+        (_, true) => PaymentState::InProgress,
+        _ => PaymentState::Unspecified,
+    };
+    let limit = if options.limit == 0 { usize::MAX } else { options.limit };
+    let sale_id = options.sale.unwrap_or_default();
+    let mut request = ListPaymentsRequest { state: state.into(), sale_id, page_size: 1_000, ..Default::default() };
+    let mut payments = Vec::new();
+    loop {
+        let page = context.client.send(request.clone()).await?;
+        payments.extend(page.payments);
+        if page.next_page_token.is_empty() || payments.len() > limit {
+            break;
+        }
+        request.page_token = page.next_page_token;
+    }
+    let is_cut_off = payments.len() > limit;
+    payments.truncate(limit);
+    if context.out.is_json() {
+        context.out.list("payments", payments.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
+    } else {
+        context.out.table(&table(&payments))?;
+    }
+    if is_cut_off {
+        remark(context.out.format, "there are more: --limit 0 for all");
+    }
+    Ok(0)
+}
+
+fn table(payments: &[Payment]) -> Table {
+    let mut table = Table::new(&["ID", "PROVIDER", "KEY", "AMOUNT", "STATE", "REFUND", "ERROR"]);
+    for payment in payments {
+        table.row([
+            payment.id.clone(),
+            payment.provider.clone(),
+            payment.payment_key.clone(),
+            money::price(payment.amount_won),
+            state(payment).to_owned(),
+            refund(payment).unwrap_or_default().to_owned(),
+            cut(&clean(&payment.error), 60),
+        ]);
+    }
+    table
+}

@@ -1,0 +1,242 @@
+//! `bosingak payment`: the payments of gifts and orders, the ledger, and the decisions of operators.
+
+mod compare;
+mod list;
+mod statement;
+mod toss;
+mod transactions;
+
+use clap::{Args, Subcommand};
+use proto::payment::v1::{
+    Balance, GetPaymentRequest, Payment, ReconcileRequest, ReconcileResponse, ResolvePaymentRequest,
+    ResolveRefundRequest, RetryRefundRequest,
+};
+
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::{self, Failure};
+use crate::common::table::{Table, clean};
+use crate::common::{money, timestamp, when};
+
+/// What can be done about payments.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Shows the payment of a gift or an order.
+    Get {
+        /// Id of the gift; of an order, SALE=ORDER.
+        id: String,
+    },
+    /// Lists the payments of gifts and orders.
+    List(list::Options),
+    /// Says where the money is. Exits with 5 when it does not add up.
+    Reconcile {
+        /// As of this time, or the start of this day (Korean unless it names a zone); of the newest moment that every partition has reached unless said.
+        #[arg(long, value_name = "TIME")]
+        as_of: Option<String>,
+        /// Also what each day changed.
+        #[arg(long)]
+        days: bool,
+    },
+    /// Compares the provider's list of payments with the books, as after a restore. Exits with 5 when they differ.
+    Compare(compare::Options),
+    /// Records the result of a payment that has had none for a day (a gift) or for ten minutes (an order).
+    Resolve {
+        /// Id of the gift; of an order, SALE=ORDER.
+        id: String,
+        #[command(flatten)]
+        found: Found,
+        /// How much was captured, in won; what was to be unless said. Another amount goes back.
+        #[arg(
+            long,
+            default_value_t = 0,
+            hide_default_value = true,
+            value_name = "WON", value_parser = money::parse,
+            conflicts_with = "not_captured"
+        )]
+        captured_won: u64,
+        /// Who found out.
+        #[arg(long, value_name = "NAME")]
+        operator: String,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+    /// Says that money was given back by other means, which the provider would not give back.
+    ResolveRefund {
+        /// Id of the gift; of an order, SALE=ORDER.
+        id: String,
+        /// By which means, without personal data: at most 200 characters.
+        #[arg(long, value_name = "TEXT")]
+        note: String,
+        /// Who gave it back.
+        #[arg(long, value_name = "NAME")]
+        operator: String,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+    /// Has the provider asked for the money again, after it refused or nobody could ask it.
+    RetryRefund {
+        /// Id of the gift; of an order, SALE=ORDER.
+        id: String,
+        /// Who asks for it.
+        #[arg(long, value_name = "NAME")]
+        operator: String,
+    },
+}
+
+/// What an operator found out.
+#[derive(Args, Debug)]
+#[group(required = true, multiple = false)]
+pub struct Found {
+    /// The provider has taken the money; its name for the payment, as its records show it.
+    #[arg(long, value_name = "PAYMENT_KEY")]
+    captured: Option<String>,
+    /// The provider has not taken it, and never will.
+    #[arg(long)]
+    not_captured: bool,
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    match verb {
+        Verb::Get { id } => {
+            let payment = context.client.get_payment(GetPaymentRequest { id, ..Default::default() }).await?;
+            if context.out.is_json() {
+                context.out.message(&payment)?;
+                return Ok(0);
+            }
+            for (name, text) in detail(&payment) {
+                if !text.is_empty() {
+                    context.out.line(&format!("{name:<12} {text}"))?;
+                }
+            }
+            Ok(0)
+        }
+        Verb::List(options) => list::run(context, options).await,
+        Verb::Compare(options) => compare::run(context, &options).await,
+        Verb::Reconcile { as_of, days } => reconcile(context, as_of, days).await,
+        Verb::Resolve { id, found, captured_won, operator, confirm } => {
+            let what =
+                if found.not_captured { "was not captured, which ends its gift or order," } else { "was captured" };
+            confirm.ask(&format!("saying that the payment of {} {what}", clean(&id)))?;
+            let request = ResolvePaymentRequest {
+                id,
+                was_captured: !found.not_captured,
+                payment_key: found.captured.unwrap_or_default(),
+                captured_won,
+                operator,
+                ..Default::default()
+            };
+            let payment = context.client.resolve_payment(request).await.map_err(Failure::from).map_err(|failure| {
+                let hint = "`bosingak payment get ID`; one without a result can be resolved ten minutes after it began \
+                            (an order), or after a day (a gift)";
+                if failure.code() == failure::CONFLICT { failure.or_hint(hint) } else { failure }
+            })?;
+            decided(context, &payment)
+        }
+        Verb::ResolveRefund { id, note, operator, confirm } => {
+            confirm.ask(&format!("saying that the money for {} was given back", clean(&id)))?;
+            let request = ResolveRefundRequest { id, note, operator, ..Default::default() };
+            let payment = context.client.resolve_refund(request).await?;
+            decided(context, &payment)
+        }
+        Verb::RetryRefund { id, operator } => {
+            let request = RetryRefundRequest { id, operator, ..Default::default() };
+            let payment = context.client.retry_refund(request).await?;
+            decided(context, &payment)
+        }
+    }
+}
+
+/// Where a payment stands after a decision.
+fn decided(context: &mut Context, payment: &Payment) -> Result<u8, Failure> {
+    if context.out.is_json() {
+        context.out.message(payment)?;
+        return Ok(0);
+    }
+    let refund = refund(payment).map(|refund| format!(", its refund is {refund}")).unwrap_or_default();
+    context.out.line(&format!("the payment of {} is {}{refund}", clean(&payment.id), state(payment)))?;
+    Ok(0)
+}
+
+fn state(payment: &Payment) -> &'static str {
+    payment.state().as_str_name().trim_start_matches("PAYMENT_STATE_")
+}
+
+/// `None`: nobody asked for one.
+fn refund(payment: &Payment) -> Option<&'static str> {
+    let name = payment.refund().as_str_name().trim_start_matches("REFUND_STATE_");
+    (name != "UNSPECIFIED").then_some(name)
+}
+
+async fn reconcile(context: &mut Context, as_of: Option<String>, days: bool) -> Result<u8, Failure> {
+    let as_of = as_of.map(|text| when::resolved("--as-of", &text)).transpose()?;
+    let mut report = context.client.reconcile(ReconcileRequest { as_of, ..Default::default() }).await?;
+    if !days {
+        report.days.clear();
+    }
+    if context.out.is_json() {
+        context.out.message(&report)?;
+    } else {
+        context.out.line(&format!("as of {}, in won", timestamp::show(report.as_of)))?;
+        context.out.table(&table(&report))?;
+        if report.difference_won != 0 {
+            let words = format!("it does not add up: {} too much was captured", money::won(report.difference_won));
+            let words = context.out.alarming(&words);
+            context.out.line(&words)?;
+        }
+    }
+    Ok(if report.difference_won == 0 { 0 } else { failure::PARTIAL })
+}
+
+fn table(report: &ReconcileResponse) -> Table {
+    let mut table = Table::new(&["DAY", "CAPTURED", "HELD", "IN TRANSIT", "DELIVERED", "REFUNDED", "IN WALLETS"]);
+    let mut row = |label: String, balance: &Balance| {
+        let [captured, held, in_transit, delivered, refunded, wallet] = [
+            balance.captured_won,
+            balance.held_won,
+            balance.in_transit_won,
+            balance.delivered_won,
+            balance.refunded_won,
+            balance.wallet_won,
+        ]
+        .map(money::grouped);
+        table.row([label, captured, held, in_transit, delivered, refunded, wallet]);
+    };
+    for day in &report.days {
+        row(day.date.clone(), &day.change.unwrap_or_default());
+    }
+    row("in all".to_owned(), &report.total.unwrap_or_default());
+    table
+}
+
+fn detail(payment: &Payment) -> Vec<(&'static str, String)> {
+    vec![
+        ("ID", clean(&payment.id)),
+        ("PROVIDER", clean(&payment.provider)),
+        ("ORDER", clean(&payment.order_id)),
+        ("AMOUNT", money::price(payment.amount_won)),
+        ("STATE", state(payment).to_owned()),
+        ("CAPTURED", money::price(payment.captured_won)),
+        ("CAPTURED AT", timestamp::both(payment.captured_at)),
+        ("METHOD", clean(&payment.method)),
+        ("REFUND", refund(payment).unwrap_or_default().to_owned()),
+        ("REFUNDED AT", timestamp::both(payment.refunded_at)),
+        ("ERROR", clean(&payment.error)),
+    ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::payment::v1::DayBalance;
+
+    #[test]
+    fn days_come_before_the_total() {
+        let change = Balance { captured_won: 4_500, delivered_won: -4_500, refunded_won: 9_000, ..Balance::default() };
+        let days = vec![DayBalance { date: "2027-02-14".into(), change: Some(change) }];
+        let report = ReconcileResponse { total: Some(change), days, ..ReconcileResponse::default() };
+        let text = table(&report).to_string();
+        let lines: Vec<_> = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>()).collect();
+        assert_eq!(lines[1], ["2027-02-14", "4,500", "0", "0", "-4,500", "9,000", "0"]);
+        assert_eq!(lines[2], ["in", "all", "4,500", "0", "0", "-4,500", "9,000", "0"]);
+    }
+}

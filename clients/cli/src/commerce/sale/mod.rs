@@ -1,0 +1,203 @@
+//! `bosingak sale`: creates, changes and shows sales.
+
+mod export;
+pub mod line;
+mod omissions;
+pub mod order;
+mod put;
+mod refund;
+mod refund_all;
+mod seats;
+mod settings;
+mod shows;
+mod support;
+mod top;
+mod update;
+mod view;
+pub mod voucher;
+
+use clap::Subcommand;
+use futures::Stream;
+use proto::sale::v1::{
+    CloseSaleRequest, GetSaleRequest, ListOrdersRequest, ListSalesRequest, OpenSaleRequest, Order, Sale,
+};
+
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::json;
+use crate::common::output::{Format, remark};
+use crate::common::table::{Table, cut};
+
+/// The commands for sales.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Creates a sale, or replaces all its settings. To change only some, use `sale update`.
+    Put(Box<put::PutOptions>),
+    /// Changes the named settings of a sale and keeps all others, also while it is open.
+    Update(Box<update::UpdateOptions>),
+    /// Shows one sale with its stock and results.
+    Get {
+        /// The id of the sale.
+        id: String,
+    },
+    /// Lists sales in order of partition and id.
+    List {
+        /// At most this many; 0 is all.
+        #[arg(long, default_value_t = 1_000, value_name = "N")]
+        limit: usize,
+    },
+    /// Lists the dates of a concert with their free seats and price classes.
+    Shows {
+        /// The id of the sale.
+        id: String,
+        /// Leaves out the dates without free seats.
+        #[arg(long)]
+        available: bool,
+    },
+    /// Shows which seats of an item are free.
+    Seats {
+        /// The id of the sale.
+        id: String,
+        /// The id of the item.
+        #[arg(long, value_name = "ID")]
+        item: String,
+        /// Lists the names of the seats instead of the plan.
+        #[arg(long)]
+        names: bool,
+    },
+    /// Shows a sale live: orders, rejections, stock, line and payments. Ctrl-C ends it.
+    Top(top::Options),
+    /// Takes items off sale and cancels all their orders in full, as when a show is called off. It can be repeated.
+    RefundAll(refund_all::Options),
+    /// Opens a sale now.
+    Open {
+        /// The id of the sale.
+        id: String,
+        /// When it closes, if that is to change: "2027-03-08T12:00 Asia/Seoul", or RFC 3339.
+        #[arg(long, value_name = "TIME")]
+        closes: Option<String>,
+    },
+    /// Closes a sale now. Vouchers can still be used.
+    Close {
+        /// The id of the sale.
+        id: String,
+    },
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let sale = match verb {
+        Verb::Put(options) => Some(put::run(context, *options).await?),
+        Verb::Update(options) => Some(update::run(context, *options).await?),
+        Verb::Get { id } => Some(get(&context.client, &id).await?),
+        Verb::Open { id, closes } => {
+            let (closes_at, closes_at_local) = settings::time("--closes", closes.as_deref())?;
+            let request = OpenSaleRequest { sale_id: id, closes_at, closes_at_local, ..Default::default() };
+            context.client.send(request).await?.sale
+        }
+        Verb::Close { id } => context.client.send(CloseSaleRequest { sale_id: id, ..Default::default() }).await?.sale,
+        Verb::Shows { id, available } => return shows::run(context, id, available).await,
+        Verb::Seats { id, item, names } => return seats::run(context, id, item, names).await,
+        Verb::Top(options) => return top::run(context, options).await,
+        Verb::RefundAll(options) => return refund_all::run(context, options).await,
+        Verb::List { limit } => return list(context, limit).await,
+    };
+    let sale = sale.unwrap_or_default();
+    if context.out.is_json() {
+        context.out.message(&sale)?
+    } else {
+        view::show(context, &sale)?
+    }
+    Ok(0)
+}
+
+async fn get(client: &client::Client, id: &str) -> Result<Sale, client::Error> {
+    Ok(client.send(GetSaleRequest { sale_id: id.to_owned(), ..Default::default() }).await?.sale.unwrap_or_default())
+}
+
+/// The orders of a sale, page by page.
+fn orders(client: &client::Client, sale: &str) -> impl Stream<Item = Result<Vec<Order>, client::Error>> {
+    futures::stream::try_unfold(Some(String::new()), move |token| async move {
+        let Some(page_token) = token else { return Ok(None) };
+        let page = client
+            .send(ListOrdersRequest { sale_id: sale.to_owned(), page_size: 1_000, page_token, ..Default::default() })
+            .await?;
+        Ok(Some((page.orders, Some(page.next_page_token).filter(|token| !token.is_empty()))))
+    })
+}
+
+/// Returns the ids of `--item`, if there are any and the sale has them all.
+fn named_items(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
+    let all: Vec<&str> = sale.items.iter().map(|item| item.id.as_str()).collect();
+    let message = match ids.iter().find(|id| !all.contains(&id.as_str())) {
+        Some(id) => format!("the sale has no item {id:?}"),
+        None if ids.is_empty() => format!("expected one or more of {}", all.join(", ")),
+        None => return Ok(ids.to_vec()),
+    };
+    Err(Failure::usage("--item", message, "`bosingak sale get ID` lists the items"))
+}
+
+/// Returns the ids of the items of a show. As in `sale shows`, an item without a show is one of its own.
+fn items_of_show(sale: &Sale, argument: &str, show: &str) -> Result<Vec<String>, Failure> {
+    let classes = sale.items.iter().filter(|item| !show.is_empty() && item.show == show);
+    let mut ids: Vec<String> = classes.map(|item| item.id.clone()).collect();
+    if ids.is_empty() && sale.items.iter().any(|item| item.show.is_empty() && item.id == show) {
+        ids.push(show.to_owned());
+    }
+    if ids.is_empty() {
+        let message = format!("the sale has no show {show:?}");
+        return Err(Failure::usage(argument, message, "`bosingak sale shows ID` lists the shows"));
+    }
+    Ok(ids)
+}
+
+async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
+    let client = context.client.clone();
+    let found = pages(limit, async |page_size, page_token| {
+        let request = ListSalesRequest { page_size, page_token, ..Default::default() };
+        let page = client.send(request).await?;
+        Ok((page.sales, page.next_page_token))
+    });
+    let (sales, more) = found.await?;
+    if context.out.format == Format::Table {
+        let mut table = Table::new(&["ID", "STATE", "OPENS", "CLOSES", "TITLE"]);
+        for sale in &sales {
+            let times = [
+                view::time(sale.opens_at, sale.opens_at_local.as_ref()),
+                view::time(sale.closes_at, sale.closes_at_local.as_ref()),
+            ];
+            let [opens, closes] = times.map(|time| cut(&time, 60));
+            table.row([sale.id.clone(), view::state(sale), opens, closes, cut(&sale.title, 40)]);
+        }
+        context.out.table(&table)?;
+    } else {
+        let values: Result<Vec<_>, _> = sales.iter().map(json::value).collect();
+        context.out.list("sales", values?, None)?;
+    }
+    remark_more(context, more);
+    Ok(0)
+}
+
+/// At most `limit` items of a list, 0 being all, and whether there are more.
+async fn pages<T>(
+    limit: usize,
+    mut page: impl AsyncFnMut(u32, String) -> Result<(Vec<T>, String), client::Error>,
+) -> Result<(Vec<T>, bool), Failure> {
+    let limit = if limit == 0 { usize::MAX } else { limit };
+    let (mut items, mut token) = (Vec::new(), String::new());
+    loop {
+        let (mut more, next) = page(u32::try_from(limit).unwrap_or(1_000).min(1_000), token).await?;
+        items.append(&mut more);
+        if items.len() >= limit || next.is_empty() {
+            let cut_off = items.len() > limit || !next.is_empty();
+            items.truncate(limit);
+            return Ok((items, cut_off));
+        }
+        token = next;
+    }
+}
+
+fn remark_more(context: &Context, more: bool) {
+    if more {
+        remark(context.out.format, "there may be more: --limit 0 for all");
+    }
+}

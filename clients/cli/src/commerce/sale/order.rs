@@ -1,0 +1,330 @@
+//! `bosingak order`: units that users get.
+
+use clap::Subcommand;
+use proto::sale::v1::{
+    GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest, PlaceOrderRequest, Voucher,
+    WatchOrderRequest,
+};
+
+use super::{export, pages, refund, remark_more};
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::output::{Format, remark, warn};
+use crate::common::table::{Table, clean};
+use crate::common::{json, money, timestamp};
+
+/// What can be done with orders.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Takes units for a user, and prints their vouchers unless the order must be approved or paid. It can be repeated.
+    Place {
+        /// The id of the sale.
+        sale: String,
+        /// Of your choice: 6 to 36 characters of [A-Za-z0-9_-]. Another one is another order.
+        id: String,
+        /// The id of the item.
+        #[arg(long, value_name = "ID")]
+        item: String,
+        /// The id of the user.
+        #[arg(long, value_name = "ID")]
+        user: String,
+        /// How many: 1 to 10. One, or one for each seat, unless said.
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+        units: Option<u32>,
+        /// Which seats, such as A-3-12,A-3-13.
+        #[arg(long = "seat", alias = "seats", value_name = "SEATS", value_delimiter = ',')]
+        seats: Vec<String>,
+        /// Your name, to give it by hand: free of charge, and times, line and limit do not apply.
+        #[arg(long, value_name = "NAME")]
+        given_by: Option<String>,
+    },
+    /// Has the payment provider take the price of an order, waits for its answer and prints the vouchers.
+    Pay {
+        /// The id of the sale.
+        sale: String,
+        /// The id of the order.
+        id: String,
+        /// What the provider's widget answered the payer.
+        #[arg(long, value_name = "KEY", required_unless_present = "wallet")]
+        payment_key: Option<String>,
+        /// The price of the order, in won.
+        #[arg(long, value_name = "WON", value_parser = money::parse, required_unless_present = "wallet")]
+        amount: Option<u64>,
+        /// From the wallet of the order's user.
+        #[arg(long, conflicts_with = "payment_key")]
+        wallet: bool,
+    },
+    /// Cancels an order or some of its units, and refunds them by the terms of the order.
+    Cancel(refund::CancelOptions),
+    /// Shows what `order cancel` would refund now. Changes nothing.
+    Quote(refund::Cancellation),
+    /// Refunds a chosen amount, for operators. Tickets and coupons stay valid; a gift card loses the amount.
+    Refund(refund::RefundOptions),
+    /// Prints a line whenever an order changes, until nothing can follow.
+    Watch {
+        /// The id of the sale.
+        sale: String,
+        /// The id of the order.
+        id: String,
+    },
+    /// Prints all orders of a sale as CSV for Excel, without codes.
+    Export {
+        /// The id of the sale.
+        sale: String,
+    },
+    /// Shows one order with the codes of its vouchers.
+    Get {
+        /// The id of the sale.
+        sale: String,
+        /// The id of the order.
+        id: String,
+    },
+    /// Lists the orders of a user, or of a sale, or those that wait for a human; without codes.
+    List {
+        /// Only of this user.
+        #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+        user: String,
+        /// Only of this sale.
+        #[arg(
+            long,
+            value_name = "ID",
+            default_value = "",
+            hide_default_value = true,
+            required_unless_present_any = ["user", "attention"]
+        )]
+        sale: String,
+        /// Those that wait for a human, of all sales.
+        #[arg(long, conflicts_with_all = ["user", "sale"])]
+        attention: bool,
+        /// At most this many; 0 is all.
+        #[arg(long, default_value_t = 1_000, value_name = "N")]
+        limit: usize,
+    },
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    match verb {
+        Verb::Place { sale, id, item, user, units, seats, given_by } => {
+            let (units, given_by) = (units.unwrap_or_default(), given_by.unwrap_or_default());
+            let request = PlaceOrderRequest {
+                sale_id: sale,
+                id,
+                item_id: item,
+                user_id: user,
+                units,
+                seats,
+                given_by,
+                ..Default::default()
+            };
+            let answer = context.client.send(request).await?;
+            if context.out.is_json() {
+                context.out.message(&answer)?;
+            } else {
+                show(context, &answer.order.unwrap_or_default())?;
+            }
+        }
+        Verb::Pay { sale, id, payment_key, amount, wallet } => {
+            let amount = match amount {
+                Some(amount) => amount,
+                None => get(context, sale.clone(), id.clone()).await?.price_won,
+            };
+            let (provider, payment_key) =
+                (if wallet { "wallet" } else { "" }.to_owned(), payment_key.unwrap_or_default());
+            let request = PayOrderRequest {
+                sale_id: sale,
+                order_id: id,
+                payment_key,
+                amount_won: amount,
+                provider,
+                ..Default::default()
+            };
+            let answer = context.client.send(request).await?;
+            let state = answer.order.as_ref().map(Order::state);
+            if state == Some(OrderState::Pending) {
+                let text = "the payment has no result yet, and the order is not paid; the same command asks again";
+                warn(context.out.format, text);
+            }
+            if context.out.is_json() {
+                context.out.message(&answer)?;
+            } else {
+                show(context, &answer.order.unwrap_or_default())?;
+            }
+            return Ok(u8::from(state == Some(OrderState::Failed)));
+        }
+        Verb::Cancel(options) => {
+            let order = refund::cancel(context, options).await?;
+            print(context, &order)?;
+        }
+        Verb::Quote(cancellation) => refund::quote(context, cancellation).await?,
+        Verb::Refund(options) => {
+            let order = refund::refund(context, options).await?;
+            print(context, &order)?;
+        }
+        Verb::Get { sale, id } => {
+            let order = get(context, sale, id).await?;
+            print(context, &order)?;
+        }
+        Verb::Watch { sale, id } => watch(context, sale, id).await?,
+        Verb::Export { sale } if context.out.is_json() => return list(context, (String::new(), sale, false), 0).await,
+        Verb::Export { sale } => return export::run(context, &sale).await,
+        Verb::List { user, sale, attention, limit } => return list(context, (user, sale, attention), limit).await,
+    }
+    Ok(0)
+}
+
+pub(super) async fn get(context: &Context, sale_id: String, order_id: String) -> Result<Order, Failure> {
+    Ok(context
+        .client
+        .send(GetOrderRequest { sale_id, order_id, ..Default::default() })
+        .await?
+        .order
+        .unwrap_or_default())
+}
+
+async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Result<(), Failure> {
+    let mut changes = context.client.watch_order(WatchOrderRequest { sale_id, order_id, ..Default::default() });
+    while let Some(order) = changes.next().await? {
+        if context.out.is_json() {
+            context.out.event(&json::value(&order)?)?;
+        } else {
+            let (at, what) = order.events.last().map_or((order.placed, "placed"), |event| (event.at, &event.what));
+            let reason = if order.rejection.is_empty() { String::new() } else { format!(": {}", order.rejection) };
+            let what = clean(&format!("{what}{reason}"));
+            context.out.line(&format!("{} {}: {what}", timestamp::show(at), order_state(&order)))?;
+            context.out.flush()?;
+        }
+    }
+    Ok(())
+}
+
+/// Prints an order in the chosen format.
+pub(super) fn print(context: &mut Context, order: &Order) -> Result<(), Failure> {
+    if context.out.is_json() { context.out.message(order) } else { show(context, order) }
+}
+
+fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
+    let (id, user, item) = (clean(&order.id), clean(&order.user_id), clean(&order.item_id));
+    let (units, number) = (order.units, order.number);
+    let what = match order.state() {
+        OrderState::Completed | OrderState::Unspecified => {
+            format!("{user} has {} of {item}, order number {number}", units.saturating_sub(order.cancelled_units))
+        }
+        OrderState::Pending if order.awaits_approval => {
+            format!("{units} of {item} for {user} awaiting approval until {}", timestamp::both(order.expires_at))
+        }
+        OrderState::Failed if !order.rejection.is_empty() => {
+            format!("{units} of {item} for {user}: rejected: {}", clean(&order.rejection))
+        }
+        OrderState::Pending => {
+            let until = timestamp::both(order.expires_at);
+            format!("{units} of {item} for {user} to be paid until {until}: {}", money::price(order.price_won))
+        }
+        _ => format!("{units} of {item} for {user}: {}", order_state(order)),
+    };
+    context.out.line(&format!("{id}: {what}"))?;
+    if order.refund_won > 0 {
+        context.out.line(&format!(
+            "Refunds: {} of {}",
+            money::price(order.refund_won),
+            money::price(order.price_won)
+        ))?;
+    }
+    if order.awaits_approval {
+        remark(
+            context.out.format,
+            &format!("`bosingak order watch {} {id}` shows the decision", clean(&order.sale_id)),
+        );
+    } else if order.state() == OrderState::Pending {
+        context.out.line(&format!("Its id at the payment provider: {}", clean(&order.payment_order_id)))?;
+    }
+    if !order.events.is_empty() {
+        context.out.line("")?;
+        context.out.table(&events(&order.events))?;
+    }
+    if !order.vouchers.is_empty() {
+        context.out.line("")?;
+        context.out.table(&vouchers(&order.vouchers))?;
+    }
+    Ok(())
+}
+
+/// As people read it.
+pub(super) fn order_state(order: &Order) -> String {
+    order.state().as_str_name().trim_start_matches("ORDER_STATE_").to_lowercase()
+}
+
+fn events(events: &[OrderEvent]) -> Table {
+    let mut table = Table::new(&["AT", "WHAT"]);
+    for event in events {
+        table.row([timestamp::show(event.at), event.what.clone()]);
+    }
+    table
+}
+
+fn vouchers(vouchers: &[Voucher]) -> Table {
+    let mut table = Table::new(&["CODE", "STATE", "VALID UNTIL", "FOR"]);
+    for voucher in vouchers {
+        table.row([grouped(&voucher.code), state(voucher), timestamp::both(voucher.expires_at), worth(voucher)]);
+    }
+    table
+}
+
+/// The seat of a ticket, or the balance of a gift card; else nothing.
+pub(super) fn worth(voucher: &Voucher) -> String {
+    match (voucher.seat.as_str(), voucher.value_won) {
+        ("", 0) => String::new(),
+        ("", value) => format!("{} of {}", money::price(voucher.balance_won), money::price(value)),
+        (seat, _) => format!("seat {}", clean(seat)),
+    }
+}
+
+/// Returns whether a voucher has a use that was not returned.
+pub(super) fn is_used(voucher: &Voucher) -> bool {
+    voucher.used_at.is_some() || voucher.spent_won > 0
+}
+
+/// Splits a code into groups of four, which are easier to read aloud.
+pub(super) fn grouped(code: &str) -> String {
+    let letters: Vec<char> = code.chars().collect();
+    letters.chunks(4).map(String::from_iter).collect::<Vec<_>>().join(" ")
+}
+
+/// As people read it.
+pub(super) fn state(voucher: &Voucher) -> String {
+    voucher.state().as_str_name().trim_start_matches("VOUCHER_STATE_").to_lowercase()
+}
+
+async fn list(
+    context: &mut Context,
+    (user, sale, attention): (String, String, bool),
+    limit: usize,
+) -> Result<u8, Failure> {
+    let client = context.client.clone();
+    let found = pages(limit, async |page_size, page_token| {
+        let (user_id, sale_id) = (user.clone(), sale.clone());
+        let request = ListOrdersRequest { user_id, sale_id, page_size, page_token, attention, ..Default::default() };
+        let page = client.send(request).await?;
+        Ok((page.orders, page.next_page_token))
+    });
+    let (orders, more) = found.await?;
+    if context.out.format == Format::Table {
+        let mut table = Table::new(&["SALE", "ORDER", "ITEM", "USER", "UNITS", "STATE", "PLACED"]);
+        for order in &orders {
+            table.row([
+                order.sale_id.clone(),
+                order.id.clone(),
+                order.item_id.clone(),
+                order.user_id.clone(),
+                order.units.to_string(),
+                order_state(order),
+                timestamp::show(order.placed),
+            ]);
+        }
+        context.out.table(&table)?;
+    } else {
+        let values: Result<Vec<_>, _> = orders.iter().map(json::value).collect();
+        context.out.list("orders", values?, None)?;
+    }
+    remark_more(context, more);
+    Ok(0)
+}

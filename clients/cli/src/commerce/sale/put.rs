@@ -1,0 +1,188 @@
+//! `bosingak sale put`: creates or replaces a sale, from a file or with one item from options.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use client::Reason;
+use proto::sale::v1::{Item, PutSaleRequest, Sale};
+
+use super::omissions::{self, Given};
+use super::settings::{ItemOptions, SaleOptions};
+use super::support;
+use super::update::warn_if_reopened;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::output::warn;
+use crate::common::{json, text_file};
+
+/// A whole sale.
+#[derive(Args)]
+#[command(
+    mut_arg("opens", |arg| arg.required_unless_present("file")),
+    mut_arg("closes", |arg| arg.required_unless_present("file")),
+    mut_arg("stock", |arg| arg.required_unless_present_any(["file", "seats", "seats_file"]))
+)]
+pub struct PutOptions {
+    /// 1 to 24 characters of [A-Za-z0-9_-].
+    id: String,
+    /// The sale in JSON, as `sale get -o json` prints it; - is standard input.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["item", "SaleOptions", "ItemOptions"])]
+    file: Option<PathBuf>,
+    /// The id of its only item.
+    #[arg(long, value_name = "ID", required_unless_present = "file")]
+    item: Option<String>,
+    #[command(flatten)]
+    of_sale: SaleOptions,
+    #[command(flatten)]
+    of_item: ItemOptions,
+    /// Fails if the sale has another version.
+    #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
+    expected: u64,
+    /// Fails if the sale exists with other settings.
+    #[arg(long, conflicts_with = "expected")]
+    create_only: bool,
+    /// Removes a price, a line or other terms that are left out, even if the sale has orders.
+    // Not `Confirm`, which a CI environment answers: a deployment script must not give tickets away.
+    #[arg(short, long)]
+    yes: bool,
+}
+
+pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, Failure> {
+    let PutOptions { expected: expected_version, create_only, yes, .. } = options;
+    let (sale, given) = sale(options)?;
+    let before = match super::get(&context.client, &sale.id).await {
+        Err(error) if error.reason() == Some(&Reason::NotFound) => Sale::default(),
+        found => found?,
+    };
+    let mut lost = omissions::safeguards(&before, &sale, &given);
+    if !lost.is_empty() && is_in_use(&before) && !yes && !create_only {
+        let message = format!("the sale is in use, and this put leaves out {}; nothing was changed", lost.join(", "));
+        let hint = "`bosingak sale update`, which changes only what it names, or the same with --yes to remove them";
+        return Err(Failure::usage("--yes", message, hint));
+    }
+    if create_only {
+        support::require(&context.client, &sale.id, "--create-only").await?;
+    } else {
+        support::require_for_settings(&context.client, &before, &sale).await?;
+    }
+    let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
+    let after = context.client.send(request).await?.sale.unwrap_or_default();
+    if before.version != 0 {
+        lost.extend(omissions::details(&before, &after, &given));
+    }
+    if !lost.is_empty() {
+        warn(context.out.format, &format!("left out, and so removed or reset: {}", lost.join(", ")));
+    }
+    warn_if_reopened(context, &before, &after);
+    Ok(after)
+}
+
+/// Returns whether the sale has orders, or users in its line.
+fn is_in_use(sale: &Sale) -> bool {
+    let mut results = sale.items.iter().filter_map(|item| item.results.as_ref());
+    results.any(|results| results.completed + results.pending + results.failed + results.cancelled > 0)
+        || sale.line.as_ref().is_some_and(|line| line.waiting + line.offered + line.active > 0)
+}
+
+/// Returns the sale that the options describe, and the settings that they name.
+fn sale(mut options: PutOptions) -> Result<(Sale, Given), Failure> {
+    if let Some(file) = &options.file {
+        let (read, given) = from_file(file)?;
+        return Ok((Sale { id: options.id, ..read }, given));
+    }
+    let mut item = Item { id: options.item.unwrap_or_default(), ..Item::default() };
+    options.of_item.read_files()?;
+    options.of_item.apply(&mut item)?;
+    let mut sale = Sale { id: options.id, items: vec![item], ..Sale::default() };
+    options.of_sale.apply(&mut sale)?;
+    Ok((sale, Given::Options([options.of_sale.given(), options.of_item.given()].concat())))
+}
+
+fn from_file(file: &Path) -> Result<(Sale, Given), Failure> {
+    let wrong = |error: String| Failure::usage("--file", error, "what `bosingak sale get ID -o json` prints");
+    let text = text_file::read(file).map_err(wrong)?;
+    let value: serde_json::Value = protojson::object(&text).map_err(|error| wrong(error.to_string()))?.into();
+    Ok((json::message(value.clone()).map_err(wrong)?, Given::File(value)))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use proto::sale::v1::{Line, Results};
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        options: PutOptions,
+    }
+
+    fn parsed(options: &str) -> (Sale, Given) {
+        let line =
+            format!("put s --item a --stock 1 --opens 2027-01-01T00:00:00Z --closes 2028-01-01T00:00:00Z {options}");
+        sale(Command::parse_from(line.split_whitespace()).options).expect(options)
+    }
+
+    #[test]
+    fn a_safeguard_is_lost_only_if_its_option_is_left_out() {
+        for (old, new, expected) in [
+            ("--price 5 --line 2", "", &["--line", "--price"][..]),
+            ("--price 5 --line 2", "--price 6 --line 3", &[]),
+            ("--price 5", "--price 0", &[]),
+            ("--price 5 --gift-card", "--price 5", &["--gift-card"]),
+            ("--providers wallet --topic t --approval-topic a", "", &["--providers", "--topic", "--approval-topic"]),
+            ("--show s --starts 2028-01-01T00:00:00Z --refund 7=90", "", &["--show", "--starts", "--refund"]),
+            ("--free-days 0 --fee 1 --not-cancellable", "--fee 0", &["--free-days", "--not-cancellable"]),
+            ("--fee 1", "--not-cancellable", &["--fee"]),
+            ("--valid-days 90", "", &["--valid-days"]),
+            ("--valid-days 30", "", &[]),
+            ("--valid-until 2029-01-01T00:00:00Z", "--valid-days 30", &[]),
+            ("--off-sale", "", &["--off-sale"]),
+            ("--off-sale", "--on-sale", &[]),
+            ("--name n --title t --user-limit 4", "", &[]),
+        ] {
+            let (after, given) = parsed(new);
+            let lost = omissions::safeguards(&parsed(old).0, &after, &given);
+            let is_expected = lost.iter().zip(expected).all(|(text, option)| text.contains(option));
+            assert!(is_expected && lost.len() == expected.len(), "{old} -> {new}: {lost:?}");
+        }
+    }
+
+    #[test]
+    fn a_sale_is_in_use_from_its_first_order_or_waiting_user() {
+        let with = |results, waiting| Sale {
+            items: vec![Item { results: Some(results), ..Item::default() }],
+            line: Some(Line { waiting, ..Line::default() }),
+            ..Sale::default()
+        };
+        assert!(!is_in_use(&with(Results { requests: 1, ..Results::default() }, 0)));
+        assert!(is_in_use(&with(Results { pending: 1, ..Results::default() }, 0)));
+        assert!(is_in_use(&with(Results::default(), 1)));
+    }
+
+    #[test]
+    fn a_file_may_be_one_that_was_printed_or_written_by_hand() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let read = |text: &str| {
+            std::fs::write(file.path(), text).expect("written");
+            from_file(file.path()).map(|(sale, _)| sale)
+        };
+        let by_hand =
+            "\u{feff}{\"opensAt\": \"2027-03-01 12:00 Asia/Seoul\", \"items\": [{\"id\": \"a\", \"stock\": 5}]}";
+        let sale = read(by_hand).expect("read");
+        assert_eq!(
+            (sale.items[0].stock, sale.opens_at_local.clone().expect("local").date_time.as_str()),
+            (5, "2027-03-01T12:00")
+        );
+        assert_eq!(read(&json::value(&sale).expect("shown").to_string()).expect("read again"), sale);
+        for (text, said) in [
+            ("{", "--file: expected JSON"),
+            ("{\"stok\": 5}", "--file: stok: no such field"),
+            ("[1]", "expected an object"),
+        ] {
+            let failure = read(text).expect_err(said);
+            assert!(failure.message().contains(said), "{}", failure.message());
+        }
+    }
+}

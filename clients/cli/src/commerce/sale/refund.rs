@@ -1,0 +1,130 @@
+//! `bosingak order cancel`, `quote` and `refund`: the ways in which the money of an order is refunded.
+
+use clap::Args;
+use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrderRequest};
+
+use super::{order, support};
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::money;
+use crate::common::operation_id::{OperationId, warn_of_repeat};
+use crate::common::table::clean;
+
+/// The units to cancel, and the terms to apply.
+#[derive(Args)]
+pub struct Cancellation {
+    /// The id of the sale.
+    sale: String,
+    /// The id of the order.
+    id: String,
+    /// Only this many units, unused ones first.
+    #[arg(long, group = "part", value_parser = clap::value_parser!(u32).range(1..))]
+    units: Option<u32>,
+    /// Only these seats.
+    #[arg(long = "seat", alias = "seats", group = "part", value_name = "SEATS", value_delimiter = ',')]
+    seats: Vec<String>,
+    /// Only these vouchers, counted from 1.
+    #[arg(long = "voucher", group = "part", value_name = "NUMBERS", value_delimiter = ',')]
+    vouchers: Vec<u32>,
+    /// Ignores the terms, and also cancels used vouchers. Refunds the whole price, or the balance of a gift card.
+    #[arg(long)]
+    in_full: bool,
+}
+
+/// A cancellation to carry out.
+#[derive(Args)]
+pub struct CancelOptions {
+    #[command(flatten)]
+    cancellation: Cancellation,
+    /// Cancels only if the refund is this sum in won, as `order quote` printed it.
+    #[arg(long, value_name = "WON", value_parser = money::parse)]
+    expect: Option<u64>,
+    /// Your id of the request. With the same id, a repeat of --units cancels nothing more.
+    #[arg(long, value_name = "ID")]
+    request_id: Option<String>,
+}
+
+/// A refund of a chosen amount.
+#[derive(Args)]
+pub struct RefundOptions {
+    /// The id of the sale.
+    sale: String,
+    /// The id of the order.
+    order: String,
+    /// The amount in won.
+    #[arg(long, value_name = "WON", value_parser = money::parse)]
+    amount: u64,
+    /// The gift card to take it from, counted from 1. Needed if the order has several.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    voucher: Option<u32>,
+    /// The reason, for the audit log: at most 200 characters without personal data.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Your name, for the audit log.
+    #[arg(long, value_name = "NAME")]
+    operator: String,
+    #[command(flatten)]
+    id: OperationId,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+pub(super) async fn cancel(context: &Context, options: CancelOptions) -> Result<Order, Failure> {
+    let Cancellation { sale, id, units, seats, vouchers, in_full } = options.cancellation;
+    if options.expect.is_some() {
+        support::require(&context.client, &sale, "--expect").await?;
+    }
+    let request = CancelOrderRequest {
+        sale_id: sale,
+        order_id: id,
+        units: units.unwrap_or_default(),
+        seats,
+        vouchers,
+        in_full,
+        expected_refund_won: options.expect,
+        request_id: options.request_id.unwrap_or_default(),
+        ..Default::default()
+    };
+    Ok(context.client.send(request).await?.order.unwrap_or_default())
+}
+
+pub(super) async fn quote(context: &mut Context, cancellation: Cancellation) -> Result<(), Failure> {
+    let Cancellation { sale: sale_id, id: order_id, units, seats, vouchers, in_full } = cancellation;
+    let units = units.unwrap_or_default();
+    let request = QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };
+    let quote = context.client.send(request).await?;
+    if context.out.is_json() {
+        return context.out.message(&quote);
+    }
+    if quote.vouchers.is_empty() {
+        return context.out.line("nothing is left to cancel");
+    }
+    let numbers = quote.vouchers.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
+    let noun = if quote.vouchers.len() == 1 { "voucher" } else { "vouchers" };
+    let (refund, fee) = (money::price(quote.refund_won), money::price(quote.fee_won));
+    context.out.line(&format!("cancelling {noun} {numbers} now refunds {refund}; the fee is {fee}"))
+}
+
+pub(super) async fn refund(context: &Context, options: RefundOptions) -> Result<Order, Failure> {
+    let RefundOptions { sale, order: order_id, amount, voucher, reason, operator, id, confirm } = options;
+    let before = order::get(context, sale.clone(), order_id.clone()).await?;
+    let [sum, price, refunded] = [amount, before.price_won, before.refund_won].map(money::price);
+    confirm.ask(&format!("refunding {sum} to {} (price {price}, refunded {refunded})", clean(&before.user_id)))?;
+    let voucher = voucher.unwrap_or_default();
+    let request = RefundOrderRequest {
+        request_id: id.request_id.clone(),
+        sale_id: sale,
+        order_id,
+        amount_won: amount,
+        voucher,
+        reason,
+        operator,
+        ..Default::default()
+    };
+    let after = context.client.send(request).await?.order.unwrap_or_default();
+    if after.refund_won == before.refund_won {
+        warn_of_repeat(context.out.format, &id.request_id, "refunded");
+    }
+    Ok(after)
+}

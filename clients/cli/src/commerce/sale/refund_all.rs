@@ -1,0 +1,208 @@
+//! `bosingak sale refund-all`: cancels all orders of a show that is called off.
+//!
+//! All progress is in the cluster, so the command can be killed and run again.
+
+use std::time::{Duration, Instant};
+
+use client::Client;
+use futures::{StreamExt, TryStreamExt};
+use proto::sale::v1::{CancelOrderRequest, Order, OrderState, Sale, Voucher, VoucherState};
+
+use super::order::is_used;
+use super::{support, update};
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::money;
+use crate::common::output::{remark, warn};
+
+/// The number of cancellations in flight.
+const AT_ONCE: usize = 16;
+/// The pause before orders are listed again.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// The orders to cancel.
+#[derive(clap::Args)]
+pub struct Options {
+    /// The id of the sale.
+    id: String,
+    /// The items, separated by commas.
+    #[arg(long, value_name = "IDS", value_delimiter = ',', required_unless_present = "show")]
+    item: Vec<String>,
+    /// All items of this show.
+    #[arg(long, value_name = "ID", conflicts_with = "item")]
+    show: Option<String>,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+/// Orders, and their refunds.
+#[derive(Default)]
+struct Total {
+    orders: u64,
+    refund_won: u64,
+}
+
+/// The effect that the command would have now.
+#[derive(Default)]
+struct Preview {
+    total: Total,
+    /// The number of used vouchers that it would revoke.
+    used: usize,
+    has_spent_card: bool,
+}
+
+pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+    let (client, Options { id, item, show, confirm }) = (&context.client, options);
+    let sale = super::get(client, &id).await?;
+    let items = match show {
+        Some(show) => super::items_of_show(&sale, "--show", &show)?,
+        None => super::named_items(&sale, &item)?,
+    };
+    let names = items.join(", ");
+    if let Some(show) = partly_covered_show(&sale, &items) {
+        warn(context.out.format, &format!("the show has other items too; --show {show} covers them all"));
+    }
+    let Preview { total: Total { orders, refund_won }, used, has_spent_card } = preview(client, &id, &items).await?;
+    if has_spent_card {
+        support::require(client, &id, "what was spent of gift cards, and refund that too").await?;
+    }
+    let sum = money::price(refund_won);
+    confirm
+        .ask(&format!("cancelling all {orders} orders of {names}, with {used} used vouchers, and refunding {sum}"))?;
+    let take_off_sale = |sale: &mut Sale| {
+        sale.items.iter_mut().filter(|item| items.contains(&item.id)).for_each(|item| item.on_sale = Some(false));
+        Ok(())
+    };
+    update::change(client, &id, take_off_sale).await?;
+    let Total { orders, refund_won } = cancel_all(context, &id, &items).await?;
+    if context.out.is_json() {
+        return context.out.json(&serde_json::json!({ "cancelled": orders, "refundWon": refund_won })).map(|()| 0);
+    }
+    let verb = if items.len() == 1 { "is" } else { "are" };
+    context.out.line(&format!("{names} {verb} off sale, and {orders} orders were cancelled in full. None is left."))?;
+    context.out.line(&format!("The refunds amount to {}.", money::price(refund_won)))?;
+    remark(context.out.format, "refunds that the provider rejects show up in `bosingak order list --attention`");
+    Ok(0)
+}
+
+/// Returns a show that has items both among `items` and outside them.
+fn partly_covered_show<'a>(sale: &'a Sale, items: &[String]) -> Option<&'a str> {
+    let shows = |is_covered: bool| {
+        let found = sale.items.iter().filter(|item| !item.show.is_empty() && items.contains(&item.id) == is_covered);
+        found.map(|item| item.show.as_str()).collect::<Vec<_>>()
+    };
+    let others = shows(false);
+    shows(true).into_iter().find(|show| others.contains(show))
+}
+
+async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<Preview, client::Error> {
+    let mut preview = Preview::default();
+    let mut pages = std::pin::pin!(super::orders(client, sale));
+    while let Some(page) = pages.try_next().await? {
+        for order in page.iter().filter(|order| is_to_cancel(order, items)) {
+            preview.total.orders += 1;
+            preview.total.refund_won += full_refund(order);
+            preview.used += valid_vouchers(order).filter(|voucher| is_used(voucher)).count();
+            preview.has_spent_card |= has_spent_card(order);
+        }
+    }
+    Ok(preview)
+}
+
+async fn cancel_all(context: &Context, sale: &str, items: &[String]) -> Result<Total, Failure> {
+    let (client, mut total, mut progressed) = (&context.client, Total::default(), Instant::now());
+    // An order that is being paid can be cancelled only when its payment has a result.
+    while let left @ 1.. = live_orders(&super::get(client, sale).await?, items) {
+        if progressed.elapsed() > client.policy().total {
+            let cancelled = total.orders;
+            let message =
+                format!("{cancelled} orders were cancelled; {left} are left, whose payments have no result yet");
+            return Err(Failure::error(message).or_hint("the same command again later"));
+        }
+        let mut pages = std::pin::pin!(super::orders(client, sale));
+        while let Some(mut page) = pages.try_next().await? {
+            page.retain(|order| is_to_cancel(order, items));
+            let before = total.orders;
+            cancel(client, page, &mut total).await?;
+            if total.orders > before {
+                progressed = Instant::now();
+                remark(context.out.format, &format!("{} cancelled", total.orders));
+            }
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(total)
+}
+
+async fn cancel(client: &Client, orders: Vec<Order>, total: &mut Total) -> Result<(), client::Error> {
+    let calls = futures::stream::iter(orders).map(|order| async move {
+        // Before feature level 3 the server would refund the spent part of a gift card too. It rejects this field then.
+        let request = CancelOrderRequest {
+            expected_refund_won: has_spent_card(&order).then(|| full_refund(&order)),
+            sale_id: order.sale_id,
+            order_id: order.id,
+            in_full: true,
+            ..Default::default()
+        };
+        let after = client.send(request).await?.order.unwrap_or_default();
+        Ok::<_, client::Error>(after.refund_won.saturating_sub(order.refund_won))
+    });
+    let mut answers = calls.buffer_unordered(AT_ONCE);
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok(won) => (total.orders, total.refund_won) = (total.orders + 1, total.refund_won + won),
+            // It is being paid, has just failed, or its gift card was just used. The next round reads it again.
+            Err(error) if matches!(error.reason().map(|it| it.as_str()), Some("WRONG_STATE" | "REFUND_CHANGED")) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(())
+}
+
+fn live_orders(sale: &Sale, items: &[String]) -> u64 {
+    let results = sale.items.iter().filter(|item| items.contains(&item.id)).filter_map(|item| item.results.as_ref());
+    results.map(|results| results.pending + results.completed).sum()
+}
+
+fn is_to_cancel(order: &Order, items: &[String]) -> bool {
+    items.contains(&order.item_id) && matches!(order.state(), OrderState::Pending | OrderState::Completed)
+}
+
+fn valid_vouchers(order: &Order) -> impl Iterator<Item = &Voucher> {
+    order.vouchers.iter().filter(|voucher| voucher.state() != VoucherState::Revoked)
+}
+
+fn has_spent_card(order: &Order) -> bool {
+    valid_vouchers(order).any(|voucher| voucher.balance_won < voucher.value_won)
+}
+
+/// Returns the refund of a cancellation in full, which saves a call of QuoteCancel for every order.
+fn full_refund(order: &Order) -> u64 {
+    let unit_won = order.price_won / u64::from(order.units.max(1));
+    let of_unit = |voucher: &Voucher| if voucher.value_won > 0 { voucher.balance_won.min(unit_won) } else { unit_won };
+    valid_vouchers(order).map(of_unit).sum::<u64>().min(order.price_won.saturating_sub(order.refund_won))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_refund_is_what_is_left_of_the_price() {
+        let ticket = |state: VoucherState| Voucher { state: state.into(), ..Voucher::default() };
+        let card = |balance_won| Voucher { value_won: 500, balance_won, ..ticket(VoucherState::Issued) };
+        let [issued, used, revoked] = [VoucherState::Issued, VoucherState::Used, VoucherState::Revoked].map(ticket);
+        for (what, price_won, refund_won, vouchers, expected) in [
+            ("unpaid", 1_000, 0, vec![], 0),
+            ("a used ticket", 1_000, 0, vec![issued.clone(), used], 1_000),
+            ("an earlier fee is kept", 1_000, 400, vec![issued.clone(), revoked], 500),
+            ("an operator has refunded a part", 1_000, 300, vec![issued.clone(), issued], 700),
+            ("a spent card", 1_000, 0, vec![card(500), card(50)], 550),
+            ("cards that were given by hand", 0, 0, vec![card(500), card(500)], 0),
+        ] {
+            let order = Order { units: 2, price_won, refund_won, vouchers, ..Order::default() };
+            assert_eq!(full_refund(&order), expected, "{what}");
+        }
+    }
+}

@@ -1,0 +1,295 @@
+//! `bosingak sale top`: one sale on one screen. Rates are the difference between two looks.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use client::Client;
+use client::retry::Policy;
+use crossterm::cursor::MoveTo;
+use crossterm::terminal::{Clear, ClearType};
+use proto::sale::v1::{Item, Results, Sale, SaleState};
+use serde_json::json;
+use unicode_width::UnicodeWidthStr;
+
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::table::{Table, clean, cut};
+use crate::common::{duration, fit, json, output, timestamp};
+
+/// The live view reports an outage after this time, or after one interval if that is longer.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// Columns of the names of facts, with the space after them.
+const INDENT: usize = 13;
+/// Columns that remain of an item's id, however narrow the terminal is.
+const ITEM_COLUMNS_MIN: usize = 8;
+
+/// Which sale. Where standard output is no terminal, or with -o, one snapshot is printed, which takes one interval.
+#[derive(clap::Args)]
+pub struct Options {
+    /// Which.
+    id: String,
+    /// Time between two looks, at least 100ms.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse, default_value = "2s")]
+    interval: Duration,
+}
+
+/// Who works for the sale.
+#[derive(Clone, Copy, Debug)]
+struct Staff {
+    partition: u32,
+    leader: u64,
+    executors: usize,
+}
+
+/// The room for a screen.
+#[derive(Clone, Copy, Debug)]
+struct Size {
+    columns: usize,
+    lines: usize,
+}
+
+impl Size {
+    const UNLIMITED: Size = Size { columns: usize::MAX, lines: usize::MAX };
+
+    /// Returns the size of the terminal, less the line of the cursor. A terminal without a size counts as 80 by 24.
+    fn of_terminal() -> Size {
+        let known = crossterm::terminal::size().ok().filter(|(columns, lines)| *columns > 0 && *lines > 0);
+        let (columns, lines) = known.unwrap_or((80, 24));
+        Size { columns: columns.into(), lines: usize::from(lines) - 1 }
+    }
+}
+
+pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+    if options.interval < Duration::from_millis(100) {
+        return Err(Failure::usage("--interval", "expected at least 100ms", "--interval 2s"));
+    }
+    let Context { client, out, namespace, .. } = context;
+    let is_live = output::is_live(out.format);
+    let (mut before, mut looked) = (super::get(client, &options.id).await?, Instant::now());
+    let policy = client.policy();
+    let total = if is_live { policy.total.min(PATIENCE.max(options.interval)) } else { policy.total };
+    // Half of the time is left for another node, if the first one hangs.
+    let attempt = if is_live { policy.attempt.min(total / 2) } else { policy.attempt };
+    let client = &client.with_policy(Policy { total, attempt, ..policy });
+    let top_left = format!("{}{}", MoveTo(0, 0), Clear(ClearType::FromCursorDown));
+    loop {
+        tokio::time::sleep(options.interval).await;
+        let sale = match super::get(client, &options.id).await {
+            Ok(sale) => sale,
+            // An outage is when the screen is needed most.
+            Err(error) if is_live => {
+                let screen = outage(&options.id, looked.elapsed(), &error.to_string(), Size::of_terminal());
+                out.bytes(format!("{top_left}{}", out.alarming(&screen)).as_bytes())?;
+                out.flush()?;
+                continue;
+            }
+            Err(error) => return Err(error.into()),
+        };
+        let seconds = std::mem::replace(&mut looked, Instant::now()).elapsed().as_secs_f64();
+        let staff = staff(client, namespace, &options.id).await;
+        if out.is_json() {
+            let (leader, executors) = staff.map(|staff| (staff.leader, staff.executors)).unzip();
+            let (rates, sale) = (rates(&before, &sale, seconds), json::value(&sale)?);
+            return out
+                .json(&json!({ "sale": sale, "perSecond": rates, "leader": leader, "paymentExecutors": executors }))
+                .map(|()| 0);
+        }
+        if !is_live {
+            return out.bytes(screen(&before, &sale, seconds, staff, Size::UNLIMITED).as_bytes()).map(|()| 0);
+        }
+        out.bytes(format!("{top_left}{}", screen(&before, &sale, seconds, staff, Size::of_terminal())).as_bytes())?;
+        out.flush()?;
+        before = sale;
+    }
+}
+
+async fn staff(client: &Client, namespace: &str, sale: &str) -> Option<Staff> {
+    let status = client.cluster_status().await.ok()?;
+    let partition = client::route::partition(namespace, sale, u32::try_from(status.partitions.len()).ok()?)?;
+    let leader = status.partitions.iter().find(|one| one.partition == partition)?.leader;
+    // Only the leader knows the executors of a partition.
+    let status = match status.nodes.iter().find(|node| node.node == leader)? {
+        node if node.node == status.node => status,
+        node => client.cluster_status_of(&node.endpoint).await.ok()?,
+    };
+    let here = status.executors.iter().filter(|one| one.partition == partition);
+    Some(Staff {
+        partition,
+        leader,
+        executors: here.filter(|one| one.subscribed.iter().any(|topic| topic == "payment.confirm")).count(),
+    })
+}
+
+fn sum(sale: &Sale, of: impl Fn(&Results) -> u64) -> u64 {
+    sale.items.iter().filter_map(|item| item.results.as_ref()).map(of).sum()
+}
+
+/// Orders, repeats, each reason of refusal, and users who entered.
+fn rates(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String, f64> {
+    let counters = |sale: &Sale| {
+        let orders = sum(sale, |results| results.completed + results.pending + results.failed + results.cancelled);
+        let mut counters = BTreeMap::from([
+            ("orders".to_owned(), orders),
+            ("repeats".to_owned(), sum(sale, |results| results.repeated)),
+        ]);
+        for (reason, count) in sale.items.iter().flat_map(|item| &item.results).flat_map(|results| &results.refused) {
+            *counters.entry(reason.clone()).or_default() += count;
+        }
+        counters.extend(sale.line.as_ref().map(|line| ("entering".to_owned(), line.entered)));
+        counters
+    };
+    let before = counters(before);
+    let rate =
+        |name: &String, count: u64| count.saturating_sub(before.get(name).copied().unwrap_or(0)) as f64 / seconds;
+    counters(sale).iter().map(|(name, count)| (name.clone(), rate(name, *count))).collect()
+}
+
+fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>, size: Size) -> String {
+    let when = match sale.state() {
+        SaleState::Scheduled => format!("opens {}", timestamp::relative(sale.opens_at)),
+        SaleState::Open => format!("is open, and closes {}", timestamp::relative(sale.closes_at)),
+        SaleState::Closed | SaleState::Unspecified => format!("closed {}", timestamp::relative(sale.closes_at)),
+    };
+    let rates: Vec<String> =
+        rates(before, sale, seconds).iter().rev().map(|(name, rate)| format!("{rate:.1} {name}")).collect();
+    let oldest = sale.unknown_since.map(|since| format!(", the oldest began {}", timestamp::relative(Some(since))));
+    let (unknown, declined) = (u64::from(sale.unknown_payments), sum(sale, |results| results.declined));
+    let paying = sum(sale, |results| results.paying).saturating_sub(unknown);
+    let staff = staff.map(|Staff { partition, leader, executors }| {
+        format!("node {leader} leads partition {partition}; {executors} executors of payment.confirm")
+    });
+    let approval = sale
+        .items
+        .iter()
+        .any(|item| !item.approval_topic.is_empty())
+        .then(|| ("APPROVAL", format!("{} orders rejected", sum(sale, |results| results.rejected))));
+    let facts = [
+        ("SALE", format!("{} {when}", sale.id)),
+        ("PER SECOND", rates.join(", ")),
+        ("LINE", sale.line.as_ref().map_or("none".to_owned(), super::line::counts)),
+        (
+            "PAYMENTS",
+            format!("{paying} in progress, {declined} declined, {unknown} unknown{}", oldest.unwrap_or_default()),
+        ),
+        ("CLUSTER", staff.unwrap_or("the leader does not answer".to_owned())),
+    ];
+    let mut lines = fact_lines(facts.into_iter().chain(approval), size.columns);
+    lines.push(String::new());
+    // The header of the items takes one line.
+    let room = size.lines.saturating_sub(lines.len() + 1);
+    let shown = if sale.items.len() > room { room.saturating_sub(1) } else { sale.items.len() };
+    lines.extend(item_lines(before, &sale.items[..shown], seconds, size.columns));
+    if shown < sale.items.len() {
+        lines.push(format!("and {} more items: see `bosingak sale get`", sale.items.len() - shown));
+    }
+    fitted(&lines, size)
+}
+
+/// Returns the screen that replaces the figures while the sale cannot be read.
+fn outage(sale: &str, since: Duration, error: &str, size: Size) -> String {
+    let since = duration::show(Duration::from_secs(since.as_secs().max(1)));
+    let facts = [("SALE", format!("{sale} is unknown: no answer for {since}")), ("ERROR", error.to_owned())];
+    fitted(&fact_lines(facts.into_iter(), size.columns), size)
+}
+
+fn fitted(lines: &[String], size: Size) -> String {
+    lines.iter().take(size.lines).map(|line| cut(line, size.columns) + "\n").collect()
+}
+
+fn fact_lines(facts: impl Iterator<Item = (&'static str, String)>, columns: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (name, text) in facts {
+        for (at, line) in fit::wrap(&clean(&text), " ", columns.saturating_sub(INDENT)).into_iter().enumerate() {
+            lines.push(format!("{:<INDENT$}{line}", if at == 0 { name } else { "" }));
+        }
+    }
+    lines
+}
+
+/// Returns the table of items. Their ids are cut if the figures need the room.
+fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Vec<String> {
+    let table = |id_columns: usize| -> Vec<String> {
+        let mut table = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "USED", "SPENT", "RUNS OUT"]);
+        for item in items {
+            let [free, held, sold, used] = [item.free, item.held, item.sold, item.used].map(|count| count.to_string());
+            let id = cut(&item.id, id_columns);
+            table.row([id, free, held, sold, used, super::view::spent(item), runs_out(before, item, seconds)]);
+        }
+        table.to_string().lines().map(str::to_owned).collect()
+    };
+    let id_columns = items.iter().map(|item| item.id.width()).max().unwrap_or(0);
+    let excess = table(id_columns).iter().map(|line| line.width().saturating_sub(columns)).max().unwrap_or(0);
+    table(id_columns.saturating_sub(excess).max(ITEM_COLUMNS_MIN))
+}
+
+/// At the rate since the look before.
+fn runs_out(before: &Sale, item: &Item, seconds: f64) -> String {
+    let was = before.items.iter().find(|one| one.id == item.id).map_or(0, |one| one.held + one.sold);
+    match (item.free, (item.held + item.sold).saturating_sub(was)) {
+        (0, _) => "none free".to_owned(),
+        (_, 0) => String::new(),
+        (free, gone) => format!(
+            "in {}",
+            duration::show(Duration::from_secs_f64((f64::from(free) * seconds / f64::from(gone)).ceil()))
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_are_of_the_time_between_two_looks() {
+        let sale = |sold: u32, refused| {
+            let results = Results {
+                completed: sold.into(),
+                refused: [("SEAT_TAKEN".to_owned(), refused)].into(),
+                ..Results::default()
+            };
+            Sale {
+                items: vec![Item { free: 100 - sold, sold, spent_won: 700, results: Some(results), ..Item::default() }],
+                ..Sale::default()
+            }
+        };
+        let screen = screen(&sale(20, 5), &sale(40, 8), 2.0, None, Size::UNLIMITED);
+        assert!(
+            ["10.0 orders", "1.5 SEAT_TAKEN", "700 won", "in 6s"].iter().all(|part| screen.contains(part)),
+            "{screen}"
+        );
+    }
+
+    const SMALL: Size = Size { columns: 80, lines: 23 };
+
+    fn assert_fits(screen: &str) {
+        assert!(screen.lines().count() <= SMALL.lines, "{screen}");
+        assert!(screen.lines().all(|line| line.width() <= SMALL.columns), "{screen}");
+    }
+
+    #[test]
+    fn a_large_sale_fits_a_small_terminal() {
+        let reasons = ["SOLD_OUT", "SEAT_TAKEN", "LIMIT_REACHED", "NOT_IN_LINE", "SALE_NOT_OPEN"];
+        let results = Results { refused: reasons.map(|name| (name.to_owned(), 123_456)).into(), ..Results::default() };
+        let item = |number| Item {
+            id: format!("{number}-{}", "long-name".repeat(6)),
+            free: 1_000_000,
+            sold: 2_000_000,
+            results: Some(results.clone()),
+            ..Item::default()
+        };
+        let sale = Sale { items: (0..40).map(item).collect(), ..Sale::default() };
+        let small = screen(&Sale::default(), &sale, 2.0, None, SMALL);
+        assert_fits(&small);
+        assert!(reasons.iter().chain(&["RUNS OUT\n", "in 1s\n"]).all(|part| small.contains(part)), "{small}");
+        let hidden = 40 - small.matches("in 1s").count();
+        assert!(small.contains(&format!("and {hidden} more items")), "{small}");
+        assert!(screen(&Sale::default(), &sale, 2.0, None, Size::UNLIMITED).contains(&sale.items[39].id));
+    }
+
+    #[test]
+    fn an_outage_replaces_the_figures() {
+        let screen = outage("noon", Duration::from_millis(7_400), &"no majority answers ".repeat(9), SMALL);
+        assert_fits(&screen);
+        assert!(screen.starts_with("SALE         noon is unknown: no answer for 7s\nERROR  "), "{screen}");
+    }
+}

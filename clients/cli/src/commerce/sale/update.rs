@@ -1,0 +1,255 @@
+//! `bosingak sale update`: changes the named settings of a sale and keeps all others.
+
+use clap::{Args, ValueEnum};
+use client::{Client, Reason};
+use proto::sale::v1::{Item, PutSaleRequest, Sale, SaleState};
+
+use super::settings::{ItemOptions, SaleOptions};
+use super::support;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::output::warn;
+use crate::common::timestamp;
+
+/// How often a change is tried while other callers change the sale.
+const ATTEMPTS_MAX: u32 = 10;
+
+/// Changes to a sale.
+#[derive(Args)]
+pub struct UpdateOptions {
+    /// The id of the sale.
+    id: String,
+    /// The items to change, separated by commas. Not needed if the sale has only one.
+    #[arg(long, value_name = "IDS", value_delimiter = ',')]
+    item: Vec<String>,
+    /// Adds the items of --item that the sale does not have.
+    #[arg(long, requires = "item")]
+    add: bool,
+    /// Changes all items of this show.
+    #[arg(long, value_name = "SHOW", conflicts_with_all = ["item", "add"])]
+    of_show: Option<String>,
+    #[command(flatten)]
+    of_sale: SaleOptions,
+    #[command(flatten)]
+    of_item: ItemOptions,
+    /// Removes these settings, separated by commas.
+    #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
+    remove: Vec<Removable>,
+}
+
+/// The optional settings, named like their options.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Removable {
+    Title,
+    Line,
+    Name,
+    Seats,
+    ValidUntil,
+    Price,
+    Providers,
+    GiftCard,
+    Topic,
+    ApprovalTopic,
+    Show,
+    Starts,
+    Refund,
+    FreeDays,
+    Fee,
+    NotCancellable,
+}
+
+pub(super) async fn run(context: &Context, mut options: UpdateOptions) -> Result<Sale, Failure> {
+    if !options.changes_items() && options.of_sale == SaleOptions::default() && options.remove.is_empty() {
+        return Err(Failure::usage("sale update", "no setting to change is named", "--stock 200, or --remove line"));
+    }
+    options.of_item.read_files()?;
+    let (before, after) = change(&context.client, &options.id, |sale| options.apply(sale)).await?;
+    warn_if_reopened(context, &before, &after);
+    Ok(after)
+}
+
+/// Reads a sale, edits it, and stores it unless another caller has changed it since. Starts again in that case, and
+/// after an unknown outcome, so `edit` must be idempotent. Returns the sale before and after.
+pub(super) async fn change(
+    client: &Client,
+    id: &str,
+    edit: impl Fn(&mut Sale) -> Result<(), Failure>,
+) -> Result<(Sale, Sale), Failure> {
+    let mut attempts = 0;
+    loop {
+        let before = super::get(client, id).await?;
+        let mut sale = before.clone();
+        edit(&mut sale)?;
+        if sale == before {
+            return Ok((before, sale));
+        }
+        support::require_for_settings(client, &before, &sale).await?;
+        attempts += 1;
+        let request = PutSaleRequest { expected_version: before.version, sale: Some(sale), ..Default::default() };
+        let may_retry =
+            |error: &client::Error| error.is_retryable() || error.reason() == Some(&Reason::VersionMismatch);
+        match client.send(request).await {
+            Err(error) if attempts < ATTEMPTS_MAX && may_retry(&error) => {}
+            answer => return Ok((before, answer?.sale.unwrap_or_default())),
+        }
+    }
+}
+
+pub(super) fn warn_if_reopened(context: &Context, before: &Sale, after: &Sale) {
+    let again = match (before.state(), after.state()) {
+        (SaleState::Closed, SaleState::Open) => "is open again".to_owned(),
+        (SaleState::Closed, SaleState::Scheduled) => format!("opens again {}", timestamp::relative(after.opens_at)),
+        _ => return,
+    };
+    warn(context.out.format, &format!("the sale was closed, and {again}; `bosingak sale close` closes it"));
+}
+
+impl UpdateOptions {
+    fn changes_items(&self) -> bool {
+        self.of_item != ItemOptions::default()
+            || self.remove.iter().any(|setting| !matches!(setting, Removable::Title | Removable::Line))
+    }
+
+    fn apply(&self, sale: &mut Sale) -> Result<(), Failure> {
+        if self.remove.contains(&Removable::Title) {
+            sale.title.clear();
+        }
+        if self.remove.contains(&Removable::Line) {
+            sale.line = None;
+        }
+        self.of_sale.apply(sale)?;
+        self.of_item.reject_zeros()?;
+        if !self.changes_items() && self.item.is_empty() && self.of_show.is_none() {
+            return Ok(());
+        }
+        for id in &self.item {
+            if self.add && sale.items.iter().all(|item| item.id != *id) {
+                if !self.of_item.has_stock() {
+                    let message = format!("the new item {id:?} needs a stock");
+                    return Err(Failure::usage("--add", message, "the same with --stock, --seats or --seats-file"));
+                }
+                sale.items.push(Item { id: id.clone(), ..Item::default() });
+            }
+        }
+        let chosen = match (&self.of_show, &sale.items[..]) {
+            (Some(show), _) => super::items_of_show(sale, "--of-show", show)?,
+            (None, [only]) if self.item.is_empty() => vec![only.id.clone()],
+            (None, _) => super::named_items(sale, &self.item)?,
+        };
+        for item in sale.items.iter_mut().filter(|item| chosen.contains(&item.id)) {
+            self.remove.iter().for_each(|setting| setting.remove_from(item));
+            self.of_item.apply(item)?;
+        }
+        Ok(())
+    }
+}
+
+impl Removable {
+    fn remove_from(self, item: &mut Item) {
+        match self {
+            Removable::Title | Removable::Line => {}
+            Removable::Name => item.name.clear(),
+            Removable::Seats => item.seats.clear(),
+            Removable::ValidUntil => (item.valid_until, item.valid_until_local) = (None, None),
+            Removable::Price => item.price_won = 0,
+            Removable::Providers => item.providers.clear(),
+            Removable::GiftCard => item.gift_card = None,
+            Removable::Topic => item.topic.clear(),
+            Removable::ApprovalTopic => item.approval_topic.clear(),
+            Removable::Show => item.show.clear(),
+            Removable::Starts => (item.starts_at, item.starts_at_local) = (None, None),
+            Removable::Refund => item.refund_steps.clear(),
+            Removable::FreeDays => item.cancel_terms.iter_mut().for_each(|terms| terms.free_days = None),
+            Removable::Fee => item.cancel_terms.iter_mut().for_each(|terms| terms.fee_won = 0),
+            Removable::NotCancellable => item.cancel_terms.iter_mut().for_each(|terms| terms.not_cancellable = false),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        options: UpdateOptions,
+    }
+
+    fn stored() -> Value {
+        json!({
+            "title": "Tour",
+            "closesAt": "2027-03-01T03:00:00Z",
+            "closesAtLocal": { "dateTime": "2027-03-01T12:00", "timeZone": "Asia/Seoul" },
+            "line": { "activeMax": 10, "waitingMax": 500 },
+            "items": [
+                { "id": "a", "stock": 5, "priceWon": 900, "payWithin": "60s", "validDays": 30, "show": "sat",
+                  "cancelTerms": { "freeDays": 1, "feeWon": 100 } },
+                { "id": "b", "seats": [{ "seatsPerRow": 3 }], "show": "sat" },
+                { "id": "c", "approvalTopic": "check", "approveWithin": "60s" },
+            ],
+        })
+    }
+
+    fn updated(options: &str) -> Result<Sale, Failure> {
+        let mut sale = crate::common::json::message(stored()).expect("a sale");
+        Command::parse_from(format!("update s {options}").split(' ')).options.apply(&mut sale)?;
+        Ok(sale)
+    }
+
+    #[test]
+    fn only_the_named_settings_change() {
+        for (options, changes) in [
+            ("--item a --stock 200", json!({ "/items/0/stock": 200 })),
+            ("--line 20", json!({ "/line/activeMax": 20 })),
+            ("--remove line,title", json!({ "/line": null, "/title": null })),
+            ("--closes 2028-01-01T00:00:00Z", json!({ "/closesAt": "2028-01-01T00:00:00Z", "/closesAtLocal": null })),
+            ("--of-show sat --user-limit 4", json!({ "/items/0/userLimit": 4, "/items/1/userLimit": 4 })),
+            ("--item a,c --off-sale", json!({ "/items/0/onSale": false, "/items/2/onSale": false })),
+            ("--item a --fee 50", json!({ "/items/0/cancelTerms/feeWon": 50 })),
+            ("--item a --remove free-days", json!({ "/items/0/cancelTerms/freeDays": null })),
+            ("--item b --remove seats --stock 9", json!({ "/items/1/seats": null, "/items/1/stock": 9 })),
+            // Settings that the server would reject beside the new ones go too.
+            ("--item a --remove price", json!({ "/items/0/priceWon": 0, "/items/0/payWithin": null })),
+            ("--item c --price 5", json!({ "/items/2/priceWon": 5, "/items/2/approveWithin": null })),
+            (
+                "--item a --valid-until 2029-01-01T00:00:00Z",
+                json!({ "/items/0/validUntil": "2029-01-01T00:00:00Z", "/items/0/validDays": 0 }),
+            ),
+        ] {
+            let mut expected = stored();
+            for (pointer, value) in changes.as_object().expect("an object") {
+                let (parent, field) = pointer.rsplit_once('/').expect("a pointer");
+                expected.pointer_mut(parent).expect(pointer)[field] = value.clone();
+            }
+            assert_eq!(Ok(updated(options).expect(options)), crate::common::json::message(expected), "{options}");
+        }
+    }
+
+    #[test]
+    fn a_zero_that_would_reset_a_setting_is_rejected() {
+        for option in ["--user-limit", "--valid-days"] {
+            let failure = updated(&format!("--item a {option} 0")).expect_err(option);
+            assert!(failure.message().starts_with(option), "{}", failure.message());
+        }
+    }
+
+    #[test]
+    fn an_item_is_added_only_on_request() {
+        let sale = updated("--item d --add --stock 7").expect("added");
+        assert_eq!(sale.items[3..], [Item { id: "d".into(), stock: 7, ..Item::default() }]);
+        for (options, message) in [
+            ("--item d --stock 7", "no item \"d\""),
+            ("--stock 7", "a, b, c"),
+            ("--of-show sun --stock 7", "no show \"sun\""),
+            ("--item b --stock 7", "number of its seats"),
+            ("--item d --add --price 7", "needs a stock"),
+        ] {
+            let failure = updated(options).expect_err(options);
+            assert!(failure.message().contains(message), "{}", failure.message());
+        }
+    }
+}

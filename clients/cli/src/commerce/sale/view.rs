@@ -1,0 +1,131 @@
+//! Formats a sale as text.
+
+use prost_types::Timestamp;
+use proto::sale::v1::{Item, Sale};
+use proto::v1::LocalTime;
+
+use super::line;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::table::{Table, clean};
+use crate::common::{duration, money, timestamp};
+
+pub(super) fn show(context: &mut Context, sale: &Sale) -> Result<(), Failure> {
+    for (name, text) in [
+        ("ID", clean(&sale.id)),
+        ("TITLE", clean(&sale.title)),
+        ("STATE", state(sale)),
+        ("OPENS", time(sale.opens_at, sale.opens_at_local.as_ref())),
+        ("CLOSES", time(sale.closes_at, sale.closes_at_local.as_ref())),
+        ("VERSION", sale.version.to_string()),
+        ("LINE", sale.line.as_ref().map(line::counts).unwrap_or_default()),
+    ] {
+        if !text.is_empty() {
+            context.out.line(&format!("{name:<12} {text}"))?;
+        }
+    }
+    context.out.line("")?;
+    context.out.table(&items(&sale.items))?;
+    let rows = sale.items.iter().map(|item| [item.id.clone(), terms(item)]);
+    let rows: Vec<[String; 2]> = rows.filter(|[_, terms]| !terms.is_empty()).collect();
+    if !rows.is_empty() {
+        let mut table = Table::new(&["ITEM", "TERMS"]);
+        rows.into_iter().for_each(|row| table.row(row));
+        context.out.line("")?;
+        context.out.table(&table)?;
+    }
+    Ok(())
+}
+
+pub(super) fn state(sale: &Sale) -> String {
+    sale.state().as_str_name().trim_start_matches("SALE_STATE_").to_lowercase()
+}
+
+/// Formats a time as it was given, with its distance from now.
+pub(super) fn time(at: Option<Timestamp>, local: Option<&LocalTime>) -> String {
+    match local {
+        Some(local) => format!("{} {} ({})", clean(&local.date_time), clean(&local.time_zone), timestamp::relative(at)),
+        None => timestamp::both(at),
+    }
+}
+
+/// Formats the sum that was spent of an item's gift cards. Empty for other items.
+pub(super) fn spent(item: &Item) -> String {
+    if item.gift_card.is_some() || item.spent_won > 0 { money::price(item.spent_won) } else { String::new() }
+}
+
+fn items(items: &[Item]) -> Table {
+    let mut table = Table::new(&[
+        "ITEM", "PRICE", "FREE", "HELD", "SOLD", "STOCK", "USED", "SPENT", "REQUESTS", "REPEATED", "REFUSED",
+    ]);
+    for item in items {
+        let results = item.results.clone().unwrap_or_default();
+        let refused: Vec<String> = results.refused.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
+        let free = if item.on_sale() { item.free.to_string() } else { format!("{} (off sale)", item.free) };
+        table.row([
+            item.id.clone(),
+            if item.price_won == 0 { String::new() } else { money::price(item.price_won) },
+            free,
+            item.held.to_string(),
+            item.sold.to_string(),
+            item.stock.to_string(),
+            item.used.to_string(),
+            spent(item),
+            results.requests.to_string(),
+            results.repeated.to_string(),
+            refused.join(", "),
+        ]);
+    }
+    table
+}
+
+/// Lists the optional settings of an item that decide about payments, approval and refunds.
+fn terms(item: &Item) -> String {
+    let cancel = item.cancel_terms.unwrap_or_default();
+    let steps: Vec<String> =
+        item.refund_steps.iter().map(|step| format!("{}={}", step.days_before, step.percent)).collect();
+    let approval = || {
+        let within = duration::of_proto(item.approve_within.or(item.pay_within)).unwrap_or_default();
+        let rejected = item.results.as_ref().map_or(0, |results| results.rejected);
+        format!("approval by {} within {} ({rejected} rejected)", item.approval_topic, duration::show(within))
+    };
+    let parts = [
+        (!item.show.is_empty()).then(|| format!("show {}", item.show)),
+        item.starts_at.map(|at| format!("starts {}", time(Some(at), item.starts_at_local.as_ref()))),
+        (!item.providers.is_empty()).then(|| format!("paid by {}", item.providers.join(" or "))),
+        (!item.approval_topic.is_empty()).then(approval),
+        (!steps.is_empty()).then(|| format!("refund {}", steps.join(","))),
+        cancel.free_days.map(|days| format!("{days} free days")),
+        (cancel.fee_won > 0).then(|| format!("fee {}", money::price(cancel.fee_won))),
+        cancel.not_cancellable.then(|| "not cancellable".to_owned()),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::sale::v1::Results;
+
+    use super::*;
+
+    #[test]
+    fn the_counters_of_an_item_are_in_one_line() {
+        let results = Results {
+            requests: 103,
+            completed: 2,
+            repeated: 1,
+            refused: [("LIMIT_REACHED".to_owned(), 40), ("SOLD_OUT".to_owned(), 60)].into(),
+            ..Results::default()
+        };
+        let item = Item { id: "coupon".into(), stock: 2, sold: 2, used: 1, results: Some(results), ..Item::default() };
+        let off = Item { id: "card".into(), stock: 5, free: 5, price_won: 4_500, spent_won: 700, ..Item::default() };
+        let expected = [
+            "ITEM    PRICE      FREE          HELD  SOLD  STOCK  USED  SPENT    REQUESTS  REPEATED  REFUSED\n",
+            "coupon  -          0             0     2     2      1     -        103       1         ",
+            "LIMIT_REACHED 40, SOLD_OUT 60\n",
+            "card    4,500 won  5 (off sale)  0     0     5      0     700 won  0         0         -\n",
+        ];
+        let listed = [Item { on_sale: Some(true), ..item }, Item { on_sale: Some(false), ..off }];
+        assert_eq!(items(&listed).to_string(), expected.concat());
+    }
+}

@@ -1,0 +1,267 @@
+//! `bosingak voucher`: checks, uses, returns, lists and extends vouchers.
+
+use std::io::{BufRead, IsTerminal, Write};
+
+use clap::{Args, Subcommand};
+use proto::sale::v1::{
+    ExtendVoucherRequest, GetVoucherRequest, ListVoucherUsesRequest, ListVouchersRequest, ReturnVoucherRequest,
+    UseVoucherRequest, Voucher, VoucherState,
+};
+
+use super::order::{self, grouped, state, worth};
+use super::{pages, remark_more, settings};
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::operation_id::warn_of_repeat;
+use crate::common::table::{Table, clean};
+use crate::common::{json, money, timestamp};
+
+/// The commands for vouchers. A code is read from standard input, because other users can see a command line.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Shows what a voucher is for and whether it can be used. Reads its code from standard input.
+    Get,
+    /// Uses a voucher, or spends a part of a gift card. Reads its code from standard input.
+    Use(UseOptions),
+    /// Undoes a use of a voucher. Reads its code from standard input.
+    Return {
+        /// The id of the use (default: the newest use). A gift card needs this or --number.
+        #[arg(long)]
+        id: Option<String>,
+        /// The number of the use, as `voucher uses` shows it.
+        #[arg(long, value_name = "N", conflicts_with = "id", value_parser = clap::value_parser!(u32).range(1..))]
+        number: Option<u32>,
+    },
+    /// Lists the uses of a voucher, the newest first. Reads its code from standard input.
+    Uses {
+        /// At most this many; 0 is all.
+        #[arg(long, default_value_t = 1_000, value_name = "N")]
+        limit: usize,
+    },
+    /// Lists the vouchers that a user can use now, with their codes.
+    List {
+        /// The id of the user.
+        #[arg(long, value_name = "ID")]
+        user: String,
+        /// At most this many; 0 is all.
+        #[arg(long, default_value_t = 1_000, value_name = "N")]
+        limit: usize,
+    },
+    /// Moves the expiry of an order's vouchers to a later time, also after they have expired. For operators.
+    Extend(ExtendOptions),
+}
+
+impl Verb {
+    /// Returns whether the command finds its voucher by a code.
+    pub fn reads_code(&self) -> bool {
+        !matches!(self, Verb::List { .. } | Verb::Extend(_))
+    }
+}
+
+/// A use of a voucher.
+#[derive(Args)]
+pub struct UseOptions {
+    /// The name of the shop or gate.
+    #[arg(long, default_value = "", hide_default_value = true)]
+    shop: String,
+    /// The amount to spend of a gift card, in won.
+    #[arg(long, value_name = "WON", value_parser = money::parse)]
+    amount: Option<u64>,
+    /// Your id of the use (default: a new one). A repeat with the same id spends nothing.
+    #[arg(long)]
+    id: Option<String>,
+    /// Accepts only a voucher of this sale.
+    #[arg(long, value_name = "ID")]
+    sale: Option<String>,
+    /// Accepts only a voucher of this item of the sale.
+    #[arg(long, value_name = "ID", requires = "sale")]
+    item: Option<String>,
+    /// Accepts only a ticket for this show of the sale, in any price class.
+    #[arg(long, value_name = "ID", requires = "sale")]
+    show: Option<String>,
+}
+
+/// A later expiry.
+#[derive(Args)]
+pub struct ExtendOptions {
+    /// The id of the sale.
+    sale: String,
+    /// The id of the order.
+    order: String,
+    /// The new expiry: "2027-03-01T00:00 Asia/Seoul", or RFC 3339.
+    #[arg(long, value_name = "TIME")]
+    until: String,
+    /// Only these vouchers, counted from 1 (default: all that are neither used up nor revoked).
+    #[arg(long = "voucher", value_name = "NUMBERS", value_delimiter = ',')]
+    vouchers: Vec<u32>,
+    /// The reason, for the audit log: at most 200 characters without personal data.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Your name, for the audit log.
+    #[arg(long, value_name = "NAME")]
+    operator: String,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let code = if verb.reads_code() { code(&mut std::io::stdin().lock())? } else { String::new() };
+    match verb {
+        Verb::Get => {
+            let answer = context.client.send(GetVoucherRequest { code, ..Default::default() }).await?;
+            print(context, &answer, named(&answer.item_name, &answer.item_id), answer.voucher.as_ref())
+        }
+        Verb::Use(options) => take(context, code, options).await,
+        Verb::Return { id, number } => {
+            let (use_id, use_number) = (id.unwrap_or_default(), number.unwrap_or_default());
+            let request = ReturnVoucherRequest { code, use_id, use_number, ..Default::default() };
+            let answer = context.client.send(request).await?;
+            print(context, &answer, named(&answer.item_name, &answer.item_id), answer.voucher.as_ref())
+        }
+        Verb::Uses { limit } => uses(context, code, limit).await,
+        Verb::List { user, limit } => list(context, user, limit).await,
+        Verb::Extend(options) => extend(context, options).await,
+    }
+    .map(|()| 0)
+}
+
+async fn take(context: &mut Context, code: String, options: UseOptions) -> Result<(), Failure> {
+    let UseOptions { shop, amount, id, sale, item, show } = options;
+    let id = id.unwrap_or_else(client::new_id);
+    let about = format!("use {id}");
+    let [sale_id, item_id, show] = [sale, item, show].map(Option::unwrap_or_default);
+    let amount_won = amount.unwrap_or_default();
+    let request_id = id.clone();
+    let request =
+        UseVoucherRequest { code, shop, request_id, amount_won, sale_id, item_id, show, ..Default::default() };
+    let answer = context.client.send(request).await.map_err(Failure::from);
+    // The id lets the caller repeat or return the use of a gift card.
+    let answer = answer.map_err(|failure| if amount.is_some() { failure.about(&about) } else { failure })?;
+    // The JSON output has the field `replayed`.
+    if answer.replayed && !context.out.is_json() {
+        warn_of_repeat(context.out.format, &id, "used");
+    }
+    if amount.is_some() && !context.out.is_json() {
+        context.out.line(&about)?;
+    }
+    print(context, &answer, named(&answer.item_name, &answer.item_id), answer.voucher.as_ref())
+}
+
+async fn uses(context: &mut Context, code: String, limit: usize) -> Result<(), Failure> {
+    let client = context.client.clone();
+    let found = pages(limit, async |page_size, page_token| {
+        let request = ListVoucherUsesRequest { code: code.clone(), page_size, page_token, ..Default::default() };
+        let page = client.send(request).await?;
+        Ok((page.uses, page.next_page_token))
+    });
+    let (uses, more) = found.await?;
+    if context.out.is_json() {
+        return context.out.list("uses", uses.iter().map(json::value).collect::<Result<_, _>>()?, None);
+    }
+    let mut table = Table::new(&["NUMBER", "AT", "SHOP", "KEY", "AMOUNT", "RETURNED"]);
+    for one in uses {
+        let amount = if one.amount_won == 0 { String::new() } else { money::price(one.amount_won) };
+        let [at, returned] = [one.at, one.returned_at].map(timestamp::show);
+        table.row([one.number.to_string(), at, one.shop, one.key_id, amount, returned]);
+    }
+    context.out.table(&table)?;
+    remark_more(context, more);
+    Ok(())
+}
+
+async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), Failure> {
+    let client = context.client.clone();
+    let found = pages(limit, async |page_size, page_token| {
+        let request = ListVouchersRequest { user_id: user.clone(), page_size, page_token, ..Default::default() };
+        let page = client.send(request).await?;
+        Ok((page.vouchers, page.next_page_token))
+    });
+    let (mut vouchers, more) = found.await?;
+    // The server sorts each page only.
+    vouchers.sort_by_key(|one| one.voucher.as_ref().and_then(|voucher| voucher.expires_at).map(|at| at.seconds));
+    if context.out.is_json() {
+        return context.out.list("vouchers", vouchers.iter().map(json::value).collect::<Result<_, _>>()?, None);
+    }
+    let mut table = Table::new(&["CODE", "SALE", "ORDER", "NUMBER", "ITEM", "STARTS", "VALID UNTIL", "FOR"]);
+    for one in vouchers {
+        let (item, voucher) = (named(&one.item_name, &one.item_id).to_owned(), one.voucher.unwrap_or_default());
+        let [starts, ends] = [one.starts_at, voucher.expires_at].map(timestamp::show);
+        let (code, number) = (grouped(&voucher.code), one.number.to_string());
+        table.row([code, one.sale_id, one.order_id, number, item, starts, ends, worth(&voucher)]);
+    }
+    context.out.table(&table)?;
+    remark_more(context, more);
+    Ok(())
+}
+
+async fn extend(context: &mut Context, options: ExtendOptions) -> Result<(), Failure> {
+    let ExtendOptions { sale, order, until, vouchers, reason, operator, confirm } = options;
+    let (valid_until, valid_until_local) = settings::time("--until", Some(&until))?;
+    confirm.ask(&format!("extending the vouchers of {} until {}", clean(&order), clean(&until)))?;
+    let request = ExtendVoucherRequest {
+        sale_id: sale,
+        order_id: order,
+        vouchers,
+        valid_until,
+        valid_until_local,
+        reason,
+        operator,
+        ..Default::default()
+    };
+    let extended = context.client.send(request).await?.order.unwrap_or_default();
+    order::print(context, &extended)
+}
+
+/// Prints a response as JSON, or its voucher as one line.
+fn print(
+    context: &mut Context,
+    answer: &impl prost::Name,
+    item: &str,
+    voucher: Option<&Voucher>,
+) -> Result<(), Failure> {
+    if context.out.is_json() {
+        return context.out.message(answer);
+    }
+    context.out.line(&said(item, voucher.unwrap_or(&Voucher::default())))
+}
+
+fn named<'a>(name: &'a str, id: &'a str) -> &'a str {
+    if name.is_empty() { id } else { name }
+}
+
+fn said(item: &str, voucher: &Voucher) -> String {
+    let times = match voucher.used_at.filter(|_| voucher.state() == VoucherState::Used) {
+        Some(at) => format!("at {}", timestamp::show(Some(at))),
+        None => format!("valid until {}", timestamp::show(voucher.expires_at)),
+    };
+    let parts: Vec<String> =
+        [state(voucher), worth(voucher), times].into_iter().filter(|part| !part.is_empty()).collect();
+    format!("{}: {}", clean(item), parts.join(", "))
+}
+
+/// The first line, asked for where somebody types it.
+fn code(input: &mut impl BufRead) -> Result<String, Failure> {
+    if std::io::stdin().is_terminal() {
+        let mut stderr = std::io::stderr();
+        write!(stderr, "code: ")?;
+        stderr.flush()?;
+    }
+    let mut line = String::new();
+    input.read_line(&mut line)?;
+    match line.trim() {
+        "" => Err(Failure::usage("standard input", "there is no code in it", "echo CODE | bosingak voucher get")),
+        code => Ok(code.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_code_is_the_first_line_of_the_input() {
+        assert_eq!(code(&mut &b" 7QK3 M9XA 20BC 5TRW\r\nmore\n"[..]).ok().as_deref(), Some("7QK3 M9XA 20BC 5TRW"));
+        assert!(code(&mut &b"\n"[..]).is_err() && code(&mut &b""[..]).is_err());
+    }
+}

@@ -1,0 +1,140 @@
+//! `bosingak user`: users and their sessions. Passwords and tokens come from files, because arguments are visible to other programs.
+
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use proto::user::v1;
+
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::table::clean;
+use crate::common::{text_file, timestamp};
+
+/// What can be done with users.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Creates a user and prints a session token, which --api-key-file takes.
+    SignUp(Credentials),
+    /// Opens a session and prints its token.
+    LogIn(Credentials),
+    /// Ends a session.
+    LogOut {
+        /// The file with its token; - is standard input.
+        token_file: PathBuf,
+    },
+    /// Shows a user.
+    Get {
+        /// A login or a user id.
+        user: String,
+    },
+    /// Sets a new password and ends all sessions.
+    SetPassword {
+        /// A login or a user id.
+        user: String,
+        /// The file with the password; - is standard input.
+        #[arg(long, value_name = "FILE")]
+        password_file: PathBuf,
+    },
+    /// Ends all sessions and refuses new ones.
+    Block {
+        /// A login or a user id.
+        user: String,
+        /// Why.
+        #[arg(long)]
+        reason: Option<String>,
+        /// Lets the user log in again.
+        #[arg(long)]
+        undo: bool,
+    },
+    /// Deletes a user, and overwrites names, addresses and messages in the user's gifts.
+    Erase {
+        /// A login or a user id.
+        user: String,
+        /// Why, for the audit log.
+        #[arg(long)]
+        reason: Option<String>,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+}
+
+#[derive(clap::Args)]
+pub struct Credentials {
+    /// Such as an e-mail address.
+    login: String,
+    /// The file with the password; - is standard input.
+    #[arg(long, value_name = "FILE", required_unless_present = "without_password")]
+    password_file: Option<PathBuf>,
+    /// You have verified the user in another way.
+    #[arg(long, conflicts_with = "password_file")]
+    without_password: bool,
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let (client, namespace) = (context.client.clone(), String::new());
+    let password = |file: Option<PathBuf>| file.map_or(Ok(String::new()), |file| secret("--password-file", &file));
+    match verb {
+        Verb::SignUp(Credentials { login, password_file, without_password }) => {
+            let request = v1::SignUpRequest { namespace, login, password: password(password_file)?, without_password };
+            let session = client.send(request).await?.session.unwrap_or_default();
+            print(context, &session, &session.token)
+        }
+        Verb::LogIn(Credentials { login, password_file, without_password }) => {
+            let request = v1::LogInRequest { namespace, login, password: password(password_file)?, without_password };
+            let answer = client.send(request).await.map_err(|error| Failure::from(error).of_login())?;
+            let session = answer.session.unwrap_or_default();
+            print(context, &session, &session.token)
+        }
+        Verb::LogOut { token_file } => {
+            let request = v1::LogOutRequest { namespace, token: secret("TOKEN_FILE", &token_file)? };
+            print(context, &client.send(request).await?, "the session has ended")
+        }
+        Verb::Get { user } => show(context, client.send(v1::GetUserRequest { namespace, user }).await?.user),
+        Verb::SetPassword { user, password_file } => {
+            let request = v1::SetPasswordRequest { namespace, user, password: password(Some(password_file))? };
+            show(context, client.send(request).await?.user)
+        }
+        Verb::Block { user, reason, undo } => {
+            let request = v1::BlockUserRequest { namespace, user, reason: reason.unwrap_or_default(), undo };
+            show(context, client.send(request).await?.user)
+        }
+        Verb::Erase { user, reason, confirm } => {
+            confirm.ask("erasing a user")?;
+            let erased =
+                client.send(v1::EraseUserRequest { namespace, user, reason: reason.unwrap_or_default() }).await?;
+            print(
+                context,
+                &erased,
+                &format!("erased {}; gifts that are under way are overwritten when they end", erased.user_id),
+            )
+        }
+    }
+}
+
+/// Spaces may be part of a password; the end of the line is not.
+fn secret(argument: &str, file: &Path) -> Result<String, Failure> {
+    let text = text_file::read(file)
+        .map_err(|error| Failure::usage(argument, error, "a file with one line, or - for standard input"))?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+}
+
+fn show(context: &mut Context, user: Option<v1::User>) -> Result<u8, Failure> {
+    let user = user.unwrap_or_default();
+    let state = match (user.blocked, user.blocked_reason.as_str()) {
+        (true, "") => "blocked".to_owned(),
+        (true, reason) => format!("blocked: {reason}"),
+        (false, _) => format!("open sessions: {}", user.sessions),
+    };
+    let password = if user.has_password { "with" } else { "without" };
+    print(
+        context,
+        &user,
+        &format!("{}, signed up {}, {password} a password, {state}", user.id, timestamp::show(user.created)),
+    )
+}
+
+fn print(context: &mut Context, message: &impl prost::Name, text: &str) -> Result<u8, Failure> {
+    let printed = if context.out.is_json() { context.out.message(message) } else { context.out.line(&clean(text)) };
+    printed.map(|()| 0)
+}

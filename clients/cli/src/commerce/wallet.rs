@@ -1,0 +1,157 @@
+//! `bosingak wallet`: prepaid money of users.
+
+use clap::{Args, Subcommand};
+use proto::wallet::v1::{
+    ChargeWalletRequest, DebitWalletRequest, GetWalletRequest, ListMovementsRequest, Movement, Wallet,
+};
+
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::operation_id::{OperationId, warn_of_repeat};
+use crate::common::output::remark;
+use crate::common::table::{Table, clean};
+use crate::common::{json, money, timestamp};
+
+/// What can be done with wallets.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Adds money that the user has paid to you.
+    Charge {
+        /// Whose wallet.
+        user: String,
+        /// How much, in won.
+        #[arg(long, value_name = "WON", value_parser = money::parse)]
+        amount: u64,
+        /// Your id of the charge. A repeat with the same id adds nothing; without an id, every run adds the amount.
+        #[arg(long)]
+        id: Option<String>,
+    },
+    /// Shows the balance and the newest movements.
+    Get {
+        /// Whose wallet.
+        user: String,
+    },
+    /// Lists the movements of a wallet, the newest first.
+    Movements {
+        /// The user id.
+        user: String,
+        /// At most this many; 0 is all.
+        #[arg(long, default_value_t = 1_000, value_name = "N")]
+        limit: usize,
+    },
+    /// Takes money out of a wallet to correct a wrong charge.
+    Debit(Debit),
+    /// Takes money out of a wallet that you pay out to the user. You transfer the real money yourself.
+    Payout(Debit),
+}
+
+/// The options of `wallet debit` and `wallet payout`.
+#[derive(Args, Debug)]
+pub struct Debit {
+    /// The user id.
+    user: String,
+    /// The amount in won, at most the balance.
+    #[arg(long, value_name = "WON", value_parser = money::parse)]
+    amount: u64,
+    /// The reason, for the audit log: at most 200 characters without personal data.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Your name, for the audit log.
+    #[arg(long, value_name = "NAME")]
+    operator: Option<String>,
+    #[command(flatten)]
+    id: OperationId,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let wallet = match verb {
+        Verb::Charge { user, amount, id } => {
+            let charge_id = id.unwrap_or_else(client::new_id);
+            let about = format!("charge {charge_id}");
+            let request = ChargeWalletRequest {
+                user_id: user,
+                charge_id: charge_id.clone(),
+                amount_won: amount,
+                ..Default::default()
+            };
+            // With its id it can be repeated safely.
+            let answer = context.client.send(request).await.map_err(|error| Failure::from(error).about(&about))?;
+            if answer.replayed {
+                warn_of_repeat(context.out.format, &charge_id, "added");
+            }
+            answer.wallet
+        }
+        Verb::Get { user } => {
+            context.client.send(GetWalletRequest { user_id: user, ..Default::default() }).await?.wallet
+        }
+        Verb::Movements { user, limit } => return movements(context, user, limit).await,
+        Verb::Debit(options) => debit(context, options, false).await?,
+        Verb::Payout(options) => debit(context, options, true).await?,
+    };
+    let wallet = wallet.unwrap_or_default();
+    if context.out.is_json() {
+        return context.out.message(&wallet).map(|()| 0);
+    }
+    context.out.line(&format!("{} has {}", clean(&wallet.user_id), money::price(wallet.balance_won)))?;
+    if !wallet.movements.is_empty() {
+        context.out.line("")?;
+        context.out.table(&table(&wallet.movements))?;
+    }
+    Ok(0)
+}
+
+async fn debit(context: &mut Context, options: Debit, payout: bool) -> Result<Option<Wallet>, Failure> {
+    let Debit { user: user_id, amount: amount_won, reason, operator, id, confirm } = options;
+    confirm.ask(&format!("debiting {} from the wallet of {}", money::price(amount_won), clean(&user_id)))?;
+    let (request_id, operator) = (id.request_id.clone(), operator.unwrap_or_default());
+    let request =
+        DebitWalletRequest { user_id, amount_won, payout, reason, operator, request_id, ..Default::default() };
+    let answer = context.client.send(request).await?;
+    if answer.replayed {
+        warn_of_repeat(context.out.format, &id.request_id, "debited");
+    }
+    Ok(answer.wallet)
+}
+
+async fn movements(context: &mut Context, user_id: String, limit: usize) -> Result<u8, Failure> {
+    let limit = if limit == 0 { usize::MAX } else { limit };
+    let mut request = ListMovementsRequest { user_id, page_size: 1_000, ..Default::default() };
+    let mut movements = Vec::new();
+    loop {
+        let page = context.client.send(request.clone()).await?;
+        movements.extend(page.movements);
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() || movements.len() >= limit {
+            break;
+        }
+    }
+    let is_cut_off = movements.len() > limit || !request.page_token.is_empty();
+    movements.truncate(limit);
+    if context.out.is_json() {
+        context.out.list("movements", movements.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
+    } else {
+        context.out.table(&table(&movements))?;
+    }
+    if is_cut_off {
+        remark(context.out.format, "there are more: --limit 0 for all");
+    }
+    Ok(0)
+}
+
+fn table(movements: &[Movement]) -> Table {
+    let mut table = Table::new(&["AT", "WHAT", "FOR", "AMOUNT", "BALANCE"]);
+    for one in movements {
+        let what = one.kind().as_str_name().trim_start_matches("MOVEMENT_KIND_").to_lowercase();
+        table.row([
+            timestamp::show(one.at),
+            what,
+            one.reference.clone(),
+            money::price(one.amount_won),
+            money::price(one.balance_won),
+        ]);
+    }
+    table
+}

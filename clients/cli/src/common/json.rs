@@ -1,0 +1,71 @@
+//! Messages of the protocol as JSON, by its own descriptors: what is printed is what the API says, in camelCase.
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use prost::Name;
+use serde_json::Value;
+
+use crate::common::failure::Failure;
+
+/// A message as JSON. Fields at their default are there too, so that scripts need not guess; a payload that is text is
+/// also there as text.
+pub fn value<M: Name>(message: &M) -> Result<Value, Failure> {
+    let value = protojson::value(message);
+    let mut value = value.map_err(|wrong| Failure::error(format!("{} as JSON: {wrong}", M::full_name())))?;
+    add_payload_text(&mut value);
+    Ok(value)
+}
+
+/// A message from JSON; unknown fields are refused.
+pub fn message<M: Name + Default>(value: Value) -> Result<M, String> {
+    match value {
+        Value::Object(object) => protojson::message(object).map_err(|wrong| wrong.to_string()),
+        other => Err(format!("expected an object, got {other}")),
+    }
+}
+
+/// Beside every `payload` in base64, `payloadText` when it is text.
+fn add_payload_text(value: &mut Value) {
+    match value {
+        Value::Object(object) => {
+            object.values_mut().for_each(add_payload_text);
+            let bytes =
+                object.get("payload").and_then(Value::as_str).and_then(|text| BASE64_STANDARD.decode(text).ok());
+            if let Some(text) = bytes.and_then(|bytes| String::from_utf8(bytes).ok()) {
+                object.insert("payloadText".to_owned(), text.into());
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(add_payload_text),
+        _ => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::v1::{ScheduleRequest, Trigger};
+
+    #[test]
+    fn payloads_are_shown_in_both_forms() {
+        let text = Trigger { payload: "보신각".into(), ..Trigger::default() };
+        let value = value(&text).expect("it is a message");
+        assert_eq!(value["payloadText"], "보신각");
+        assert_eq!(value["payload"], "67O07Iug6rCB");
+        assert_eq!(value["generation"], "0");
+        let bytes = Trigger { payload: vec![0xff].into(), ..Trigger::default() };
+        let value = super::value(&bytes).expect("it is a message");
+        assert_eq!(value["payload"], "/w==");
+        assert!(value.get("payloadText").is_none());
+    }
+
+    #[test]
+    fn what_is_printed_can_be_read() {
+        let request = ScheduleRequest { id: "x".into(), topic: "t".into(), ..Default::default() };
+        let printed = value(&request).expect("it is a message");
+        let mut printed = printed.as_object().expect("an object").clone();
+        printed.remove("payloadText");
+        assert_eq!(message::<ScheduleRequest>(printed.into()), Ok(request));
+        let unknown = serde_json::json!({ "topik": "t" });
+        assert!(message::<ScheduleRequest>(unknown).is_err_and(|error| error.contains("topik")));
+    }
+}

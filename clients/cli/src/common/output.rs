@@ -1,0 +1,134 @@
+//! Where results go: data to stdout in the form asked for, everything else to stderr.
+
+use std::io::{IsTerminal, StdoutLock, Write};
+
+use prost::Name;
+use serde_json::Value;
+
+use crate::common::failure::Failure;
+pub use crate::common::format::Format;
+use crate::common::json;
+use crate::common::table::Table;
+
+/// Standard output. Every method fails quietly, with exit code 0, once nobody reads it.
+pub struct Output {
+    pub format: Format,
+    stdout: std::io::BufWriter<StdoutLock<'static>>,
+    colour: bool,
+}
+
+impl Output {
+    pub fn new(format: Format) -> Self {
+        let stdout = std::io::stdout().lock();
+        let colour = wants_colour() && stdout.is_terminal();
+        Output { format, stdout: std::io::BufWriter::new(stdout), colour }
+    }
+
+    /// Whether a program reads this.
+    pub fn is_json(&self) -> bool {
+        self.format != Format::Table
+    }
+
+    /// One document.
+    pub fn json(&mut self, value: &Value) -> Result<(), Failure> {
+        match self.format {
+            Format::Jsonl => writeln!(self.stdout, "{value}")?,
+            Format::Json | Format::Table => writeln!(self.stdout, "{value:#}")?,
+        }
+        Ok(())
+    }
+
+    /// One message of the protocol.
+    pub fn message(&mut self, message: &impl Name) -> Result<(), Failure> {
+        let value = json::value(message)?;
+        self.json(&value)
+    }
+
+    /// A list: one document under `key`, or a line for each.
+    pub fn list(&mut self, key: &str, items: Vec<Value>, more: Option<&str>) -> Result<(), Failure> {
+        if self.format == Format::Jsonl {
+            for item in items {
+                writeln!(self.stdout, "{item}")?;
+            }
+            return Ok(());
+        }
+        let mut document = serde_json::json!({ key: items });
+        if let Some(token) = more {
+            document["nextPageToken"] = token.into();
+        }
+        self.json(&document)
+    }
+
+    /// One line of a stream, told at once.
+    pub fn event(&mut self, value: &Value) -> Result<(), Failure> {
+        writeln!(self.stdout, "{value}")?;
+        self.flush()
+    }
+
+    /// A line for people.
+    pub fn line(&mut self, text: &str) -> Result<(), Failure> {
+        writeln!(self.stdout, "{text}")?;
+        Ok(())
+    }
+
+    /// Columns for people.
+    pub fn table(&mut self, table: &Table) -> Result<(), Failure> {
+        write!(self.stdout, "{table}")?;
+        Ok(())
+    }
+
+    /// As it is.
+    pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.stdout.write_all(bytes)?;
+        Ok(())
+    }
+
+    /// Everything said so far becomes visible.
+    pub fn flush(&mut self) -> Result<(), Failure> {
+        self.stdout.flush()?;
+        Ok(())
+    }
+
+    /// In red, where there is colour.
+    pub fn alarming(&self, text: &str) -> String {
+        if self.colour { format!("\x1b[31m{text}\x1b[0m") } else { text.to_owned() }
+    }
+}
+
+/// A remark for people, on stderr. Programs are spared it.
+pub fn remark(format: Format, text: &str) {
+    if format == Format::Table {
+        // Where stderr is gone, so are the people.
+        let _ = writeln!(std::io::stderr(), "{text}");
+    }
+}
+
+/// Writes a warning to standard error in every format, because a script may have caused it. In JSON it is one line.
+pub fn warn(format: Format, text: &str) {
+    let _ = match format {
+        Format::Table => writeln!(std::io::stderr(), "warning: {text}"),
+        Format::Json | Format::Jsonl => writeln!(std::io::stderr(), "{}", serde_json::json!({ "warning": text })),
+    };
+}
+
+/// Whether the view takes over the terminal: logs have no place there.
+pub fn is_live(format: Format) -> bool {
+    format == Format::Table && std::io::stdout().is_terminal()
+}
+
+/// Whether the user has not turned colours off.
+pub fn wants_colour() -> bool {
+    allows_colour(std::env::var_os("NO_COLOR"))
+}
+
+fn allows_colour(no_color: Option<std::ffi::OsString>) -> bool {
+    no_color.is_none_or(|value| value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn an_empty_no_color_is_not_set() {
+        assert_eq!([None, Some("".into()), Some("1".into())].map(super::allows_colour), [true, true, false]);
+    }
+}

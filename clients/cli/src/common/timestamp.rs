@@ -1,0 +1,103 @@
+//! Moments as people read them.
+
+use std::sync::OnceLock;
+use std::time::{Duration, SystemTime};
+
+use prost_types::Timestamp;
+
+use crate::common::duration;
+use crate::common::failure::Failure;
+
+const ZONE_VARIABLE: &str = "BOSINGAK_TIME_ZONE";
+
+/// The zone of text output, unless that is UTC.
+static ZONE: OnceLock<jiff::tz::TimeZone> = OnceLock::new();
+
+/// Takes the zone of text output from the environment. JSON stays in UTC.
+pub fn read_zone(is_json: bool) -> Result<(), Failure> {
+    let name = input::text::plain(&std::env::var(ZONE_VARIABLE).unwrap_or_default());
+    if !name.is_empty() && !is_json {
+        let unknown = || {
+            Failure::usage(
+                ZONE_VARIABLE,
+                format!("no time zone is called {name:?}"),
+                format!("{ZONE_VARIABLE}=Asia/Seoul"),
+            )
+        };
+        let zone = input::time::zone(&name).ok_or_else(unknown)?;
+        ZONE.get_or_init(|| zone);
+    }
+    Ok(())
+}
+
+/// RFC 3339 in UTC or the chosen zone, with milliseconds only where there are any.
+pub fn show(moment: Option<Timestamp>) -> String {
+    let Some(moment) = moment.and_then(|moment| SystemTime::try_from(moment).ok()) else {
+        return String::new();
+    };
+    let Ok(moment) = jiff::Timestamp::try_from(moment) else {
+        return String::new();
+    };
+    let digits = if moment.subsec_nanosecond() == 0 { 0 } else { 3 };
+    match ZONE.get() {
+        Some(zone) => format!("{:.digits$}", moment.display_with_offset(zone.to_offset(moment))),
+        None => format!("{moment:.digits$}"),
+    }
+}
+
+/// How far from now, by this machine's clock: `in 3d 4h`, `5s ago`.
+pub fn relative(moment: Option<Timestamp>) -> String {
+    let Some(moment) = moment.and_then(|moment| SystemTime::try_from(moment).ok()) else {
+        return String::new();
+    };
+    let now = SystemTime::now();
+    match moment.duration_since(now) {
+        Ok(ahead) => format!("in {}", duration::show(whole(ahead))),
+        Err(behind) => format!("{} ago", duration::show(whole(behind.duration()))),
+    }
+}
+
+/// Milliseconds matter only when there is nothing but them.
+fn whole(duration: Duration) -> Duration {
+    if duration < Duration::from_secs(1) { duration } else { Duration::from_secs(duration.as_secs()) }
+}
+
+/// Both: for the detail of one thing.
+pub fn both(moment: Option<Timestamp>) -> String {
+    match moment {
+        Some(_) => format!("{} ({})", show(moment), relative(moment)),
+        None => String::new(),
+    }
+}
+
+/// `2027-02-14 00:00 KST`: in UTC a Korean midnight reads as the day before.
+pub fn korean(moment: Option<Timestamp>) -> String {
+    let moment = moment.and_then(|moment| jiff::Timestamp::from_second(moment.seconds).ok());
+    moment
+        .map(|moment| jiff::tz::offset(9).to_datetime(moment).strftime("%Y-%m-%d %H:%M KST").to_string())
+        .unwrap_or_default()
+}
+
+/// As [`both`], and in Korean time.
+pub fn with_korean(moment: Option<Timestamp>) -> String {
+    if ZONE.get().is_some() {
+        return both(moment);
+    }
+    moment.map(|_| format!("{} = {}", both(moment), korean(moment))).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn moments_are_rfc_3339() {
+        let moment = Timestamp { seconds: 1_802_530_800, nanos: 0 };
+        assert_eq!(show(Some(moment)), "2027-02-13T15:00:00Z");
+        let moment = Timestamp { seconds: 1_802_530_800, nanos: 7_000_000 };
+        assert_eq!(show(Some(moment)), "2027-02-13T15:00:00.007Z");
+        assert_eq!(show(None), "");
+        assert_eq!(korean(Some(moment)), "2027-02-14 00:00 KST");
+        assert!(relative(Some(Timestamp { seconds: 0, nanos: 0 })).ends_with(" ago"));
+    }
+}

@@ -1,0 +1,199 @@
+//! When a trigger is due, as people say it.
+
+use std::time::Duration;
+
+use clap::Args;
+use prost_types::Timestamp;
+use proto::v1::{LocalTime, LocalTimePolicy, When, when};
+
+use crate::common::duration;
+use crate::common::failure::Failure;
+
+const EXAMPLES: &str = "\"2027-02-14T00:00 Asia/Seoul\" or 2027-02-13T15:00:00Z";
+
+/// `--at` or `--in`.
+#[derive(Args, Debug, Default)]
+pub struct WhenOptions {
+    /// Due at: "2027-02-14T00:00 Asia/Seoul", or RFC 3339 as in 2027-02-13T15:00:00Z.
+    #[arg(long, value_name = "TIME", group = "when")]
+    pub at: Option<String>,
+    /// Due after, as in 5m, 1h30m or 250ms.
+    #[arg(long = "in", value_name = "LENGTH", value_parser = duration::parse, group = "when")]
+    pub after: Option<Duration>,
+    /// What a local time means that a clock change skipped or doubled.
+    #[arg(long, value_enum, value_name = "POLICY", requires = "at")]
+    pub local_policy: Option<Policy>,
+}
+
+/// What a skipped or doubled local time means.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub enum Policy {
+    /// A skipped time moves later, a doubled one means the earlier.
+    Compatible,
+    /// The earlier.
+    Earlier,
+    /// The later.
+    Later,
+    /// Refuse it.
+    Reject,
+}
+
+impl WhenOptions {
+    /// As the protocol says it; `None` when neither was given.
+    pub fn when(&self) -> Result<Option<When>, Failure> {
+        let when = match (&self.at, self.after) {
+            (Some(text), _) => at(text)?,
+            (None, Some(after)) => when::When::After(duration::proto(after)),
+            (None, None) => return Ok(None),
+        };
+        Ok(Some(When { when: Some(self.with_policy(when)?) }))
+    }
+
+    /// For commands that cannot do without.
+    pub fn required(&self) -> Result<When, Failure> {
+        let missing =
+            || Failure::usage("--at", "say when it is due", "--in 5m or --at \"2027-02-14T00:00 Asia/Seoul\"");
+        self.when()?.ok_or_else(missing)
+    }
+
+    fn with_policy(&self, when: when::When) -> Result<when::When, Failure> {
+        let Some(policy) = self.local_policy else {
+            return Ok(when);
+        };
+        match when {
+            when::When::Local(local) => {
+                let policy = match policy {
+                    Policy::Compatible => LocalTimePolicy::Compatible,
+                    Policy::Earlier => LocalTimePolicy::Earlier,
+                    Policy::Later => LocalTimePolicy::Later,
+                    Policy::Reject => LocalTimePolicy::Reject,
+                };
+                Ok(when::When::Local(LocalTime { policy: policy.into(), ..local }))
+            }
+            _ => Err(Failure::usage("--local-policy", "is for local times", "--at \"2027-02-14T00:00 Asia/Seoul\"")),
+        }
+    }
+}
+
+/// What `--at` was given.
+pub fn at(text: &str) -> Result<when::When, Failure> {
+    with_zone("--at", text)
+}
+
+/// Reads what `argument` was given: a moment, or a local time with its zone. Whether the zone exists is the server's to say.
+pub fn with_zone(argument: &str, text: &str) -> Result<when::When, Failure> {
+    let when = moment_or_local(argument, text)?;
+    if let when::When::Local(local) = &when
+        && local.time_zone.is_empty()
+    {
+        let date_time = &local.date_time;
+        let hint = format!("{argument} \"{date_time} Asia/Seoul\" or {argument} {date_time}Z for UTC");
+        return Err(Failure::usage(argument, format!("{:?} names no time zone", text.trim()), hint));
+    }
+    Ok(when)
+}
+
+/// Reads what `argument` was given: a moment, or a local time whose zone may be left out.
+pub fn moment_or_local(argument: &str, text: &str) -> Result<when::When, Failure> {
+    if let Some(moment) = moment(text) {
+        return Ok(when::When::At(moment));
+    }
+    let (date_time, time_zone) = local(argument, text)?;
+    Ok(when::When::Local(LocalTime { date_time, time_zone, ..LocalTime::default() }))
+}
+
+/// For calls that take moments only: a local time is resolved here, and is Korean unless it names a zone.
+pub fn resolved(argument: &str, text: &str) -> Result<Timestamp, Failure> {
+    if let Some(moment) = moment(text) {
+        return Ok(moment);
+    }
+    let (date_time, name) = local(argument, text)?;
+    let zone = input::time::zone(if name.is_empty() { input::time::HOME } else { &name });
+    let zone = zone.ok_or_else(|| Failure::usage(argument, format!("no time zone is called {name:?}"), EXAMPLES))?;
+    let found = input::time::date_time(&date_time).and_then(|time| zone.to_timestamp(time).ok());
+    found
+        .and_then(whole_millisecond)
+        .ok_or_else(|| Failure::usage(argument, format!("{text:?} is too far away"), EXAMPLES))
+}
+
+fn local(argument: &str, text: &str) -> Result<(String, String), Failure> {
+    let message = || format!("expected a day such as 2027-02-14, with or without a time such as 09:30, got {text:?}");
+    input::time::local(text).ok_or_else(|| Failure::usage(argument, message(), EXAMPLES))
+}
+
+/// A moment with an offset; `None` when it is something else.
+pub fn moment(text: &str) -> Option<Timestamp> {
+    input::time::moment(text).and_then(whole_millisecond)
+}
+
+/// Rounded up, as the server does: nothing is early.
+fn whole_millisecond(moment: jiff::Timestamp) -> Option<Timestamp> {
+    let up = jiff::TimestampRound::new().smallest(jiff::Unit::Millisecond).mode(jiff::RoundMode::Ceil);
+    Some(std::time::SystemTime::from(moment.round(up).ok()?).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn local(text: &str) -> (String, String) {
+        match at(text) {
+            Ok(when::When::Local(local)) => (local.date_time, local.time_zone),
+            other => panic!("{text}: {other:?}"),
+        }
+    }
+
+    #[test]
+    fn local_times_keep_their_words() {
+        let seoul = ("2027-02-14T00:00".to_owned(), "Asia/Seoul".to_owned());
+        for text in [
+            "2027-02-14T00:00 Asia/Seoul",
+            "2027-02-14 00:00 Asia/Seoul",
+            "2027-02-14T00:00[Asia/Seoul]",
+            "2027-02-14 Asia/Seoul",
+        ] {
+            assert_eq!(local(text), seoul, "{text}");
+        }
+        assert_eq!(local("2027-02-14T00:00:00.250 UTC").0, "2027-02-14T00:00:00.250");
+    }
+
+    #[test]
+    fn moments_are_moments() {
+        for text in [
+            "2027-02-13T15:00:00Z",
+            "2027-02-14T00:00:00+09:00",
+            "2027-02-14T00:00+09:00",
+            "2027-02-13T14:59:59.999001Z",
+        ] {
+            let Ok(when::When::At(moment)) = at(text) else { panic!("{text}") };
+            assert_eq!((moment.seconds, moment.nanos), (1_802_530_800, 0), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_day_is_korean_unless_it_names_a_zone() {
+        for text in ["2027-02-14", "2027-02-14 Asia/Seoul", "2027-02-13 24:00", "2027-02-13 10:00 America/New_York"] {
+            assert_eq!(resolved("--as-of", text).ok(), moment("2027-02-13T15:00:00Z"), "{text}");
+        }
+        assert!(resolved("--as-of", "2027-02-14 09:00 PM").is_err());
+    }
+
+    #[test]
+    fn what_is_missing_is_named() {
+        let error = at("2027-02-14T00:00").expect_err("no zone").to_json();
+        assert!(error["message"].as_str().is_some_and(|text| text.contains("names no time zone")));
+        assert!(error["try"].as_str().is_some_and(|text| text.contains("2027-02-14T00:00 Asia/Seoul")));
+        for text in [
+            "",
+            "tomorrow",
+            "2027-13-01 Asia/Seoul",
+            "2027-02-30T00:00 UTC",
+            "2027/02/14",
+            "2027. 2. 14.",
+            "2027-02-14 오전 9시",
+            "2027-02-14 9:30",
+        ] {
+            assert!(at(text).expect_err(text).message().contains("a day such as 2027-02-14"), "{text}");
+        }
+    }
+}

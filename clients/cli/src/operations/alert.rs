@@ -1,0 +1,45 @@
+//! `bosingak alert`: what the cluster tells its operators.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use proto::admin::v1::TestAlertRequest;
+use proto::v1::{GetRequest, TriggerState};
+use tokio::time::Instant;
+
+use crate::common::context::Context;
+use crate::common::failure::{Failure, PARTIAL};
+use crate::common::table::clean;
+
+const ASK_EVERY: Duration = Duration::from_millis(100);
+
+/// What can be done with alerts.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Sends a test alert. Exits with 0 when an executor has delivered it within --timeout, else with 5.
+    Test,
+}
+
+pub async fn run(context: &mut Context, Verb::Test: Verb) -> Result<u8, Failure> {
+    let alert = context.client.send(TestAlertRequest {}).await?;
+    let request = GetRequest { namespace: alert.namespace, id: alert.id };
+    let deadline = Instant::now() + context.client.policy().total;
+    let trigger = loop {
+        let trigger = context.client.get(request.clone()).await?;
+        if !matches!(trigger.state(), TriggerState::Scheduled | TriggerState::Fired) || Instant::now() >= deadline {
+            break trigger;
+        }
+        tokio::time::sleep(ASK_EVERY).await;
+    };
+    let delivered = trigger.state() == TriggerState::Completed;
+    let text = match &trigger.receipt {
+        Some(receipt) if delivered => format!("the alert was delivered by {}", receipt.executor),
+        _ => format!("the alert was not delivered: bosingak -n {} trigger explain {}", request.namespace, request.id),
+    };
+    if context.out.is_json() {
+        context.out.message(&trigger)?
+    } else {
+        context.out.line(&clean(&text))?
+    }
+    Ok(if delivered { 0 } else { PARTIAL })
+}

@@ -1,0 +1,144 @@
+//! `bosingak api-key`: what callers show to a cluster that asks them.
+
+use std::path::PathBuf;
+
+use clap::{Subcommand, ValueEnum};
+use serde_json::json;
+use tls::{ApiKey, new_secret};
+
+use crate::common::failure::Failure;
+use crate::common::output::Output;
+
+/// The longest name of a namespace, topic or shop.
+const NAME_CHARS_MAX: usize = 64;
+
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Makes a key, and says what of it belongs into the servers' api.keys_file. Calls nobody.
+    New {
+        /// Its name in logs: a to z, 0 to 9, - and _.
+        id: String,
+        /// What it is for.
+        #[arg(long, value_enum)]
+        role: Role,
+        /// Limit it to these namespaces, separated by commas.
+        #[arg(long, value_delimiter = ',')]
+        namespaces: Vec<String>,
+        /// Limit an executor's key to these topics, such as 'payment.*', separated by commas.
+        #[arg(long, value_delimiter = ',')]
+        topics: Vec<String>,
+        /// Bind a shop's key to this shop: it uses vouchers and redeems gifts only under that name.
+        #[arg(long)]
+        shop: Option<String>,
+        /// A folder of `bosingak setup`: write ID.access there, and add the key to the file of every node.
+        #[arg(long = "in", value_name = "FOLDER")]
+        folder: Option<PathBuf>,
+    },
+    /// Makes a secret that nodes show each other, for node_secrets in api.keys_file. Calls nobody.
+    NodeSecret,
+}
+
+/// What a key is for. What each may call is a table of the server.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub enum Role {
+    /// Everything.
+    Operator,
+    /// A business: schedules, cancels, reserves, asks.
+    Service,
+    /// Does the work.
+    Executor,
+    /// Takes codes of gifts.
+    Shop,
+    /// Reads what is about no person.
+    Reader,
+}
+
+impl Role {
+    fn name(self) -> &'static str {
+        match self {
+            Role::Operator => "operator",
+            Role::Service => "service",
+            Role::Executor => "executor",
+            Role::Shop => "shop",
+            Role::Reader => "reader",
+        }
+    }
+}
+
+/// Answers without a server.
+pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
+    match verb {
+        Verb::New { id, role, namespaces, topics, shop, folder } => {
+            let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
+            if id.is_empty() || id.len() > 64 || !id.chars().all(plain) || id == "node" {
+                let message = format!("{id:?} is no name: expected 1 to 64 of a-z, 0-9, - and _, and not \"node\"");
+                return Err(Failure::usage("ID", message, "bosingak api-key new orders --role service"));
+            }
+            let [namespaces, topics] =
+                [namespaces, topics].map(|list| list.iter().map(|name| input::text::plain(name)).collect::<Vec<_>>());
+            check_scope(role, &namespaces, &topics)?;
+            let shop = shop.map(|shop| checked_shop(role, &shop)).transpose()?;
+            let key = ApiKey { namespaces, topics, shop, ..ApiKey::new(&id, role.name()) };
+            if let Some(folder) = folder {
+                return crate::operations::setup::add_key(out, &folder, &key);
+            }
+            if out.is_json() {
+                let mut answer = json!({ "key": key.token(), "id": id, "sha256": key.sha256(), "role": key.role });
+                for (field, list) in [("namespaces", &key.namespaces), ("topics", &key.topics)] {
+                    if !list.is_empty() {
+                        answer[field] = json!(list);
+                    }
+                }
+                if let Some(shop) = &key.shop {
+                    answer["shop"] = json!(shop);
+                }
+                return out.json(&answer);
+            }
+            out.line("# for the caller, in a file that nobody else can read; it is not shown again")?;
+            out.line(&key.token())?;
+            out.line("# for api.keys_file of every node")?;
+            out.line(&key.row())
+        }
+        Verb::NodeSecret if out.is_json() => out.json(&json!({ "nodeSecret": new_secret() })),
+        Verb::NodeSecret => out.line(&format!("node_secrets = [\"{}\"]", new_secret())),
+    }
+}
+
+/// Refuses here what would make the nodes refuse the whole keys file.
+fn check_scope(role: Role, namespaces: &[String], topics: &[String]) -> Result<(), Failure> {
+    let hint = "bosingak api-key new payer --role executor --namespaces shop --topics 'payment.*'";
+    if !topics.is_empty() && !matches!(role, Role::Executor) {
+        return Err(Failure::usage("--topics", "expected only with --role executor", hint));
+    }
+    let in_namespace = |c| matches!(c, 'a'..='z' | '0'..='9' | '-');
+    if let Some(wrong) = namespaces.iter().find(|name| !is_name(name, in_namespace)) {
+        let message = format!("expected 1 to {NAME_CHARS_MAX} characters of [a-z0-9-], got {wrong:?}");
+        return Err(Failure::usage("--namespaces", message, hint));
+    }
+    let in_topic = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
+    let is_pattern = |name: &str| name == "*" || is_name(name.strip_suffix('*').unwrap_or(name), in_topic);
+    if let Some(wrong) = topics.iter().find(|name| !is_pattern(name)) {
+        let message = format!("expected 1 to {NAME_CHARS_MAX} characters of [A-Za-z0-9._-], or PREFIX*, got {wrong:?}");
+        return Err(Failure::usage("--topics", message, hint));
+    }
+    Ok(())
+}
+
+/// Returns the name of a shop in the form that the nodes store.
+fn checked_shop(role: Role, given: &str) -> Result<String, Failure> {
+    let hint = "bosingak api-key new till-1 --role shop --shop jongno";
+    if !matches!(role, Role::Shop) {
+        return Err(Failure::usage("--shop", "expected only with --role shop", hint));
+    }
+    let shop = input::text::line(given);
+    // Code points, which are never fewer than the characters that the nodes count.
+    let length = shop.chars().count();
+    if !(1..=NAME_CHARS_MAX).contains(&length) {
+        return Err(Failure::usage("--shop", format!("expected 1 to {NAME_CHARS_MAX} characters, got {length}"), hint));
+    }
+    Ok(shop)
+}
+
+fn is_name(text: &str, allowed: impl Fn(char) -> bool) -> bool {
+    (1..=NAME_CHARS_MAX).contains(&text.len()) && text.chars().all(allowed)
+}

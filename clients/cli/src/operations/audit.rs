@@ -1,0 +1,81 @@
+//! `bosingak audit`: who did what.
+
+use clap::Subcommand;
+use prost_types::Timestamp;
+use proto::admin::v1::{AuditEntry, ListAuditRequest};
+
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::table::Table;
+use crate::common::{duration, json, timestamp, when};
+
+/// What can be done with the audit log.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Lists calls of operators, pauses and changes of topics in all namespaces, oldest first.
+    List {
+        /// From when: a length of time such as 1h, a day, or a moment.
+        #[arg(long, default_value = "24h")]
+        since: String,
+        /// Only calls with this key id.
+        #[arg(long, value_name = "ID")]
+        key: Option<String>,
+        /// Only methods that have this in their name, such as pause.
+        #[arg(long, value_name = "TEXT")]
+        method: Option<String>,
+    },
+}
+
+pub async fn run(context: &mut Context, Verb::List { since, key, method }: Verb) -> Result<u8, Failure> {
+    let method = method.unwrap_or_default().to_lowercase();
+    let matches = |entry: &AuditEntry| {
+        key.as_ref().is_none_or(|key| *key == entry.key_id) && entry.method.to_lowercase().contains(&method)
+    };
+    let mut request = ListAuditRequest { since: Some(start(&since)?), page_size: 1_000, page_token: String::new() };
+    let mut entries = Vec::new();
+    loop {
+        let page = context.client.send(request.clone()).await?;
+        entries.extend(page.entries.into_iter().filter(matches));
+        if page.next_page_token.is_empty() {
+            break;
+        }
+        request.page_token = page.next_page_token;
+    }
+    if context.out.is_json() {
+        context.out.list("entries", entries.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
+    } else if entries.is_empty() {
+        context.out.line(&format!("no such entries with --since {since}"))?;
+    } else {
+        context.out.table(&table(entries))?;
+    }
+    Ok(0)
+}
+
+fn start(since: &str) -> Result<Timestamp, Failure> {
+    let Ok(length) = duration::parse(since) else {
+        let wrong = format!("expected a length of time, a day or a moment, got {since:?}");
+        return when::resolved("--since", since)
+            .map_err(|_| Failure::usage("--since", wrong, "--since 1h, --since 2027-02-14"));
+    };
+    Ok(Timestamp {
+        seconds: jiff::Timestamp::now().as_second().saturating_sub_unsigned(length.as_secs()).max(0),
+        nanos: 0,
+    })
+}
+
+fn table(entries: Vec<AuditEntry>) -> Table {
+    let mut table = Table::new(&["TIME", "KEY", "ADDRESS", "METHOD", "OUTCOME", "SUBJECT", "REASON"]);
+    for AuditEntry { time, key_id, address, method, outcome, subject, reason, .. } in entries {
+        let or = |text: String, none: &str| if text.is_empty() { none.to_owned() } else { text };
+        table.row([
+            timestamp::show(time),
+            or(key_id, "(none)"),
+            address,
+            method,
+            or(outcome, "(unknown)"),
+            subject,
+            reason,
+        ]);
+    }
+    table
+}

@@ -1,0 +1,156 @@
+//! `bosingak cluster backup`: stores the files of a backup, reads them back, and writes `BACKUP.json` last.
+
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Component, Path, PathBuf};
+
+use client::Client;
+use proto::admin::v1::backup_response::Part;
+use proto::admin::v1::{BackupChunk, BackupManifest, RecordBackupRequest};
+use sha2::{Digest, Sha256};
+
+use crate::common::context::Context;
+use crate::common::failure::{Failure, PARTIAL};
+use crate::common::output::remark;
+use crate::common::table::clean;
+use crate::common::timestamp;
+
+const PARTITIONS: &str = "partitions";
+const MANIFEST: &str = "BACKUP.json";
+
+pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
+    let lock = claim(dir)
+        .map_err(|error| Failure::usage("DIR", format!("{}: {error}", dir.display()), "a new or empty directory"))?;
+    let (manifest, bytes) = receive(&context.client, dir).await.inspect_err(|_| {
+        let _ = clear(dir).and_then(|()| fs::remove_dir_all(dir.join(PARTITIONS)));
+    })?;
+    seal(dir, lock, &manifest.json).map_err(failed(&dir.join(MANIFEST)))?;
+    let recorded = context.client.send(RecordBackupRequest { time: manifest.time }).await;
+
+    if context.out.is_json() {
+        context.out.json(&serde_json::from_str(&manifest.json).map_err(io::Error::from)?)?;
+    } else {
+        let (cluster, time) = (clean(&manifest.cluster), timestamp::show(manifest.time));
+        let bytes = client::amount::grouped(bytes);
+        context.out.line(&format!("backup of cluster {cluster} as of {time}: {bytes} bytes in {}", dir.display()))?;
+        if manifest.needs_gift_key {
+            context.out.line("A restore also needs the key in gift.key_file. Store it separately.")?;
+        }
+    }
+    let Err(error) = recorded else { return Ok(0) };
+    remark(context.out.format, &format!("the backup is complete, but the cluster could not record it: {error}"));
+    Ok(PARTIAL)
+}
+
+/// Takes an empty directory, or one that an interrupted backup has left. Returns the locked draft of the manifest.
+fn claim(dir: &Path) -> io::Result<File> {
+    let not_empty = || match dir.join(MANIFEST).exists() {
+        true => io::Error::other("it is not empty: it holds a complete backup"),
+        false => io::Error::other("it is not empty"),
+    };
+    fs::create_dir_all(dir)?;
+    let (partitions, draft) = (dir.join(PARTITIONS), draft(dir));
+    let is_interrupted = draft.exists();
+    let has_foreign_files = !is_interrupted && partitions.exists() && fs::read_dir(&partitions)?.next().is_some();
+    if has_foreign_files
+        || fs::read_dir(dir)?.flatten().any(|it| it.path() != partitions && it.file_name() != "lost+found")
+    {
+        return Err(not_empty());
+    }
+    // The rows hold personal data.
+    DirBuilder::new().recursive(true).mode(0o700).create(&partitions)?;
+    let file = File::options().write(true).create_new(!is_interrupted).open(&draft)?;
+    match file.try_lock() {
+        Err(TryLockError::WouldBlock) => return Err(io::Error::other("another backup is writing to it")),
+        // On a file system without locks, only the command that created the draft may go on.
+        Err(TryLockError::Error(_)) if is_interrupted => return Err(not_empty()),
+        _ => {}
+    }
+    // Another backup may have finished since the directory was listed.
+    if dir.join(MANIFEST).exists() {
+        let _ = fs::remove_file(&draft);
+        return Err(not_empty());
+    }
+    clear(dir).map(|()| file)
+}
+
+/// Returns the path of the file that marks an unfinished backup, and becomes its manifest.
+fn draft(dir: &Path) -> PathBuf {
+    dir.join(PARTITIONS).join("UNFINISHED")
+}
+
+/// Removes the received files. The draft stays, so that this step can be interrupted too.
+fn clear(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir.join(PARTITIONS))? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            fs::remove_dir_all(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+async fn receive(client: &Client, dir: &Path) -> Result<(BackupManifest, u64), Failure> {
+    let (mut backup, mut open, mut bytes) = (client.backup().await?, None, 0);
+    loop {
+        match backup.next().await? {
+            Some(Part::Chunk(chunk)) => {
+                store(dir, &mut open, &chunk).map_err(failed(&dir.join(&chunk.path)))?;
+                bytes += chunk.data.len() as u64;
+            }
+            Some(Part::Manifest(manifest)) if open.is_none() => return Ok((manifest, bytes)),
+            _ => return Err(Failure::error("the node ended the backup before it was complete")),
+        }
+    }
+}
+
+/// Appends a chunk to its file. After the last one the file is durable and checked.
+fn store(dir: &Path, open: &mut Option<File>, chunk: &BackupChunk) -> io::Result<()> {
+    let name = Path::new(&chunk.path);
+    if !name.starts_with(PARTITIONS) || !name.components().all(|part| matches!(part, Component::Normal(_))) {
+        return Err(io::Error::other("the node named a file outside the backup"));
+    }
+    let path = dir.join(name);
+    let folder = path.parent().unwrap_or(dir);
+    let mut file = match open.take() {
+        Some(file) => file,
+        None => fs::create_dir_all(folder).and_then(|()| File::create_new(&path))?,
+    };
+    file.write_all(&chunk.data)?;
+    if chunk.sha256.is_empty() {
+        *open = Some(file);
+        return Ok(());
+    }
+    file.sync_all()?;
+    if sha256(&path)? != chunk.sha256 {
+        return Err(io::Error::other("it differs from what the node sent"));
+    }
+    sync(folder)
+}
+
+fn seal(dir: &Path, mut draft_file: File, json: &str) -> io::Result<()> {
+    draft_file.set_len(0)?;
+    draft_file.write_all(json.as_bytes())?;
+    draft_file.sync_all()?;
+    [&dir.join(PARTITIONS), dir].into_iter().try_for_each(sync)?;
+    fs::rename(draft(dir), dir.join(MANIFEST))?;
+    sync(dir)
+}
+
+fn sha256(path: &Path) -> io::Result<Vec<u8>> {
+    let (mut file, mut hash) = (BufReader::with_capacity(1 << 20, File::open(path)?), Sha256::new());
+    while !file.fill_buf()?.is_empty() {
+        hash.update(file.buffer());
+        file.consume(file.buffer().len());
+    }
+    Ok(hash.finalize().to_vec())
+}
+
+fn sync(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
+
+fn failed(path: &Path) -> impl Fn(io::Error) -> Failure {
+    move |error| Failure::error(format!("{}: {error}", clean(&path.display().to_string())))
+}

@@ -1,0 +1,392 @@
+//! `bosingak cluster`: nodes, partitions, leaders.
+
+use clap::Subcommand;
+use proto::admin::v1::{
+    AcceptClockRequest, AddNodeRequest, DrainNodeRequest, ListLateRequest, PartitionStatus, RemoveNodeRequest,
+    SkipEntryRequest, StatusResponse, TransferLeaderRequest, UnpinLeaderRequest,
+};
+
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::{Failure, PARTIAL};
+use crate::common::json;
+use crate::common::output::remark;
+use crate::common::table::{Table, clean};
+use crate::common::timestamp;
+use crate::scheduling::backlog;
+use crate::scheduling::executor;
+
+/// What can be done with a cluster.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Shows the alarms of all nodes, the partitions and the executors. Exit code 5 when there are alarms.
+    Status,
+    /// The triggers that were late most recently, newest first, and why. Exit code 5 when a node did not answer.
+    Late {
+        /// Ask this node only; all of them otherwise.
+        #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "NODE")]
+        node: u64,
+        /// At most this many, up to 10,000.
+        #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+        limit: u32,
+    },
+    /// Copies all data of the running cluster into a directory on this machine. Key files are not included.
+    Backup {
+        /// An empty directory; created if absent.
+        #[arg(value_name = "DIR")]
+        dir: std::path::PathBuf,
+    },
+    /// Drops a log entry at which the replicas of a partition have halted. Prefer a build that can apply it.
+    SkipEntry {
+        /// As in the alarm.
+        partition: u32,
+        /// As in the alarm.
+        index: u64,
+        /// As in the alarm: 8 hexadecimal digits.
+        #[arg(long)]
+        digest: String,
+        /// A member that is lost for good and need not answer. May be given often.
+        #[arg(long, value_name = "NODE", value_delimiter = ',')]
+        without: Vec<u64>,
+    },
+    /// Moves the leadership of a partition and pins it there until `unpin-leader`.
+    TransferLeader {
+        /// The partition's number.
+        partition: u32,
+        /// The new leader (default: the most caught-up healthy node).
+        #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "NODE")]
+        to: u64,
+    },
+    /// Undoes `transfer-leader`: the balancer chooses the leader of the partition again.
+    UnpinLeader {
+        /// The partition's number.
+        partition: u32,
+    },
+    /// Adds a running, empty node to every partition.
+    AddNode {
+        /// Its number.
+        node: u64,
+        /// Where clients reach it.
+        #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
+        endpoint: String,
+        /// Where the other nodes reach it.
+        #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
+        peer_endpoint: String,
+    },
+    /// Takes a node out of every partition.
+    RemoveNode {
+        /// Which.
+        node: u64,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+    /// Moves leadership off a node so that it can be stopped. Lasts until `undrain`, also across restarts.
+    Drain {
+        /// The node's number.
+        node: u64,
+        /// Drain it even if stopping it would lose the majority, or all other nodes are drained.
+        #[arg(long)]
+        force: bool,
+    },
+    /// Takes a drained node back.
+    Undrain {
+        /// Which.
+        node: u64,
+    },
+    /// Accepts the clock of a partition's leader after a jump that no majority confirmed.
+    AcceptClock {
+        /// Which.
+        partition: u32,
+        #[command(flatten)]
+        confirm: Confirm,
+    },
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let client = context.client.clone();
+    match verb {
+        Verb::Status => return status(context).await,
+        Verb::Late { node, limit } => return late(context, node, limit).await,
+        Verb::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
+        Verb::SkipEntry { partition, index, digest, without } => {
+            let answer = client.send(SkipEntryRequest { partition, index, digest, without }).await?;
+            said(
+                context,
+                &answer,
+                &format!("entry {index} of partition {partition} is skipped on {} nodes", answer.nodes.len()),
+            )?;
+        }
+        Verb::TransferLeader { partition, to } => {
+            let answer = client.transfer_leader(TransferLeaderRequest { partition, to }).await?;
+            let duration = match answer.pinned {
+                true => format!("it is pinned there until `bosingak cluster unpin-leader {partition}`"),
+                false => "the balancer may move it back until all nodes are upgraded".to_owned(),
+            };
+            let (leader, term) = (answer.leader, answer.term);
+            said(
+                context,
+                &answer,
+                &format!("partition {partition} is led by node {leader} in term {term}; {duration}"),
+            )?;
+        }
+        Verb::UnpinLeader { partition } => {
+            let answer = client.send(UnpinLeaderRequest { partition }).await?;
+            let text = match answer.was_pinned_to {
+                0 => format!("partition {partition} was not pinned"),
+                node => format!("partition {partition} is no longer pinned to node {node}"),
+            };
+            said(context, &answer, &text)?;
+        }
+        Verb::AddNode { node, endpoint, peer_endpoint } => {
+            let answer = context.patient().add_node(AddNodeRequest { node, endpoint, peer_endpoint }).await?;
+            said(context, &answer, &format!("node {node} votes in {} partitions", answer.partitions.len()))?;
+        }
+        Verb::RemoveNode { node, confirm } => {
+            confirm.ask(&format!("removing node {node}"))?;
+            let answer = context.patient().remove_node(RemoveNodeRequest { node }).await?;
+            said(context, &answer, &format!("node {node} is removed from {} partitions", answer.partitions.len()))?;
+        }
+        Verb::Drain { node, force } => {
+            let answer = context.patient().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
+            said(context, &answer, &format!("node {node} leads {} partitions", led(&answer.partitions, node)))?;
+        }
+        Verb::Undrain { node } => {
+            let answer = context.patient().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
+            said(context, &answer, &format!("node {node} may lead again"))?;
+        }
+        Verb::AcceptClock { partition, confirm } => {
+            confirm.ask(&format!("accepting the clock of partition {partition} fires what is due by it, which"))?;
+            let answer = client.accept_clock(AcceptClockRequest { partition }).await?;
+            said(context, &answer, &format!("accepted {}", timestamp::both(answer.accepted)))?;
+        }
+    }
+    Ok(0)
+}
+
+/// An address as the server takes it; a URL of one is understood.
+fn host_and_port(text: &str) -> Result<String, String> {
+    let address = text.strip_prefix("http://").or(text.strip_prefix("https://")).unwrap_or(text).trim_end_matches('/');
+    let valid = address.rsplit_once(':').is_some_and(|(host, port)| {
+        !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|port| port != 0)
+    });
+    if valid { Ok(address.to_string()) } else { Err("expected HOST:PORT, as in 10.0.0.4:7300".into()) }
+}
+
+fn said(context: &mut Context, answer: &impl prost::Name, text: &str) -> Result<(), Failure> {
+    if context.out.is_json() { context.out.message(answer) } else { context.out.line(text) }
+}
+
+fn led(partitions: &[PartitionStatus], node: u64) -> usize {
+    partitions.iter().filter(|partition| partition.leader == node).count()
+}
+
+async fn status(context: &mut Context) -> Result<u8, Failure> {
+    let status = context.client.cluster_status().await?;
+    let troubles = troubles(&status);
+    let code = if troubles.is_empty() { 0 } else { PARTIAL };
+    // Waiting work leaves the exit code alone: scripts ask for the health of the servers.
+    let work = backlog::of_cluster(&context.client).await;
+    if context.out.is_json() {
+        let mut value = json::value(&status)?;
+        value["work"] = work.iter().map(backlog::Finding::to_json).collect();
+        context.out.json(&value)?;
+        return Ok(code);
+    }
+    let out = &mut context.out;
+    let well = if work.iter().all(|one| one.command.is_empty()) {
+        "all is well"
+    } else {
+        "all is well with the nodes, but work needs attention"
+    };
+    let health = if troubles.is_empty() { well.to_owned() } else { out.alarming(&troubles) };
+    let (cluster, node, version) = (clean(&status.cluster), status.node, clean(&status.version));
+    out.line(&format!("cluster {cluster}: {health} (as node {node} sees it, version {version})"))?;
+    for alarm in &status.alarms {
+        let line = out.alarming(&format!("! {}", clean(alarm)));
+        out.line(&line)?;
+    }
+    for warning in &status.warnings {
+        out.line(&format!("warning: {}", clean(warning)))?;
+    }
+    for finding in &work {
+        finding.print(out)?;
+    }
+    out.line("")?;
+    out.table(&nodes(&status))?;
+    out.line("")?;
+    out.table(&partitions(&status))?;
+    if !status.executors.is_empty() {
+        out.line("")?;
+        out.table(&executor::table(&status))?;
+    }
+    if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
+        out.line("IN FLIGHT and executors are known only to a partition's leader; `bosingak top` shows them all")?;
+    }
+    Ok(code)
+}
+
+/// What is wrong, in numbers; empty when all is well. A node of an older build may have no alarm for what its figures say.
+fn troubles(status: &StatusResponse) -> String {
+    let without_leader = status.partitions.iter().filter(|partition| partition.leader == 0).count();
+    let unreachable = status.nodes.iter().filter(|node| !node.reachable).count();
+    let counts = [
+        (status.alarms.len(), "alarms"),
+        (without_leader, "partitions without leader"),
+        (unreachable, "nodes unreachable"),
+    ];
+    let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+    counts.map(|(count, what)| format!("{count} {what}")).collect::<Vec<_>>().join(", ")
+}
+
+fn nodes(status: &StatusResponse) -> Table {
+    let mut table = Table::new(&["NODE", "ENDPOINT", "PEERS", "STATE", "LEADS", "LEVEL"]);
+    for node in &status.nodes {
+        let state = match (node.reachable, node.draining) {
+            (false, _) => "UNREACHABLE",
+            (true, true) => "DRAINING",
+            (true, false) => "UP",
+        };
+        table.row([
+            node.node.to_string(),
+            node.endpoint.clone(),
+            node.peer_endpoint.clone(),
+            state.to_owned(),
+            led(&status.partitions, node.node).to_string(),
+            level(status, node.feature_level),
+        ]);
+    }
+    table
+}
+
+/// What a build knows, and what is in force where that is less: the cluster waits for an older node.
+fn level(status: &StatusResponse, build: u32) -> String {
+    // A partition that is not open on the node that answers says 0.
+    let known = status.partitions.iter().map(|partition| partition.feature_level).filter(|level| *level != 0);
+    let in_force = known.min().unwrap_or(0);
+    match build {
+        0 => "?".to_owned(),
+        _ if in_force != 0 && in_force < build => format!("{build} (at {in_force})"),
+        _ => build.to_string(),
+    }
+}
+
+fn partitions(status: &StatusResponse) -> Table {
+    let mut table = Table::new(&[
+        "PARTITION",
+        "LEADER",
+        "TERM",
+        "VOTERS",
+        "APPLIED",
+        "LAG",
+        "WATERMARK",
+        "SCHEDULED",
+        "FIRED",
+        "IN FLIGHT",
+        "DEAD",
+        "CANARY",
+        "CLOCK",
+    ]);
+    for partition in &status.partitions {
+        let numbers = |numbers: &[u64]| numbers.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
+        let voters = match partition.learners.as_slice() {
+            [] => numbers(&partition.voters),
+            learners => format!("{}+{}", numbers(&partition.voters), numbers(learners)),
+        };
+        let behind: Vec<String> =
+            partition.lag.iter().filter(|(_, lag)| **lag > 0).map(|(node, lag)| format!("{node}:{lag}")).collect();
+        let clock = if partition.clock_hold.is_empty() { "ok".to_owned() } else { partition.clock_hold.clone() };
+        let known = |field: &str, value: String| match partition.unknown.iter().any(|unknown| unknown == field) {
+            true => "?".to_owned(),
+            false => value,
+        };
+        table.row([
+            partition.partition.to_string(),
+            leader(partition),
+            known("term", partition.term.to_string()),
+            known("voters", voters),
+            known("applied_index", format!("{}/{}", partition.applied_index, partition.committed_index)),
+            known("lag", behind.join(" ")),
+            known("watermark", timestamp::show(partition.watermark)),
+            known("scheduled", partition.scheduled.to_string()),
+            known("fired", partition.fired.to_string()),
+            known("in_flight", partition.in_flight.to_string()),
+            known("dead_lettered", partition.dead_lettered.to_string()),
+            canary(partition),
+            known("clock_hold", clock),
+        ]);
+    }
+    table
+}
+
+/// Returns the leader of a partition, with its pin.
+fn leader(partition: &PartitionStatus) -> String {
+    let leader = if partition.leader == 0 { "NONE".to_owned() } else { partition.leader.to_string() };
+    match partition.pinned_to {
+        0 => leader,
+        pinned if pinned == partition.leader => format!("{leader} (pinned)"),
+        pinned => format!("{leader} (pinned to {pinned})"),
+    }
+}
+
+async fn late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failure> {
+    let answer = context.client.list_late(ListLateRequest { node, limit }).await?;
+    if context.out.is_json() {
+        let values: Result<Vec<_>, _> = answer.triggers.iter().map(json::value).collect();
+        context.out.list("triggers", values?, None)?;
+    } else {
+        let mut table =
+            Table::new(&["DUE", "LATE MS", "CAUSE", "DETAIL", "NAMESPACE", "TOPIC", "ID", "PARTITION", "NODE"]);
+        for trigger in &answer.triggers {
+            let late = trigger.late.as_ref().map_or(0, |late| late.seconds * 1_000 + i64::from(late.nanos / 1_000_000));
+            table.row([
+                timestamp::show(trigger.due),
+                late.to_string(),
+                trigger.cause().as_str_name().trim_start_matches("LATE_CAUSE_").to_owned(),
+                trigger.detail.clone(),
+                trigger.namespace.clone(),
+                trigger.topic.clone(),
+                trigger.id.clone(),
+                trigger.partition.to_string(),
+                trigger.node.to_string(),
+            ]);
+        }
+        context.out.table(&table)?;
+    }
+    for node in &answer.missing {
+        remark(context.out.format, &format!("node {node} did not answer: what it remembers is missing"));
+    }
+    Ok(if answer.missing.is_empty() { 0 } else { PARTIAL })
+}
+
+/// How old the canary of a partition is.
+fn canary(partition: &PartitionStatus) -> String {
+    let age = partition.canary_age.as_ref().map(|age| format!("{}s", age.seconds));
+    match (age, partition.canary_overdue) {
+        (Some(age), true) => format!("OVERDUE:{age}"),
+        (age, _) => age.unwrap_or_default(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::admin::v1::NodeStatus;
+
+    use super::*;
+
+    /// Turns red when anything but a cluster without any trouble passes for one that is well.
+    #[test]
+    fn only_a_cluster_without_troubles_is_well() {
+        let of = |alarms: usize, leaders: [u64; 2], reachable: [bool; 2]| {
+            troubles(&StatusResponse {
+                alarms: vec!["odd".into(); alarms],
+                partitions: leaders.map(|leader| PartitionStatus { leader, ..Default::default() }).into(),
+                nodes: reachable.map(|reachable| NodeStatus { reachable, ..Default::default() }).into(),
+                ..Default::default()
+            })
+        };
+        assert_eq!(of(0, [1, 2], [true, true]), "");
+        assert_eq!(of(1, [1, 2], [true, true]), "1 alarms");
+        assert_eq!(of(0, [0, 0], [true, true]), "2 partitions without leader");
+        assert_eq!(of(2, [1, 0], [false, true]), "2 alarms, 1 partitions without leader, 1 nodes unreachable");
+    }
+}

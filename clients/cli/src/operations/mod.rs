@@ -1,0 +1,10 @@
+//! Commands that set up and operate a cluster. Each module is one command; `backup` is `cluster backup`.
+
+pub mod alert;
+pub mod api_key;
+pub mod audit;
+pub mod backup;
+pub mod clock;
+pub mod cluster;
+pub mod setup;
+pub mod top;

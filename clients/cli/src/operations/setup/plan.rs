@@ -1,0 +1,193 @@
+//! What `setup` was told in all its runs, and the configuration files that follow from it.
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use tls::folder::{GIFT_KEY, KEYS, TLS_FILES};
+use toml::Value;
+
+use super::{EXAMPLE, Node, Options, not_set_up};
+use crate::common::failure::Failure;
+
+/// Where the plan is kept in the folder.
+pub const FILE: &str = "setup.toml";
+
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Plan {
+    cluster: String,
+    link_base: String,
+    pub nodes: Vec<Node>,
+    /// An earlier run has made the keys: the plan is written after them.
+    #[serde(skip)]
+    pub has_secrets: bool,
+    /// The nodes that this run adds.
+    #[serde(skip)]
+    pub added: Vec<u64>,
+}
+
+impl Plan {
+    /// That of earlier runs, if there were any.
+    pub fn read(dir: &Path) -> Result<Option<Plan>, Failure> {
+        let path = dir.join(FILE);
+        let wrong = |reason: String| Failure::error(format!("{}: {reason}", path.display()));
+        let text = match input::file::read(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            text => text.map_err(|error| wrong(error.to_string()))?,
+        };
+        let plan: Plan =
+            input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| wrong(error.to_string()))?;
+        if plan.nodes.is_empty() {
+            return Err(wrong("nodes: expected at least one".into()));
+        }
+        plan.nodes.iter().try_for_each(Node::check).map_err(wrong)?;
+        Ok(Some(Plan { has_secrets: true, ..plan }))
+    }
+
+    /// That of earlier runs with the nodes of this one.
+    pub fn of(options: &Options) -> Result<Plan, Failure> {
+        let cluster = options.cluster.as_deref().map(cluster_name).transpose()?;
+        let link_base = options.link_base.as_deref().map(link_base).transpose()?;
+        let mut plan = match Plan::read(&options.folder)? {
+            Some(plan) => plan,
+            None => Plan::first(options, cluster.clone(), link_base.clone())?,
+        };
+        for (argument, given, kept) in
+            [("--cluster", cluster, &plan.cluster), ("--link-base", link_base, &plan.link_base)]
+        {
+            if given.is_some_and(|given| given != *kept) {
+                let hint = format!("change it in {FILE} and in the bosingakd.toml of each node");
+                return Err(Failure::usage(argument, format!("expected {kept:?}, as in the first run"), hint));
+            }
+        }
+        for node in &options.nodes {
+            if options.nodes.iter().filter(|other| other.id == node.id).count() > 1 {
+                return Err(Failure::usage("--node", format!("expected node {} once", node.id), EXAMPLE));
+            }
+            plan.add(node, options.renew)?;
+        }
+        Ok(plan)
+    }
+
+    fn first(options: &Options, cluster: Option<String>, link_base: Option<String>) -> Result<Plan, Failure> {
+        if options.renew {
+            return Err(not_set_up("--renew", &options.folder));
+        }
+        let first = options.nodes.first().ok_or_else(|| Failure::usage("--node", "expected at least one", EXAMPLE))?;
+        let folder = std::path::absolute(&options.folder)?;
+        Ok(Plan {
+            cluster: cluster
+                .map_or_else(|| cluster_name(&folder.file_name().unwrap_or_default().to_string_lossy()), Ok)?,
+            link_base: link_base.unwrap_or_else(|| format!("https://{}/g/", first.client())),
+            nodes: Vec::new(),
+            has_secrets: false,
+            added: Vec::new(),
+        })
+    }
+
+    fn add(&mut self, node: &Node, renew: bool) -> Result<(), Failure> {
+        if let Some(other) = self.nodes.iter().find(|other| other.collides(node)) {
+            let message = format!("nodes {} and {} share a host: expected ports at least 3 apart", other.id, node.id);
+            let hint = format!("--node 1=HOST:7300 --node 2=HOST:7310; delete a node that is gone from {FILE}");
+            return Err(Failure::usage("--node", message, hint));
+        }
+        match self.nodes.iter_mut().find(|known| known.id == node.id) {
+            None => {
+                self.added.push(node.id);
+                self.nodes.push(Node { joins: self.has_secrets, ..node.clone() });
+            }
+            Some(known) if renew => *known = Node { joins: known.joins, ..node.clone() },
+            Some(known) if (&known.hosts, known.port) == (&node.hosts, node.port) => {}
+            Some(known) => {
+                let message =
+                    format!("node {} was set up for {} and port {}", known.id, known.hosts.join(", "), known.port);
+                return Err(Failure::usage("--node", message, "--renew, to issue a certificate for other names"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The numbers of the nodes.
+    pub fn ids(&self) -> Vec<u64> {
+        self.nodes.iter().map(|node| node.id).collect()
+    }
+
+    /// What access files list.
+    pub fn addresses(&self) -> Vec<String> {
+        self.nodes.iter().map(|node| format!("https://{}", node.client())).collect()
+    }
+
+    /// As it is kept.
+    pub fn text(&self) -> Result<String, Failure> {
+        let text = toml::to_string(self).map_err(|error| Failure::error(error.to_string()))?;
+        Ok(format!("# What `bosingak setup` was told. Nodes do not read this file.\n{text}"))
+    }
+
+    /// The configuration file of a node.
+    pub fn config(&self, node: &Node) -> String {
+        let founders = self.nodes.iter().filter(|it| !it.joins);
+        let members: Vec<_> = founders.map(|it| format!("{}={}/{}", it.id, it.client(), it.peers())).collect();
+        let membership =
+            if node.joins { "join = \"true\"".into() } else { format!("members = {}", Value::from(members)) };
+        let (id, [client, peers, admin]) = (node.id, node.listen());
+        let shares_machine = client.ip().is_loopback() || self.nodes.iter().any(|other| other.shares_host(node));
+        let data = if shares_machine { format!("data-{id}") } else { "data".into() };
+        let (advertise_client, advertise_peers) = (node.client(), node.peers());
+        let (cluster, link_base) = (Value::from(self.cluster.as_str()), Value::from(self.link_base.as_str()));
+        let [ca, certificate, private_key] = TLS_FILES.map(|(_, file)| file);
+        format!(
+            r#"# `bosingakd options` lists all options.
+[node]
+id = {id}
+# In the working directory, which is /var/lib/bosingak for the service.
+data = "{data}"
+
+[cluster]
+name = {cluster}
+{membership}
+
+[listen]
+client = "{client}"
+peers = "{peers}"
+admin = "{admin}"
+advertise_client = "{advertise_client}"
+advertise_peers = "{advertise_peers}"
+
+[tls]
+mode = "on"
+ca_file = "{ca}"
+certificate_file = "{certificate}"
+private_key_file = "{private_key}"
+
+[api]
+keys_file = "{KEYS}"
+
+[gift]
+key_file = "{GIFT_KEY}"
+link_base = {link_base}
+"#
+        )
+    }
+}
+
+fn cluster_name(given: &str) -> Result<String, Failure> {
+    let name = input::text::line(given);
+    match name.len() {
+        1..=64 => Ok(name),
+        _ => Err(Failure::usage(
+            "--cluster",
+            format!("expected a name of 1 to 64 bytes, got {name:?}"),
+            "--cluster shop",
+        )),
+    }
+}
+
+fn link_base(given: &str) -> Result<String, Failure> {
+    let base = format!("{}/", input::text::plain(given).trim_end_matches('/'));
+    if base.starts_with("https://") || base.starts_with("http://") {
+        return Ok(base);
+    }
+    let message = format!("expected an https:// or http:// address, got {given:?}");
+    Err(Failure::usage("--link-base", message, "--link-base https://gift.example.com/g/"))
+}

@@ -1,0 +1,119 @@
+//! Work that needs an operator, in words, with the command that helps.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use client::Client;
+use client::retry::Policy;
+use proto::v1::{ListBacklogRequest, ListNamespacesRequest, Pause, TopicBacklog};
+use serde_json::{Value, json};
+
+use crate::common::duration;
+use crate::common::failure::Failure;
+use crate::common::output::Output;
+use crate::common::table::{clean, cut};
+use crate::scheduling::pause;
+
+/// `cluster status` must answer without a quorum too.
+const WITHIN: Duration = Duration::from_secs(3);
+
+/// What is the case, and what helps.
+pub struct Finding {
+    pub text: String,
+    /// Empty if there is nothing to do.
+    pub command: String,
+}
+
+impl Finding {
+    pub fn to_json(&self) -> Value {
+        json!({ "text": self.text, "command": self.command })
+    }
+
+    pub fn print(&self, out: &mut Output) -> Result<(), Failure> {
+        out.line(&clean(&self.text))?;
+        if self.command.is_empty() { Ok(()) } else { out.line(&format!("    {}", clean(&self.command))) }
+    }
+}
+
+/// The findings of all namespaces. A cluster of the first release has none.
+pub async fn of_cluster(client: &Client) -> Vec<Finding> {
+    let client = client.with_policy(Policy { total: WITHIN, attempt: WITHIN, ..client.policy() });
+    let note = |text| Finding { text, command: String::new() };
+    let backlog = match client.send(ListBacklogRequest { namespace: "*".into(), ..Default::default() }).await {
+        Ok(backlog) => backlog,
+        Err(error) if pause::is_too_new(&error) => return Vec::new(),
+        Err(error) => return vec![note(format!("the state of the work is unknown: {error}"))],
+    };
+    // The pause of a namespace is told once, also when it holds no topic yet.
+    let mut pauses: BTreeMap<String, (Pause, u64)> = BTreeMap::new();
+    if !backlog.unconfirmed.contains(&0) {
+        let namespaces = client.send(ListNamespacesRequest {}).await.unwrap_or_default().namespaces;
+        pauses.extend(
+            namespaces.into_iter().filter_map(|one| one.pause).map(|pause| (pause.namespace.clone(), (pause, 0))),
+        );
+    }
+    for topic in &backlog.topics {
+        if let Some(pause) = topic.pause.clone().filter(|pause| !pause.namespace.is_empty()) {
+            pauses.entry(pause.namespace.clone()).or_insert((pause, 0)).1 += topic.waiting;
+        }
+    }
+    let paused = pauses.into_values().map(|(pause, waiting)| Finding {
+        text: format!("{waiting} due, {}", pause::describe(&pause)),
+        command: pause::resume_command(&pause, "", ""),
+    });
+    let mut findings: Vec<_> = paused.chain(backlog.topics.iter().flat_map(of_topic)).collect();
+    if !backlog.unconfirmed.is_empty() {
+        findings.push(note(format!("the work of partitions {:?} may be missing here", backlog.unconfirmed)));
+    }
+    findings
+}
+
+fn of_topic(backlog: &TopicBacklog) -> Vec<Finding> {
+    let TopicBacklog { namespace, topic, waiting, retrying, refused, dead_lettered, .. } = backlog;
+    let mut findings = Vec::new();
+    let mut tell =
+        |text: String, command| findings.push(Finding { text: format!("{namespace}/{topic}: {text}"), command });
+    let error = cut(&backlog.last_error, 120);
+    match (&backlog.pause, duration::of_proto(backlog.past_target)) {
+        (Some(pause), _) if pause.namespace.is_empty() => {
+            tell(format!("{waiting} due, {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic))
+        }
+        (None, _) if *waiting > 0 && backlog.executors == 0 => {
+            tell(format!("{waiting} due, and no executor is connected"), executor_command(namespace, topic))
+        }
+        (None, Some(by)) => tell(
+            format!("{waiting} due, the oldest is {} past its target", duration::show(by)),
+            "bosingak cluster late".to_owned(),
+        ),
+        _ => {}
+    }
+    if *refused > 0 {
+        tell(
+            format!("providers refuse at least {refused} gifts: {error}"),
+            format!("bosingak -n {namespace} gift summary --due today"),
+        );
+    }
+    if *retrying > 0 {
+        tell(
+            format!("{retrying} failed and will be tried again: {error}"),
+            format!("bosingak -n {namespace} trigger list --topic {topic} --state fired"),
+        );
+    }
+    if *dead_lettered > 0 {
+        tell(
+            format!("{dead_lettered} dead letters"),
+            format!("bosingak -n {namespace} dead-letter list --topic {topic}"),
+        );
+    }
+    findings
+}
+
+/// The command that starts an executor for a topic.
+pub fn executor_command(namespace: &str, topic: &str) -> String {
+    match topic.split_once('.') {
+        Some(("gift" | "notify" | "payment" | "operator", _)) => {
+            format!("bosingak -n {namespace} executor run --gift FILE")
+        }
+        _ => format!("bosingak -n {namespace} executor run --topic {topic} --exec COMMAND"),
+    }
+}

@@ -1,0 +1,177 @@
+//! `bosingak bulk`: changes all triggers that match a filter, after a preview.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use proto::v1::{ApplyBulkRequest, BulkAction, BulkChange, PreviewBulkRequest, PreviewBulkResponse};
+
+use crate::common::confirm::Confirm;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::output::remark;
+use crate::common::table::{Table, clean};
+use crate::common::{duration, timestamp};
+use crate::scheduling::trigger::list::{Filter, label};
+
+/// What can be done with many triggers.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Cancels triggers that have not fired.
+    Cancel(Options),
+    /// Moves triggers that have not fired. To keep them from firing meanwhile, pause their topic first.
+    Shift {
+        /// How far, as in +30m or -1h.
+        #[arg(allow_hyphen_values = true, value_parser = signed)]
+        by: (bool, Duration),
+        #[command(flatten)]
+        options: Options,
+    },
+    /// Makes dead letters of what is due in paused topics. Gifts among them fail and are refunded.
+    Skip(Options),
+    /// Requeues dead letters. Their attempts are counted from 1 again.
+    #[command(after_help = "Example: bosingak bulk requeue --topic mail --due-from \"2027-02-14 00:00\"")]
+    Requeue(Options),
+    /// Drops dead letters. They cannot be requeued afterwards.
+    #[command(after_help = "Example: bosingak bulk drop --label campaign=spring")]
+    Drop(Options),
+}
+
+#[derive(clap::Args)]
+pub struct Options {
+    /// Only triggers of this topic.
+    #[arg(long, required_unless_present_any = ["labels", "due_from", "due_to"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    topic: Option<String>,
+    /// Only triggers with this label; may be repeated.
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    labels: Vec<(String, String)>,
+    /// Only triggers due at or after this time.
+    #[arg(long, value_name = "TIME")]
+    due_from: Option<String>,
+    /// Only triggers due before this time.
+    #[arg(long, value_name = "TIME")]
+    due_to: Option<String>,
+    /// Shows the preview and its token, and changes nothing.
+    #[arg(long, conflicts_with = "token")]
+    dry_run: bool,
+    /// Changes what an earlier preview counted. Use it to finish a command that broke off: nothing is changed twice.
+    #[arg(long)]
+    token: Option<String>,
+    #[command(flatten)]
+    confirm: Confirm,
+}
+
+/// Whether it is earlier, and by how much.
+fn signed(text: &str) -> Result<(bool, Duration), String> {
+    let text = input::text::plain(text);
+    Ok((text.starts_with('-'), duration::parse(text.strip_prefix(['+', '-']).unwrap_or(&text))?))
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let (action, doing, done, by, options) = match verb {
+        Verb::Cancel(options) => (BulkAction::Cancel, "cancelling", "cancelled", None, options),
+        Verb::Shift { by, options } => (BulkAction::Shift, "shifting", "shifted", Some(by), options),
+        Verb::Skip(options) => (BulkAction::Skip, "skipping", "skipped", None, options),
+        Verb::Requeue(options) => (BulkAction::Requeue, "requeueing", "requeued", None, options),
+        Verb::Drop(options) => (BulkAction::Drop, "dropping", "dropped", None, options),
+    };
+    let Options { topic, labels, due_from, due_to, dry_run, token, confirm } = options;
+    let change = BulkChange {
+        action: action.into(),
+        filter: Some(Filter { topic, labels, due_from, due_to, states: Vec::new() }.to_proto()?),
+        by: by.map(|(_, by)| duration::proto(by)),
+        earlier: by.is_some_and(|(earlier, _)| earlier),
+    };
+    let (token, count) = match token {
+        Some(token) => (token, None),
+        None => {
+            let preview = context
+                .client
+                .preview_bulk(PreviewBulkRequest { change: Some(change.clone()), ..Default::default() })
+                .await?;
+            let count: u64 = preview.topics.values().sum();
+            show(context, action, &preview, dry_run)?;
+            if dry_run {
+                return Ok(0);
+            }
+            if count > 0 {
+                confirm.ask(&format!("{doing} {}", counted(action, count)))?;
+                remark(context.out.format, &format!("if this breaks off, repeat it with --token {}", preview.token));
+            }
+            (preview.token, Some(count))
+        }
+    };
+    let again = format!("unfinished, repeat it with --token {token}");
+    let sum = context
+        .client
+        .apply_bulk(ApplyBulkRequest { change: Some(change), token, ..Default::default() })
+        .await
+        .map_err(Failure::from)
+        .map_err(|failure| if count.is_some() { failure.about(&again) } else { failure })?;
+    if context.out.is_json() {
+        context.out.message(&sum)?;
+        return Ok(0);
+    }
+    // Servers before 0.3.0 report no total.
+    let total = sum.changed_total.unwrap_or(sum.changed);
+    let mut parts = vec![format!("{total} {done}")];
+    match action {
+        BulkAction::Skip => parts.push(format!("{} are with executors", sum.outstanding)),
+        BulkAction::Requeue | BulkAction::Drop => {}
+        _ => parts.push(format!("{} had fired", sum.fired)),
+    }
+    if let Some(count) = count {
+        parts.push(format!("{} were changed already", count.saturating_sub(total + sum.fired + sum.outstanding)));
+    } else if total > sum.changed {
+        parts[0] += &format!(" ({} of them by earlier calls)", total - sum.changed);
+    }
+    context.out.line(&parts.join(", "))?;
+    Ok(0)
+}
+
+fn takes_dead_letters(action: BulkAction) -> bool {
+    matches!(action, BulkAction::Requeue | BulkAction::Drop)
+}
+
+/// Returns a count with its noun, as in "2 dead letters".
+fn counted(action: BulkAction, count: u64) -> String {
+    let noun = if takes_dead_letters(action) { "dead letter" } else { "trigger" };
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn show(
+    context: &mut Context,
+    action: BulkAction,
+    preview: &PreviewBulkResponse,
+    dry_run: bool,
+) -> Result<(), Failure> {
+    let out = &mut context.out;
+    if out.is_json() {
+        return if dry_run { out.message(preview) } else { Ok(()) };
+    }
+    let mut table = Table::new(&["FIRST", "TOPIC", "DUE"]);
+    for sample in &preview.first {
+        table.row([sample.id.clone(), sample.topic.clone(), timestamp::show(sample.due)]);
+    }
+    match preview.topics.is_empty() {
+        true => out.line(&format!("nothing to change in namespace {}", context.namespace))?,
+        false => out.table(&table)?,
+    }
+    for (topic, count) in &preview.topics {
+        out.line(&format!("{} of {}", counted(action, *count), clean(topic)))?;
+    }
+    if preview.kept > 0 && takes_dead_letters(action) {
+        out.line(&format!(
+            "{} dead letters of gifts, orders, payments or series stay; use the commands of their owners",
+            preview.kept
+        ))?;
+    } else if preview.kept > 0 {
+        out.line(&format!(
+            "{} triggers of gifts and orders stay; to stop them, pause their topic and skip them when they are due",
+            preview.kept
+        ))?;
+    }
+    if dry_run {
+        out.line(&format!("nothing was changed; to change exactly these, use --token {}", clean(&preview.token)))?;
+    }
+    out.flush()
+}

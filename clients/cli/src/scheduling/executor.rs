@@ -1,0 +1,181 @@
+//! `bosingak executor`: processes that do the work.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use ::executor::options::RunOptions;
+use ::executor::{Delivery, Outcome, Reloader, Summary, Trouble};
+use clap::Subcommand;
+use proto::admin::v1::StatusResponse;
+use serde_json::json;
+use tokio::sync::{Notify, mpsc};
+
+use crate::common::context::Context;
+use crate::common::failure::{Failure, PARTIAL, UNAVAILABLE};
+use crate::common::output::{Format, remark};
+use crate::common::table::{Table, clean, cut};
+use crate::common::{json, timestamp};
+use crate::scheduling::trigger::payload;
+
+/// What can be done with executors.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Lists those that are connected to partitions the asked node leads.
+    List,
+    /// Works on the triggers of a topic until interrupted.
+    ///
+    /// What keeps it from its work is said on standard error, at once and then every minute, and it goes on trying. Exit codes:
+    /// 0 ended as asked; 5 work in hand was left to others; 6 (nobody answered), 7 (denied) or the code of what else was wrong,
+    /// when it was ended without ever having got to work.
+    ///
+    /// SIGHUP reloads the files of --gift, --header and --sign-key-file.
+    Run {
+        #[command(flatten)]
+        run: Box<RunOptions>,
+        /// Print each delivery on standard output, and succeed.
+        #[arg(long, group = "work", conflicts_with = "headers")]
+        print: bool,
+        /// End after this many reports are durable; 0 goes on until interrupted.
+        #[arg(long, default_value_t = 0, value_name = "N")]
+        count: u64,
+    },
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    match verb {
+        Verb::List => {
+            let status = context.client.cluster_status().await?;
+            if context.out.format == Format::Table {
+                context.out.table(&table(&status))?;
+            } else {
+                let values: Result<Vec<_>, _> = status.executors.iter().map(json::value).collect();
+                context.out.list("executors", values?, None)?;
+            }
+            Ok(0)
+        }
+        Verb::Run { run, print, count } => work(context, *run, print, count).await,
+    }
+}
+
+async fn work(context: &mut Context, run: RunOptions, print: bool, count: u64) -> Result<u8, Failure> {
+    let settled = Arc::new(AtomicU64::new(0));
+    let enough = Arc::new(Notify::new());
+    let (seen, reached) = (settled, enough.clone());
+    let trouble = Arc::new(Mutex::new(None));
+    let newest = trouble.clone();
+    let mut builder = run
+        .builder(context.client.clone(), &context.namespace)
+        .observe(move |_| {
+            if count > 0 && seen.fetch_add(1, Ordering::Relaxed) + 1 >= count {
+                reached.notify_one();
+            }
+        })
+        .observe_trouble(move |now| *newest.lock().unwrap_or_else(PoisonError::into_inner) = now.cloned());
+    let (deliveries, mut printed) = mpsc::channel(64);
+    if print {
+        for topic in &run.topics {
+            let deliveries = deliveries.clone();
+            builder = builder.handler(topic, move |delivery: Delivery| {
+                let deliveries = deliveries.clone();
+                async move {
+                    // Done when it is printed: what nobody could read is not lost.
+                    let (told, heard) = tokio::sync::oneshot::channel();
+                    let _ = deliveries.send((delivery, told)).await;
+                    heard.await.map_or_else(|_| Outcome::retry("not printed"), |()| Outcome::Success)
+                }
+            });
+        }
+    } else {
+        let refused = |error: ::executor::Error| match error.field {
+            "gift" => Failure::usage("--gift", error.message, "a TOML file with providers"),
+            "header" => Failure::usage("--header", error.message, "--header 'NAME: VALUE', or --header @FILE"),
+            _ => Failure::usage("--http", error.message, "--http http://host:port/path"),
+        };
+        builder = run.with_handlers(builder).map_err(refused)?.ok_or_else(|| {
+            Failure::usage("executor run", "say what to do", "--exec COMMAND, --http URL, --gift FILE or --print")
+        })?;
+    }
+    drop(deliveries);
+    let reloader = Reloader::install(&run, &mut builder)?;
+    let executor = builder
+        .build()
+        .map_err(|error| Failure::usage(&format!("--{}", error.field), error.message, "another value"))?;
+    remark(context.out.format, &format!("{} works on {}", executor.name(), executor.topics().join(", ")));
+    let shutdown = async {
+        tokio::select! {
+            () = reloader.until_shutdown() => {}
+            () = enough.notified() => {}
+        }
+    };
+    let working = executor.run(shutdown);
+    tokio::pin!(working);
+    let mut open = true;
+    let summary = loop {
+        tokio::select! {
+            summary = &mut working => break summary,
+            delivery = printed.recv(), if open => match delivery {
+                // A reader that has gone ends it: the delivery is not acknowledged, and comes again elsewhere.
+                Some((delivery, told)) => {
+                    show(context, &delivery)?;
+                    let _ = told.send(());
+                }
+                None => open = false,
+            },
+        }
+    };
+    let trouble = trouble.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let code = finish(context, summary, print)?;
+    match trouble {
+        Some(Trouble { error: Some(error), .. }) if summary.partitions == 0 => Err(error.into()),
+        Some(Trouble { error: None, .. }) if summary.partitions == 0 => Ok(UNAVAILABLE),
+        _ => Ok(code),
+    }
+}
+
+fn show(context: &mut Context, delivery: &Delivery) -> Result<(), Failure> {
+    if context.out.is_json() {
+        return context.out.event(&json::value(delivery.as_proto())?);
+    }
+    let facts = delivery.as_proto();
+    let line = format!(
+        "{} {} {} attempt {} {}",
+        timestamp::show(facts.fired),
+        clean(delivery.topic()),
+        clean(delivery.id()),
+        delivery.attempt(),
+        cut(&payload(delivery.payload()), 60)
+    );
+    context.out.line(line.trim_end())?;
+    context.out.flush()
+}
+
+fn finish(context: &mut Context, summary: Summary, print: bool) -> Result<u8, Failure> {
+    let Summary { started, accepted, already_decided, superseded, refused, aborted, streams, partitions, left } =
+        summary;
+    if context.out.is_json() && !print {
+        context.out.json(&json!({
+            "started": started, "accepted": accepted, "alreadyDecided": already_decided, "superseded": superseded,
+            "refused": refused, "aborted": aborted, "streams": streams, "partitions": partitions, "left": left,
+        }))?;
+    } else {
+        let text = format!("{started} started, {accepted} accepted, {aborted} aborted, {left} left to others");
+        remark(context.out.format, &text);
+    }
+    Ok(if left == 0 { 0 } else { PARTIAL })
+}
+
+/// Returns the table of executors that `executor list` and `cluster status` print.
+pub fn table(status: &StatusResponse) -> Table {
+    let mut table = Table::new(&["EXECUTOR", "PARTITION", "TOPICS", "IN FLIGHT", "CREDIT"]);
+    for executor in &status.executors {
+        table.row([
+            executor.executor.clone(),
+            executor.partition.to_string(),
+            executor.topics.join(","),
+            executor.in_flight.to_string(),
+            // An executor that polls has no credit between its polls.
+            if executor.polls { "polls".to_owned() } else { executor.credit.to_string() },
+        ]);
+    }
+    table
+}

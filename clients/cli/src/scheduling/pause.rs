@@ -1,0 +1,110 @@
+//! What the pauses of topics and of namespaces share: their options, the wait for executors, and their words.
+
+use std::time::Duration;
+
+use client::Reason;
+use proto::v1::{ListBacklogRequest, Pause};
+
+use crate::common::context::Context;
+use crate::common::failure::{Failure, PARTIAL};
+use crate::common::output::remark;
+use crate::common::table::clean;
+use crate::common::{json, timestamp};
+
+const ASK_EVERY: Duration = Duration::from_millis(200);
+
+#[derive(clap::Args)]
+pub struct Options {
+    /// Why; it is shown for as long as the pause lasts.
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub reason: String,
+    /// Returns only when executors have finished the work that they hold.
+    #[arg(long)]
+    pub wait: bool,
+}
+
+/// How far a pause has stopped the work.
+pub struct Stopped {
+    /// `None`: the server does not tell.
+    pub outstanding: Option<u64>,
+    pub unconfirmed: Vec<u32>,
+}
+
+impl Stopped {
+    /// Waits until executors hold no paused work. An empty `topic` stands for all.
+    pub async fn wait(&mut self, context: &Context, namespace: &str, topic: &str) -> Result<(), Failure> {
+        if !self.unconfirmed.is_empty() {
+            return Ok(());
+        }
+        if let Some(count @ 1..) = self.outstanding {
+            remark(context.out.format, &format!("paused; waiting for {count} triggers that executors hold"));
+        }
+        while self.outstanding.is_some_and(|count| count > 0) {
+            tokio::time::sleep(ASK_EVERY).await;
+            let request = ListBacklogRequest { namespace: namespace.into(), topic: topic.into(), partition: None };
+            let backlog = context.client.send(request).await?;
+            let paused =
+                backlog.topics.iter().filter(|one| one.stopped).map(|one| one.outstanding).reduce(|a, b| a + b);
+            if backlog.unconfirmed.is_empty() {
+                self.outstanding =
+                    Some(paused.ok_or_else(|| Failure::error("somebody has resumed the work meanwhile"))?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Prints what is paused as JSON, or else the last line of its text, and returns the exit code.
+    pub fn tell(self, context: &mut Context, paused: &impl prost::Name) -> Result<u8, Failure> {
+        if context.out.is_json() {
+            let mut value = json::value(paused)?;
+            value["outstanding"] = self.outstanding.map(|count| count.to_string()).into();
+            value["unconfirmed"] = self.unconfirmed.clone().into();
+            context.out.json(&value)?;
+        } else if let Some(count) = self.outstanding {
+            context.out.line(&format!("{:<16} {count} with executors", "OUTSTANDING"))?;
+        }
+        let warning = match (self.outstanding, self.unconfirmed) {
+            (None, _) => "a node of an older release answered: work that has fired may still go out".to_owned(),
+            (_, partitions) if partitions.is_empty() => return Ok(0),
+            (_, partitions) => {
+                format!("partitions {partitions:?} did not confirm: they have no leader, or one of an older release")
+            }
+        };
+        context.out.flush()?;
+        remark(context.out.format, &format!("{warning}. Repeat the command."));
+        Ok(PARTIAL)
+    }
+}
+
+/// Whether a node of an older release did not know the call.
+pub fn is_too_new(error: &client::Error) -> bool {
+    error
+        .refusal()
+        .is_some_and(|it| it.code == tonic::Code::Unimplemented || it.reason == Reason::from_wire("UPGRADE_UNFINISHED"))
+}
+
+/// As in `paused with namespace shop since … by kim: provider down`.
+pub fn describe(pause: &Pause) -> String {
+    let part =
+        |words: &str, text: &str| if text.is_empty() { String::new() } else { format!("{words} {}", clean(text)) };
+    let with = if pause.namespace == "*" {
+        " with all namespaces".to_owned()
+    } else {
+        part(" with namespace", &pause.namespace)
+    };
+    format!(
+        "paused{with}{}{}{}",
+        part(" since", &timestamp::show(pause.since)),
+        part(" by", &pause.key_id),
+        part(":", &pause.reason)
+    )
+}
+
+/// The command that ends the pause of this topic.
+pub fn resume_command(pause: &Pause, namespace: &str, topic: &str) -> String {
+    clean(&match pause.namespace.as_str() {
+        "" => format!("bosingak -n {namespace} topic resume {topic}"),
+        "*" => "bosingak namespace resume '*'".to_owned(),
+        name => format!("bosingak namespace resume {name}"),
+    })
+}

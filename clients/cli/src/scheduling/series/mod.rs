@@ -1,0 +1,198 @@
+//! `bosingak series`: work that recurs.
+
+mod options;
+mod show;
+
+use clap::Subcommand;
+use prost::Name;
+use proto::series::v1::{
+    BackfillRequest, DeleteSeriesRequest, ExcludeOccurrenceRequest, GetSeriesRequest, ListSeriesRequest,
+    PauseSeriesRequest, ResumeSeriesRequest, RunNowResult, RunSeriesNowRequest, Series,
+};
+
+use crate::common::context::Context;
+use crate::common::failure::{CONFLICT, Failure, UPGRADE};
+use crate::common::json;
+use crate::common::output::remark;
+use crate::common::table::clean;
+
+/// What can be done with series.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Lists the next dates of a rule or of a stored series. Stores nothing.
+    Preview(Box<options::Preview>),
+    /// Creates or replaces a series. The same again changes nothing, and a pause stays.
+    Put(Box<options::Put>),
+    /// Shows a series, and the newest occurrences that did not run.
+    Get {
+        /// Which.
+        id: String,
+    },
+    /// Lists series in order of partition and id.
+    List {
+        /// At most this many; 0 is all.
+        #[arg(long, default_value_t = 1_000, value_name = "N")]
+        limit: usize,
+    },
+    /// Stops a series until it is resumed. Work that is scheduled goes on.
+    Pause {
+        /// Which.
+        id: String,
+    },
+    /// Continues a series with its next occurrence from now.
+    Resume {
+        /// Which.
+        id: String,
+        /// Continue where it was paused; its policy for missed occurrences decides which of them run.
+        #[arg(long)]
+        catch_up: bool,
+    },
+    /// Leaves out one future occurrence.
+    Exclude {
+        /// Which series.
+        id: String,
+        /// The occurrence as the preview shows it, such as 2027-02-16T00:00.
+        local_time: String,
+        /// Take that back.
+        #[arg(long)]
+        undo: bool,
+    },
+    /// Schedules the work of past occurrences now, oldest first.
+    Backfill {
+        /// Which series.
+        id: String,
+        /// Up to 16 characters of [a-z0-9-]. The same name again schedules only what is missing.
+        #[arg(long)]
+        name: String,
+        /// Inclusive: a local time in the zone of the series, or RFC 3339.
+        #[arg(long, value_name = "TIME")]
+        from: String,
+        /// Exclusive.
+        #[arg(long, value_name = "TIME")]
+        to: String,
+    },
+    /// Runs the work of a series once, now, also while it is paused. Its schedule does not change.
+    ///
+    /// The overlap policy applies. If it skips the run, the exit code is 4.
+    #[command(after_help = "Example: bosingak series run-now nightly-settlement")]
+    RunNow {
+        /// The id of the series.
+        id: String,
+        /// The same command with the same text gets the first response, and starts no second run.
+        #[arg(long, value_name = "TEXT")]
+        request_id: Option<String>,
+    },
+    /// Removes a series. Work that is scheduled goes on, unless it is aborted.
+    #[command(after_help = "Example: bosingak series delete nightly-settlement --abort-pending")]
+    Delete {
+        /// Which.
+        id: String,
+        /// Also abort its work that has not ended, such as running jobs and pending retries.
+        #[arg(long)]
+        abort_pending: bool,
+    },
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let client = context.client.clone();
+    match verb {
+        Verb::Preview(options) => show::preview(&mut context.out, &client.send(options.request()).await?)?,
+        Verb::Put(options) => {
+            let answer = client.send(options.request()?).await?;
+            tell_state(context, answer.series, answer.replayed)?;
+        }
+        Verb::Get { id } => {
+            let answer = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
+            show::detail(&mut context.out, &answer.series.unwrap_or_default())?;
+        }
+        Verb::List { limit } => list(context, if limit == 0 { usize::MAX } else { limit }).await?,
+        Verb::Pause { id } => {
+            let answer = client.send(PauseSeriesRequest { id, ..Default::default() }).await?;
+            tell_state(context, answer.series, answer.replayed)?;
+        }
+        Verb::Resume { id, catch_up } => {
+            let answer = client.send(ResumeSeriesRequest { id, catch_up, ..Default::default() }).await?;
+            tell_state(context, answer.series, answer.replayed)?;
+        }
+        Verb::Exclude { id, local_time, undo } => {
+            let request = ExcludeOccurrenceRequest { id: id.clone(), local_time, undo, ..Default::default() };
+            let answer = client.send(request).await?;
+            let what = if undo { "is no longer excluded" } else { "does not run" };
+            tell(context, &answer, &format!("{id} {what} at {}", answer.local_time))?;
+        }
+        Verb::Backfill { id, name, from: from_time, to: to_time } => {
+            let answer = client.send(BackfillRequest { id, name, from_time, to_time, ..Default::default() }).await?;
+            let noun = if answer.scheduled == 1 { "trigger" } else { "triggers" };
+            tell(context, &answer, &format!("{} {noun} scheduled, {} existed", answer.scheduled, answer.existed))?;
+        }
+        Verb::RunNow { id, request_id } => return run_now(context, id, request_id.unwrap_or_default()).await,
+        Verb::Delete { id, abort_pending } => delete(context, id, abort_pending).await?,
+    }
+    Ok(0)
+}
+
+async fn run_now(context: &mut Context, id: String, request_id: String) -> Result<u8, Failure> {
+    let request = RunSeriesNowRequest { id: id.clone(), request_id, ..Default::default() };
+    let answer = context.client.run_series_now(request).await?;
+    let trigger = &answer.trigger_id;
+    let (text, code) = match answer.result() {
+        RunNowResult::Skipped => (format!("{id} does not run: its trigger {trigger} has not ended"), CONFLICT),
+        RunNowResult::Buffered => (format!("{id} runs when its trigger {trigger} has ended"), 0),
+        RunNowResult::Started | RunNowResult::Unspecified => (format!("{id} runs now as trigger {trigger}"), 0),
+    };
+    let again = if answer.replayed { " (requested before)" } else { "" };
+    tell(context, &answer, &format!("{text}{again}"))?;
+    Ok(code)
+}
+
+async fn delete(context: &mut Context, id: String, abort_pending: bool) -> Result<(), Failure> {
+    // Servers before 0.3.0 would ignore the field and report success. They also report no epoch.
+    if abort_pending && context.client.leaders().await?.epoch.is_none() {
+        return Err(Failure::error("the server does not support --abort-pending; nothing was deleted").or_hint(UPGRADE));
+    }
+    let request = DeleteSeriesRequest { id: id.clone(), abort_pending, ..Default::default() };
+    let answer = context.client.delete_series(request).await?;
+    let mut text = if answer.deleted { format!("{id} is deleted") } else { format!("there is no series {id}") };
+    if abort_pending {
+        let Some(aborted) = answer.aborted else {
+            let error = format!("{text}, but an older node has ignored --abort-pending");
+            return Err(Failure::error(error).or_hint("the same command again when all nodes are upgraded"));
+        };
+        text += &format!(", {aborted} {} aborted", if aborted == 1 { "trigger" } else { "triggers" });
+    }
+    tell(context, &answer, &text)
+}
+
+fn tell(context: &mut Context, message: &impl Name, text: &str) -> Result<(), Failure> {
+    if context.out.is_json() { context.out.message(message) } else { context.out.line(&clean(text)) }
+}
+
+fn tell_state(context: &mut Context, series: Option<Series>, replayed: bool) -> Result<(), Failure> {
+    let (series, again) = (series.unwrap_or_default(), if replayed { " (unchanged)" } else { "" });
+    tell(context, &series, &format!("{}{again}", show::sentence(&series)))
+}
+
+async fn list(context: &mut Context, limit: usize) -> Result<(), Failure> {
+    let (mut all, mut page_token) = (Vec::new(), String::new());
+    loop {
+        // One more than the limit tells whether there are more.
+        let page_size = (limit - all.len()).saturating_add(1).min(1_000) as u32;
+        let page = context.client.send(ListSeriesRequest { page_size, page_token, ..Default::default() }).await?;
+        all.extend(page.series);
+        page_token = page.next_page_token;
+        if page_token.is_empty() || all.len() > limit {
+            break;
+        }
+    }
+    let has_more = all.len() > limit;
+    all.truncate(limit);
+    if context.out.is_json() {
+        context.out.list("series", all.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
+    } else {
+        context.out.table(&show::table(&all))?;
+    }
+    if has_more {
+        remark(context.out.format, "there are more: --limit 0 for all");
+    }
+    Ok(())
+}

@@ -1,0 +1,208 @@
+//! The flags of `bosingak series put` and `preview`, and the requests that they make.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, ValueEnum};
+use proto::series::v1::{self, PreviewSeriesRequest, PutSeriesRequest, Series, Template, series};
+use proto::v1::{LocalTimePolicy, Priority, RetryPolicy};
+
+use crate::common::duration;
+use crate::common::failure::Failure;
+use crate::scheduling::trigger::list::label;
+use crate::scheduling::trigger::schedule::{Class, read};
+
+/// When a series runs.
+#[derive(Args)]
+struct Rule {
+    /// Minute, hour, day, month and weekday, as in "30 9 * * MON-FRI".
+    #[arg(long, value_name = "RULE", requires = "zone")]
+    cron: Option<String>,
+    /// A fixed interval in whole seconds, as in 90s or 6h.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    every: Option<Duration>,
+    /// RFC 5545, as in "FREQ=WEEKLY;INTERVAL=2;BYDAY=WE".
+    #[arg(long, value_name = "RULE", requires_all = ["zone", "start"])]
+    rrule: Option<String>,
+    /// The zone of the rule, as in Asia/Seoul.
+    #[arg(long, visible_alias = "time-zone")]
+    zone: Option<String>,
+    /// Nothing runs before this local time, as in 2027-01-06T14:00. It is also the time of day of --rrule.
+    #[arg(long, value_name = "TIME")]
+    start: Option<String>,
+    /// What happens to a time that a clock change skips or repeats.
+    #[arg(long, value_enum, value_name = "POLICY", default_value_t = ClockChange::Compatible)]
+    clock_change: ClockChange,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum ClockChange {
+    /// A skipped time runs later, a repeated one the first time.
+    Compatible,
+    /// A skipped time runs earlier, a repeated one the first time.
+    Earlier,
+    /// A skipped time runs later, a repeated one the second time.
+    Later,
+    /// Neither runs.
+    Reject,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Missed {
+    /// Only the newest runs.
+    Latest,
+    /// None runs.
+    None,
+    /// All run, oldest first.
+    All,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum Overlap {
+    /// It does not run.
+    Skip,
+    /// It waits, and a newer one takes its place.
+    #[value(alias = "buffer_one")]
+    BufferOne,
+    /// It runs as well.
+    Allow,
+}
+
+/// A rule or a stored series, and which of its dates.
+#[derive(Args)]
+#[command(group(ArgGroup::new("subject").required(true).args(["id", "cron", "every", "rrule"])))]
+pub struct Preview {
+    /// A stored series.
+    #[arg(conflicts_with_all = ["zone", "start", "clock_change"])]
+    id: Option<String>,
+    #[command(flatten)]
+    rule: Rule,
+    /// From this time on instead of now: a local time in the zone of the rule, or RFC 3339.
+    #[arg(long, value_name = "TIME")]
+    from: Option<String>,
+    /// How many dates.
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    count: u32,
+}
+
+/// A whole series.
+#[derive(Args)]
+#[command(group(ArgGroup::new("subject").required(true).args(["cron", "every", "rrule"])))]
+pub struct Put {
+    /// 1 to 64 characters of [A-Za-z0-9._-].
+    id: String,
+    /// Name of the handler that its work is for.
+    #[arg(long)]
+    topic: String,
+    #[command(flatten)]
+    rule: Rule,
+    /// What happens to occurrences that are found more than 60 s late, as after an outage.
+    #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = Missed::Latest)]
+    missed: Missed,
+    /// What happens to an occurrence while the work before it has not ended.
+    #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = Overlap::Skip)]
+    overlap: Overlap,
+    /// What the executor gets, as text.
+    #[arg(long, value_name = "TEXT", group = "what")]
+    payload: Option<String>,
+    /// What the executor gets, from a file; - is standard input.
+    #[arg(long, value_name = "FILE", group = "what")]
+    payload_file: Option<PathBuf>,
+    /// A label of the work, as in customer=42; may be given more than once.
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    labels: Vec<(String, String)>,
+    /// Decides which executor gets the work.
+    #[arg(long)]
+    shard_key: Option<String>,
+    /// Class within the topic.
+    #[arg(long, value_enum)]
+    priority: Option<Class>,
+    /// Attempts before the work is a dead letter; 1 means no retry.
+    #[arg(long, value_name = "N")]
+    max_attempts: Option<u32>,
+    /// Delay before the second attempt.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    initial_backoff: Option<Duration>,
+    /// Upper bound of the delay.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    max_backoff: Option<Duration>,
+    /// W3C trace context, which the executor gets with its work.
+    #[arg(long, value_name = "TEXT")]
+    traceparent: Option<String>,
+    /// Only if this is still its version.
+    #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
+    expected: u64,
+}
+
+impl Rule {
+    fn series(self) -> Series {
+        let every = self.every.map(|every| series::Rule::Every(duration::proto(every)));
+        let clock_change = match self.clock_change {
+            ClockChange::Compatible => LocalTimePolicy::Compatible,
+            ClockChange::Earlier => LocalTimePolicy::Earlier,
+            ClockChange::Later => LocalTimePolicy::Later,
+            ClockChange::Reject => LocalTimePolicy::Reject,
+        };
+        Series {
+            rule: self.cron.map(series::Rule::Cron).or(every).or(self.rrule.map(series::Rule::Rrule)),
+            time_zone: self.zone.unwrap_or_default(),
+            start: self.start.unwrap_or_default(),
+            clock_change: clock_change.into(),
+            ..Series::default()
+        }
+    }
+}
+
+impl Preview {
+    pub fn request(self) -> PreviewSeriesRequest {
+        PreviewSeriesRequest {
+            series: self.id.is_none().then(|| self.rule.series()),
+            id: self.id.unwrap_or_default(),
+            from_time: self.from.unwrap_or_default(),
+            count: self.count,
+            ..Default::default()
+        }
+    }
+}
+
+impl Put {
+    pub fn request(self) -> Result<PutSeriesRequest, Failure> {
+        let payload = match &self.payload_file {
+            Some(file) => read(file, "--payload-file")?,
+            None => self.payload.unwrap_or_default().into(),
+        };
+        let retry = RetryPolicy {
+            max_attempts: self.max_attempts.unwrap_or(0),
+            initial_backoff: self.initial_backoff.map(duration::proto),
+            max_backoff: self.max_backoff.map(duration::proto),
+            ..RetryPolicy::default()
+        };
+        let trigger = Template {
+            topic: self.topic,
+            shard_key: self.shard_key.unwrap_or_default(),
+            payload,
+            labels: self.labels.into_iter().collect(),
+            priority: self.priority.map_or(Priority::Unspecified, Priority::from).into(),
+            retry: Some(retry).filter(|retry| *retry != RetryPolicy::default()),
+            unreadable: false,
+        };
+        let mut series = Series { id: self.id, trigger: Some(trigger), ..self.rule.series() };
+        series.set_missed(match self.missed {
+            Missed::Latest => v1::Missed::Latest,
+            Missed::None => v1::Missed::None,
+            Missed::All => v1::Missed::All,
+        });
+        series.set_overlap(match self.overlap {
+            Overlap::Skip => v1::Overlap::Skip,
+            Overlap::BufferOne => v1::Overlap::BufferOne,
+            Overlap::Allow => v1::Overlap::Allow,
+        });
+        let traceparent = self.traceparent.unwrap_or_default();
+        Ok(PutSeriesRequest {
+            series: Some(series),
+            expected_version: self.expected,
+            traceparent,
+            ..Default::default()
+        })
+    }
+}

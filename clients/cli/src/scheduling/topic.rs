@@ -1,0 +1,262 @@
+//! `bosingak topic`: handlers that triggers are for, and their limits.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use proto::v1::{
+    GetTopicRequest, ListTopicsRequest, PauseDeliveryRequest, PauseTopicRequest, ResumeTopicRequest, RetryPolicy,
+    SetTopicTargetRequest, Topic, TopicLimits, UpdateTopicRequest,
+};
+
+use crate::common::context::Context;
+use crate::common::failure::{Failure, UPGRADE};
+use crate::common::output::{Format, remark};
+use crate::common::table::{Table, clean};
+use crate::common::{duration, json};
+use crate::scheduling::pause::{self, Stopped};
+
+/// What can be done with topics.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Lists the topics of the namespace.
+    List,
+    /// Shows one topic.
+    #[command(visible_alias = "describe")]
+    Get {
+        /// Which.
+        name: String,
+    },
+    /// Creates or changes a topic; what is left out keeps its value.
+    #[command(after_help = "Example: bosingak topic update reports --lease 1m --max-run-time 30m")]
+    Update(Box<Update>),
+    /// Stops handing out its work, also what has fired. What falls due waits and can still be cancelled.
+    Pause {
+        /// Which.
+        name: String,
+        #[command(flatten)]
+        options: pause::Options,
+    },
+    /// Fires again, what fell due meanwhile first.
+    Resume {
+        /// Which.
+        name: String,
+    },
+}
+
+/// New limits of a topic.
+#[derive(clap::Args)]
+pub struct Update {
+    /// Which.
+    name: String,
+    /// How long an executor may work on a delivery: 1s to 12h.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    lease: Option<Duration>,
+    /// How long one attempt may take, however often its lease is extended: 1s to 7d; 0s is unlimited.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    max_run_time: Option<Duration>,
+    /// Attempts before a trigger is a dead letter; 1 means no retry.
+    #[arg(long, value_name = "N")]
+    max_attempts: Option<u32>,
+    /// Delay before the second attempt.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    initial_backoff: Option<Duration>,
+    /// Upper bound of the delay.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    max_backoff: Option<Duration>,
+    /// Growth of the delay in percent: 200 doubles it.
+    #[arg(long, value_name = "PERCENT")]
+    multiplier: Option<u32>,
+    /// How much of the delay is left to chance, in percent.
+    #[arg(long, value_name = "PERCENT")]
+    jitter: Option<u32>,
+    /// Triggers fired, and deliveries made, per second; 0 is unlimited.
+    #[arg(long, value_name = "N")]
+    rate: Option<u32>,
+    /// Deliveries in flight; 0 is unlimited.
+    #[arg(long, value_name = "N")]
+    max_concurrency: Option<u32>,
+    /// How long an ended trigger can be read: 1s to 400d.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    retention: Option<Duration>,
+    /// How late its work may be handed out before alerts count it; 0s is the default.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    target: Option<Duration>,
+    /// Only if this is still its version.
+    #[arg(long, default_value_t = 0, value_name = "VERSION")]
+    expected: u64,
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    let client = &context.client;
+    let topic = match verb {
+        Verb::List => return list(context).await,
+        Verb::Get { name } => client.get_topic(GetTopicRequest { name, ..Default::default() }).await?,
+        Verb::Update(update) => {
+            let target = update.target.map(duration::proto);
+            let limits_run_time = update.max_run_time.is_some_and(|limit| !limit.is_zero());
+            let topic = client.update_topic(update.request()).await?;
+            // Servers before 0.3.0 ignore the field.
+            if limits_run_time && topic.limits.unwrap_or_default().max_run_time.is_none() {
+                return Err(Failure::error("the server has ignored --max-run-time").or_hint(UPGRADE));
+            }
+            let request = SetTopicTargetRequest { name: topic.name.clone(), target, ..Default::default() };
+            if target.is_some() { client.send(request).await?.topic.unwrap_or_default() } else { topic }
+        }
+        Verb::Pause { name, options } => return stop(context, name, options).await,
+        Verb::Resume { name } => client.resume_topic(ResumeTopicRequest { name, ..Default::default() }).await?,
+    };
+    if context.out.is_json() {
+        context.out.message(&topic)?;
+    } else {
+        show(context, &topic)?;
+    }
+    Ok(0)
+}
+
+fn show(context: &mut Context, topic: &Topic) -> Result<(), Failure> {
+    let mut rows = detail(topic).into_iter().filter(|(_, text)| !text.is_empty());
+    rows.try_for_each(|(name, text)| context.out.line(&format!("{name:<16} {text}")))
+}
+
+async fn stop(context: &mut Context, name: String, options: pause::Options) -> Result<u8, Failure> {
+    let request = PauseDeliveryRequest { name: name.clone(), reason: options.reason, ..Default::default() };
+    let (topic, mut stopped) = match context.client.send(request).await {
+        Ok(answer) => (
+            answer.topic.unwrap_or_default(),
+            Stopped { outstanding: Some(answer.outstanding), unconfirmed: answer.unconfirmed },
+        ),
+        Err(error) if pause::is_too_new(&error) => {
+            let topic = context.client.pause_topic(PauseTopicRequest { name, ..Default::default() }).await?;
+            (topic, Stopped { outstanding: None, unconfirmed: Vec::new() })
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if topic.counts == Some(Default::default()) {
+        remark(
+            context.out.format,
+            "this topic has no triggers; check its name and -n NAMESPACE with `bosingak topic list`",
+        );
+    }
+    if options.wait {
+        stopped.wait(context, &topic.namespace, &topic.name).await?;
+    }
+    if !context.out.is_json() {
+        show(context, &topic)?;
+    }
+    stopped.tell(context, &topic)
+}
+
+impl Update {
+    fn request(self) -> UpdateTopicRequest {
+        let any_retry = self.max_attempts.is_some()
+            || self.initial_backoff.is_some()
+            || self.max_backoff.is_some()
+            || self.multiplier.is_some()
+            || self.jitter.is_some();
+        let retry = any_retry.then(|| RetryPolicy {
+            max_attempts: self.max_attempts.unwrap_or(0),
+            initial_backoff: self.initial_backoff.map(duration::proto),
+            max_backoff: self.max_backoff.map(duration::proto),
+            multiplier_percent: self.multiplier.unwrap_or(0),
+            jitter_percent: self.jitter.map_or(0, |percent| if percent == 0 { proto::NONE } else { percent }),
+        });
+        UpdateTopicRequest {
+            name: self.name,
+            limits: Some(TopicLimits {
+                max_run_time: self.max_run_time.map(duration::proto),
+                lease: self.lease.map(duration::proto),
+                retry,
+                rate_per_second: self.rate,
+                max_concurrency: self.max_concurrency,
+                retention: self.retention.map(duration::proto),
+            }),
+            expected_version: self.expected,
+            ..UpdateTopicRequest::default()
+        }
+    }
+}
+
+async fn list(context: &mut Context) -> Result<u8, Failure> {
+    let topics = context.client.list_topics(ListTopicsRequest::default()).await?;
+    if context.out.format != Format::Table {
+        let values: Result<Vec<_>, _> = topics.iter().map(json::value).collect();
+        context.out.list("topics", values?, None)?;
+        return Ok(0);
+    }
+    let mut table =
+        Table::new(&["NAME", "STATE", "SCHEDULED", "FIRED", "RETRYING", "DEAD", "COMPLETED", "RATE", "LEASE"]);
+    for topic in topics {
+        let counts = topic.counts.unwrap_or_default();
+        let limits = topic.limits.unwrap_or_default();
+        table.row([
+            topic.name.clone(),
+            state(&topic),
+            counts.scheduled.to_string(),
+            counts.fired.to_string(),
+            counts.retrying.to_string(),
+            counts.dead_lettered.to_string(),
+            counts.completed_total.to_string(),
+            per_second(limits.rate_per_second),
+            length(limits.lease),
+        ]);
+    }
+    context.out.table(&table)?;
+    Ok(0)
+}
+
+fn state(topic: &Topic) -> String {
+    if topic.paused || topic.pause.is_some() { "PAUSED" } else { "RUNNING" }.to_owned()
+}
+
+fn length(length: Option<prost_types::Duration>) -> String {
+    duration::of_proto(length).map(duration::show).unwrap_or_default()
+}
+
+fn per_second(rate: Option<u32>) -> String {
+    rate.filter(|rate| *rate > 0).map(|rate| format!("{rate}/s")).unwrap_or_default()
+}
+
+/// As set, and what holds when that is more. A server of the first release does not say what holds.
+fn concurrency(set: u32, in_force: u32) -> String {
+    match set {
+        0 => String::new(),
+        set if in_force > set => format!("{set} in a partition, {in_force} over all"),
+        set => set.to_string(),
+    }
+}
+
+fn detail(topic: &Topic) -> Vec<(&'static str, String)> {
+    let limits = topic.limits.unwrap_or_default();
+    let mut rows = vec![
+        ("NAME", clean(&topic.name)),
+        ("NAMESPACE", clean(&topic.namespace)),
+        ("STATE", state(topic)),
+        ("PAUSE", topic.pause.as_ref().map(pause::describe).unwrap_or_default()),
+        ("VERSION", topic.version.to_string()),
+        ("LEASE", length(limits.lease)),
+        ("MAX RUN TIME", length(limits.max_run_time)),
+        ("TARGET", length(topic.target)),
+        ("RETENTION", length(limits.retention)),
+        ("RATE", per_second(limits.rate_per_second)),
+        ("MAX CONCURRENCY", concurrency(limits.max_concurrency.unwrap_or(0), topic.max_concurrency_in_force)),
+    ];
+    if let Some(retry) = limits.retry {
+        rows.push(("MAX ATTEMPTS", retry.max_attempts.to_string()));
+        let growth = format!(
+            "{} growing to {} by {} %, {} % jitter",
+            length(retry.initial_backoff),
+            length(retry.max_backoff),
+            retry.multiplier_percent,
+            retry.jitter_percent
+        );
+        rows.push(("BACKOFF", growth));
+    }
+    if let Some(counts) = &topic.counts {
+        rows.push(("SCHEDULED", counts.scheduled.to_string()));
+        rows.push(("FIRED", counts.fired.to_string()));
+        rows.push(("RETRYING", counts.retrying.to_string()));
+        rows.push(("DEAD LETTERS", counts.dead_lettered.to_string()));
+        rows.push(("COMPLETED", counts.completed_total.to_string()));
+    }
+    rows
+}

@@ -1,0 +1,63 @@
+//! `bosingak trigger debounce`: many calls, one trigger.
+
+use std::time::Duration;
+
+use proto::v1::DebounceRequest;
+
+use super::schedule::Content;
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::table::clean;
+use crate::common::{duration, timestamp};
+
+/// One call.
+#[derive(clap::Args)]
+pub struct Options {
+    /// Calls with the same id are merged.
+    id: String,
+    /// Name of the handler it is for.
+    #[arg(long)]
+    topic: String,
+    /// It fires when no further call has come for this long: 100ms to 1h.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    quiet: Duration,
+    /// It fires this long after the first call at the latest: up to 24h. Default: 10 times --quiet.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    max_wait: Option<Duration>,
+    #[command(flatten)]
+    content: Content,
+    /// The same command again gets the first answer, and does not count as a call.
+    #[arg(long, value_name = "TEXT")]
+    request_id: Option<String>,
+}
+
+pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+    let content = options.content.request()?;
+    let request = DebounceRequest {
+        id: options.id,
+        topic: options.topic,
+        quiet: Some(duration::proto(options.quiet)),
+        max_wait: options.max_wait.map(duration::proto),
+        request_id: options.request_id.unwrap_or_default(),
+        shard_key: content.shard_key,
+        payload: content.payload,
+        labels: content.labels,
+        priority: content.priority,
+        retry: content.retry,
+        late: content.late,
+        traceparent: content.traceparent,
+        ..DebounceRequest::default()
+    };
+    let answer = context.client.debounce(request).await?;
+    if context.out.is_json() {
+        context.out.message(&answer)?;
+    } else {
+        let (id, due) = (clean(&answer.trigger_id), timestamp::both(answer.due));
+        let again = if answer.replayed { " (called before)" } else { "" };
+        context.out.line(&format!("{id} is due {due}, call {}{again}", answer.calls))?;
+        if !answer.waits_for.is_empty() {
+            context.out.line(&format!("it waits until the previous round has ended: {}", clean(&answer.waits_for)))?;
+        }
+    }
+    Ok(0)
+}

@@ -1,0 +1,219 @@
+//! `bosingak trigger`: the pieces of work themselves.
+
+mod abort;
+mod batch;
+mod debounce;
+mod explain;
+pub mod list;
+pub mod schedule;
+mod transact;
+mod watch;
+
+use clap::Subcommand;
+use proto::v1::{GetRequest, Priority, RescheduleRequest, RetryNowRequest, RunNowRequest, Trigger, TriggerState};
+
+use crate::common::context::Context;
+use crate::common::duration;
+use crate::common::failure::Failure;
+use crate::common::table::clean;
+use crate::common::timestamp;
+use crate::common::when::WhenOptions;
+
+pub use batch::Results;
+
+/// What can be done with triggers.
+#[derive(Subcommand)]
+pub enum Verb {
+    /// Schedules one trigger, or many from a file.
+    Schedule(Box<schedule::Options>),
+    /// Merges calls with the same id into one trigger, which fires when they have stopped.
+    Debounce(Box<debounce::Options>),
+    /// Changes up to 32 triggers with the same tag: all or none.
+    Transact(transact::Options),
+    /// Shows one trigger.
+    #[command(visible_alias = "describe")]
+    Get {
+        /// Which.
+        id: String,
+    },
+    /// Lists triggers in order of partition, topic, priority, due.
+    List(list::Options),
+    /// Says why a trigger waits, and what helps.
+    Explain {
+        /// Which.
+        id: String,
+    },
+    /// Cancels triggers that have not fired.
+    Cancel(batch::Ids),
+    /// Stops triggers that have fired: waiting, retrying or running. Cancels those that have not fired.
+    ///
+    /// The output shows for each trigger whether its work was never delivered or may have run. A running handler is
+    /// signalled. Triggers of gifts, orders and payments cannot be aborted.
+    #[command(after_help = "Examples:\n  bosingak trigger abort order-42\n  \
+        bosingak trigger list --topic mial --state fired --limit 0 -q | bosingak trigger abort -")]
+    Abort(batch::Ids),
+    /// Starts the next attempt of a trigger that waits for a retry or is snoozed.
+    #[command(after_help = "Example: bosingak trigger retry-now order-42")]
+    RetryNow {
+        /// The id of the trigger.
+        id: String,
+        /// Only if this is still its generation.
+        #[arg(long, default_value_t = 0, value_name = "GENERATION")]
+        expected: u64,
+    },
+    /// Moves a trigger that has not fired.
+    Reschedule {
+        /// Which.
+        id: String,
+        #[command(flatten)]
+        when: WhenOptions,
+        /// Only if this is still its generation.
+        #[arg(long, default_value_t = 0, value_name = "GENERATION")]
+        expected: u64,
+    },
+    /// Follows one trigger, or all that match.
+    Watch(watch::Options),
+    /// Fires a scheduled trigger now.
+    RunNow {
+        /// Which.
+        id: String,
+        /// Only if this is still its generation.
+        #[arg(long, default_value_t = 0, value_name = "GENERATION")]
+        expected: u64,
+    },
+}
+
+pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
+    match verb {
+        Verb::Schedule(options) => schedule::run(context, *options).await,
+        Verb::Debounce(options) => debounce::run(context, *options).await,
+        Verb::Transact(options) => transact::run(context, options).await,
+        Verb::Get { id } => get(context, id).await,
+        Verb::Explain { id } => explain::run(context, id).await,
+        Verb::List(options) => list::run(context, options).await,
+        Verb::Cancel(options) => batch::cancel(context, options).await,
+        Verb::Abort(ids) => abort::run(context, ids).await,
+        Verb::RetryNow { id, expected } => {
+            let request = RetryNowRequest { id: id.clone(), expected_generation: expected, ..Default::default() };
+            let answer = context.client.retry_now(request).await?;
+            if context.out.is_json() {
+                context.out.message(&answer)?;
+            } else {
+                context.out.line(&format!("the next attempt of {} is due now", clean(&id)))?;
+            }
+            Ok(0)
+        }
+        Verb::Reschedule { id, when, expected } => {
+            let request = RescheduleRequest {
+                id: id.clone(),
+                when: Some(when.required()?),
+                expected_generation: expected,
+                ..RescheduleRequest::default()
+            };
+            let answer = context.client.reschedule(request).await?;
+            if context.out.is_json() {
+                context.out.message(&answer)?;
+            } else {
+                let (due, generation) = (timestamp::both(answer.due), answer.generation);
+                context.out.line(&format!("{} is due {due}, generation {generation}", clean(&id)))?;
+            }
+            Ok(0)
+        }
+        Verb::Watch(options) => watch::run(context, options).await,
+        Verb::RunNow { id, expected } => {
+            let request = RunNowRequest { id: id.clone(), expected_generation: expected, ..RunNowRequest::default() };
+            let answer = context.client.run_now(request).await?;
+            if context.out.is_json() {
+                context.out.message(&answer)?;
+            } else {
+                context.out.line(&format!("{} fires now, generation {}", clean(&id), answer.generation))?;
+            }
+            Ok(0)
+        }
+    }
+}
+
+async fn get(context: &mut Context, id: String) -> Result<u8, Failure> {
+    let trigger = context.client.get(GetRequest { id, ..GetRequest::default() }).await?;
+    if context.out.is_json() {
+        context.out.message(&trigger)?;
+    } else {
+        for (name, text) in detail(&trigger) {
+            if !text.is_empty() {
+                context.out.line(&format!("{name:<12} {text}"))?;
+            }
+        }
+    }
+    Ok(0)
+}
+
+/// Name of a state as people say it.
+pub fn state(trigger: &Trigger) -> String {
+    state_name(trigger.state()).to_owned()
+}
+
+/// Returns the name of a state without its prefix.
+pub fn state_name(state: TriggerState) -> &'static str {
+    state.as_str_name().trim_start_matches("TRIGGER_STATE_")
+}
+
+/// A payload on one line: its text when it is text, else how long it is.
+pub fn payload(bytes: &[u8]) -> String {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => clean(text),
+        Err(_) => format!("{} bytes", bytes.len()),
+    }
+}
+
+/// What stands for a payload that the server could not open.
+pub const UNREADABLE: &str = "(sealed, and the key is missing)";
+
+/// The payload of a trigger on one line, or why it has none.
+fn payload_of(trigger: &Trigger) -> String {
+    if trigger.unreadable { UNREADABLE.to_owned() } else { payload(&trigger.payload) }
+}
+
+fn detail(trigger: &Trigger) -> Vec<(&'static str, String)> {
+    let labels: Vec<String> = trigger.labels.iter().map(|(k, v)| clean(&format!("{k}={v}"))).collect();
+    let local = trigger
+        .local_time
+        .as_ref()
+        .map(|local| format!("{} {} (tzdb {})", local.date_time, local.time_zone, local.tzdb_version));
+    let priority = match trigger.priority() {
+        Priority::High => "high",
+        Priority::Low => "low",
+        Priority::Normal | Priority::Unspecified => "",
+    };
+    let late = trigger.late.and_then(|late| duration::of_proto(late.skip_when_later_than));
+    let attempt = if trigger.attempt == 0 { String::new() } else { trigger.attempt.to_string() };
+    let mut rows = vec![
+        ("ID", clean(&trigger.id)),
+        ("NAMESPACE", clean(&trigger.namespace)),
+        ("TOPIC", clean(&trigger.topic)),
+        ("STATE", if trigger.delivered { format!("{} (delivered)", state(trigger)) } else { state(trigger) }),
+        ("DUE", timestamp::both(trigger.due)),
+        ("REQUESTED", timestamp::show(trigger.requested_due)),
+        ("LOCAL TIME", clean(&local.unwrap_or_default())),
+        ("GENERATION", trigger.generation.to_string()),
+        ("PRIORITY", priority.to_owned()),
+        ("SHARD KEY", clean(&trigger.shard_key)),
+        ("LABELS", labels.join(" ")),
+        ("SKIP LATE", late.map(duration::show).unwrap_or_default()),
+        ("FAILED", attempt),
+        ("LAST ERROR", clean(&trigger.last_error)),
+        ("RETRY AT", timestamp::both(trigger.retry_at)),
+        ("CREATED", timestamp::show(trigger.created)),
+        ("TRACEPARENT", clean(&trigger.traceparent)),
+        ("PAYLOAD", payload_of(trigger)),
+    ];
+    if let Some(receipt) = &trigger.receipt {
+        let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_").to_owned();
+        rows.push(("FIRED", timestamp::both(receipt.fired)));
+        rows.push(("OUTCOME", outcome));
+        rows.push(("EXECUTION", abort::execution(receipt).to_owned()));
+        rows.push(("DECIDED", timestamp::show(receipt.decided)));
+        rows.push(("EXECUTOR", clean(&receipt.executor)));
+        rows.push(("RECEIPT", format!("partition {}, log index {}", receipt.partition, receipt.log_index)));
+    }
+    rows
+}

@@ -1,0 +1,349 @@
+//! `bosingak trigger schedule`: one trigger by flags, or many by lines of JSON.
+
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::new_id;
+use proto::v1::{
+    IfExists, LatePolicy, Outcome, Priority, Receipt, RetryPolicy, ScheduleRequest, ScheduleResponse, TriggerState,
+    When, when,
+};
+use serde_json::{Map, Value};
+
+use crate::common::context::Context;
+use crate::common::failure::Failure;
+use crate::common::output::{Format, remark};
+use crate::common::table::clean;
+use crate::common::when::WhenOptions;
+use crate::common::{duration, json, timestamp, when as words};
+use crate::scheduling::trigger::batch::Results;
+use crate::scheduling::trigger::list::label;
+use crate::scheduling::trigger::state_name;
+
+/// Items of one call.
+const BATCH: usize = 1_000;
+
+/// One trigger by flags, or many from a file.
+#[derive(clap::Args)]
+pub struct Options {
+    /// Name of the handler it is for.
+    #[arg(long, required_unless_present = "batch")]
+    topic: Option<String>,
+    /// Idempotency key: the same again changes nothing. Made when left out.
+    #[arg(long)]
+    id: Option<String>,
+    #[command(flatten)]
+    when: WhenOptions,
+    #[command(flatten)]
+    content: Content,
+    /// What happens when a trigger has the id already. With --batch: for lines that do not say it.
+    #[arg(long, value_enum, value_name = "RULE")]
+    if_exists: Option<Rule>,
+    /// With --if-exists replace or restart: the same command again gets the first answer, and undoes no later replacement.
+    #[arg(long, value_name = "TEXT", requires = "if_exists")]
+    request_id: Option<String>,
+    /// Many at once: a file with a request in JSON on each line; - is standard input. Beside the fields of the
+    /// protocol, a line may have `at` and `in` as on the command line and `payloadText`.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "id", "what", "when", "labels", "shard_key",
+        "priority", "max_attempts", "initial_backoff", "max_backoff", "skip_when_later_than", "local_policy",
+        "traceparent", "request_id"])]
+    batch: Option<PathBuf>,
+}
+
+/// What a trigger has beside its topic, id and due time.
+#[derive(clap::Args)]
+pub(super) struct Content {
+    /// What the executor gets, as text.
+    #[arg(long, value_name = "TEXT", group = "what")]
+    payload: Option<String>,
+    /// What the executor gets, from a file; - is standard input.
+    #[arg(long, value_name = "FILE", group = "what")]
+    payload_file: Option<PathBuf>,
+    /// A label, as in customer=42; may be given more than once.
+    #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
+    labels: Vec<(String, String)>,
+    /// Decides which executor gets it; the id otherwise.
+    #[arg(long)]
+    shard_key: Option<String>,
+    /// Class within the topic.
+    #[arg(long, value_enum)]
+    priority: Option<Class>,
+    /// Attempts before it is a dead letter; 1 means no retry.
+    #[arg(long, value_name = "N")]
+    max_attempts: Option<u32>,
+    /// Delay before the second attempt.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    initial_backoff: Option<Duration>,
+    /// Upper bound of the delay.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    max_backoff: Option<Duration>,
+    /// Dead-letter it instead when it would be later than this.
+    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    skip_when_later_than: Option<Duration>,
+    /// W3C trace context, which the executor gets with every attempt.
+    #[arg(long, value_name = "TEXT")]
+    traceparent: Option<String>,
+}
+
+/// What happens when a trigger has the id already.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+enum Rule {
+    /// The default: the same content changes nothing, other content is refused.
+    Same,
+    /// Leave that trigger as it is.
+    Keep,
+    /// Replace it, unless it has fired or ended.
+    Replace,
+    /// Like replace, and start a new trigger if the old one has ended or is a dead letter.
+    Restart,
+}
+
+/// Class within a topic.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub enum Class {
+    /// First.
+    High,
+    /// The default.
+    Normal,
+    /// Last.
+    Low,
+}
+
+impl From<Class> for Priority {
+    fn from(class: Class) -> Priority {
+        match class {
+            Class::High => Priority::High,
+            Class::Normal => Priority::Normal,
+            Class::Low => Priority::Low,
+        }
+    }
+}
+
+pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure> {
+    let if_exists = match options.if_exists {
+        None => IfExists::Unspecified,
+        Some(Rule::Same) => IfExists::Same,
+        Some(Rule::Keep) => IfExists::Keep,
+        Some(Rule::Replace) => IfExists::Replace,
+        Some(Rule::Restart) => IfExists::Restart,
+    };
+    if let Some(file) = &options.batch {
+        return batch(context, file, if_exists).await;
+    }
+    let request = ScheduleRequest {
+        topic: options.topic.unwrap_or_default(),
+        id: options.id.unwrap_or_else(|| if if_exists == IfExists::Restart { String::new() } else { new_id() }),
+        when: Some(options.when.required()?),
+        if_exists: if_exists.into(),
+        request_id: options.request_id.unwrap_or_default(),
+        ..options.content.request()?
+    };
+    let answer = context.client.schedule_request(request).await?;
+    if context.out.is_json() {
+        context.out.message(&answer)?;
+    } else {
+        context.out.line(&sentence(&answer, if_exists))?;
+    }
+    context.out.flush()?;
+    warn_if_ended(context.out.format, &answer, if_exists);
+    Ok(0)
+}
+
+impl Content {
+    /// A request with this content and nothing else.
+    pub fn request(self) -> Result<ScheduleRequest, Failure> {
+        let payload = match (self.payload, &self.payload_file) {
+            (Some(text), _) => Bytes::from(text),
+            (None, Some(file)) => read(file, "--payload-file")?,
+            (None, None) => Bytes::new(),
+        };
+        let any_retry = self.max_attempts.is_some() || self.initial_backoff.is_some() || self.max_backoff.is_some();
+        let retry = any_retry.then(|| RetryPolicy {
+            max_attempts: self.max_attempts.unwrap_or(0),
+            initial_backoff: self.initial_backoff.map(duration::proto),
+            max_backoff: self.max_backoff.map(duration::proto),
+            ..RetryPolicy::default()
+        });
+        let priority = self.priority.map_or(Priority::Unspecified, Priority::from);
+        Ok(ScheduleRequest {
+            traceparent: self.traceparent.unwrap_or_default(),
+            shard_key: self.shard_key.unwrap_or_default(),
+            payload,
+            labels: self.labels.into_iter().collect(),
+            priority: priority.into(),
+            retry,
+            late: self
+                .skip_when_later_than
+                .map(|lateness| LatePolicy { skip_when_later_than: Some(duration::proto(lateness)) }),
+            ..ScheduleRequest::default()
+        })
+    }
+}
+
+/// The answer for people.
+pub(super) fn sentence(answer: &ScheduleResponse, if_exists: IfExists) -> String {
+    let outcome = answer.receipt.as_ref().map_or(Outcome::Scheduled, Receipt::outcome);
+    let (id, generation) = (clean(&answer.id), answer.generation);
+    let again = match (answer.existed, if_exists) {
+        (true, IfExists::Keep) if outcome != Outcome::Scheduled => {
+            let state = outcome.as_str_name().trim_start_matches("OUTCOME_");
+            return format!("{id} is {state}, generation {generation} (kept)");
+        }
+        (true, IfExists::Keep) => " (kept)",
+        _ if answer.replayed => " (scheduled before)",
+        (true, IfExists::Restart) => " (restarted)",
+        (true, _) => " (replaced)",
+        (false, _) => "",
+    };
+    match answer.state() {
+        // Servers before 0.3.0 leave the state unset.
+        TriggerState::Unspecified | TriggerState::Scheduled => {}
+        TriggerState::Fired if !answer.replayed => {}
+        state => return format!("{id} is {}, generation {generation}{again}", state_name(state)),
+    }
+    format!("{id} is due {}, generation {generation}{again}", timestamp::both(answer.due))
+}
+
+fn has_ended(answer: &ScheduleResponse) -> bool {
+    !matches!(answer.state(), TriggerState::Unspecified | TriggerState::Scheduled | TriggerState::Fired)
+}
+
+/// Warns if a request has succeeded without scheduling anything, because its id names a trigger that has ended.
+pub(super) fn warn_if_ended(format: Format, answer: &ScheduleResponse, if_exists: IfExists) {
+    if !has_ended(answer) {
+        return;
+    }
+    let (id, state) = (clean(&answer.id), state_name(answer.state()));
+    let hint = if if_exists == IfExists::Restart { "another --request-id" } else { "--if-exists restart" };
+    remark(format, &format!("warning: nothing was scheduled: {id} is {state}\n  try: {hint} to start a new trigger"));
+}
+
+async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Result<u8, Failure> {
+    let text = read(file, "--batch")?;
+    let text = input::file::decode(&text)
+        .map_err(|error| Failure::usage("--batch", error.to_string(), "one request in JSON on each line"))?;
+    let mut items = Vec::new();
+    // All lines are read before the first is sent: a typo in the last should not schedule the others.
+    for (number, line) in text.lines().enumerate().filter(|(_, line)| !input::text::plain(line).is_empty()) {
+        items.push(item(line).map_err(|failure| {
+            let message = format!("line {}: {}", number + 1, failure.message());
+            Failure::usage("--batch", message, r#"{"topic":"orders","id":"order-1","in":"5m","payloadText":"hi"}"#)
+        })?);
+    }
+    for item in items.iter_mut().filter(|item| item.if_exists() == IfExists::Unspecified) {
+        item.set_if_exists(if_exists);
+    }
+    let (mut results, mut ended) = (Results::new(), 0);
+    for chunk in items.chunks(BATCH) {
+        let answers = match context.client.batch_schedule(chunk.to_vec()).await {
+            Ok(answers) => answers,
+            Err(error) => {
+                // Their ids are on their lines or made here, so that the same file may be sent again.
+                chunk.iter().for_each(|item| results.failed(&item.id, error.clone()));
+                continue;
+            }
+        };
+        for (item, answer) in chunk.iter().zip(answers) {
+            match answer {
+                Ok(answer) => {
+                    ended += usize::from(has_ended(&answer));
+                    warn_if_ended(context.out.format, &answer, item.if_exists());
+                    results.done(&answer.id, json::value(&answer)?, sentence(&answer, item.if_exists()));
+                }
+                Err(error) => results.failed(&item.id, error),
+            }
+        }
+    }
+    let note = if ended > 0 { format!(", {ended} had ended before") } else { String::new() };
+    remark(context.out.format, &format!("{} scheduled, {} refused{note}", results.done - ended, results.refused()));
+    results.print(&mut context.out)
+}
+
+/// Takes `at` or `in` out of a request in JSON, which say the due time as the command line does.
+pub(super) fn take_when(object: &mut Map<String, Value>) -> Result<Option<When>, Failure> {
+    let when = match (take_text(object, "at")?, take_text(object, "in")?) {
+        (Some(_), Some(_)) => return Err(Failure::error("at and in exclude each other")),
+        (Some(at), None) => words::at(&at)?,
+        (None, Some(after)) => when::When::After(duration::proto(duration::parse(&after).map_err(Failure::error)?)),
+        (None, None) => return Ok(None),
+    };
+    Ok(Some(When { when: Some(when) }))
+}
+
+fn take_text(object: &mut Map<String, Value>, key: &str) -> Result<Option<String>, Failure> {
+    match object.remove(key) {
+        None | Some(Value::Null) => Ok(None),
+        Some(Value::String(text)) => Ok(Some(text)),
+        Some(other) => Err(Failure::error(format!("{key}: {other} is not text"))),
+    }
+}
+
+/// One line of a batch.
+fn item(line: &str) -> Result<ScheduleRequest, Failure> {
+    let wrong = |message: String| Failure::error(message);
+    let mut object = protojson::object(line).map_err(|error| wrong(error.to_string()))?;
+    let (when, payload) = (take_when(&mut object)?, take_text(&mut object, "payloadText")?);
+    let mut request: ScheduleRequest = json::message(Value::Object(object)).map_err(wrong)?;
+    if let Some(payload) = payload {
+        request.payload = payload.into();
+    }
+    if when.is_some() {
+        request.when = when;
+    }
+    if request.when.is_none() {
+        return Err(wrong("does not say when it is due: at, in or when".to_owned()));
+    }
+    if request.topic.is_empty() {
+        return Err(wrong("topic: is missing".to_owned()));
+    }
+    if request.id.is_empty() && !request.restarts() {
+        request.id = new_id();
+    }
+    Ok(request)
+}
+
+/// A file, or standard input.
+/// The bytes of a file, or of standard input.
+pub fn read(file: &Path, flag: &str) -> Result<Bytes, Failure> {
+    let read = if file == Path::new("-") {
+        let mut bytes = Vec::new();
+        std::io::stdin().lock().read_to_end(&mut bytes).map(|_| bytes)
+    } else {
+        std::fs::read(file)
+    };
+    let failed = |error: std::io::Error| {
+        Failure::usage(flag, format!("{}: {error}", file.display()), "a file that can be read, or -")
+    };
+    read.map(Bytes::from).map_err(failed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_may_be_short_or_in_full() {
+        let short = item(r#"{"topic":"t","id":"x","in":"5m","payloadText":"종"}"#).expect("it is right");
+        assert_eq!(short.payload, "종".as_bytes());
+        let full = r#"{"topic":"t","id":"x","when":{"after":"300s"},"payload":"7KKF"}"#;
+        assert_eq!(item(full).expect("it is right"), short);
+        assert_eq!(item(r#"{"topic":"t","in":"1s"}"#).expect("it is right").id.len(), 36);
+    }
+
+    #[test]
+    fn lines_that_are_wrong_say_how() {
+        for (line, said) in [
+            ("[1]", "expected an object"),
+            (r#"{"topic":"t"}"#, "does not say when"),
+            (r#"{"in":"5m"}"#, "topic: is missing"),
+            (r#"{"topic":"t","in":5}"#, "in: 5 is not text"),
+            (r#"{"topic":"t","in":"5m","at":"2027-02-14 UTC"}"#, "exclude each other"),
+            (r#"{"topic":"t","in":"5m","prio":1}"#, "prio"),
+        ] {
+            let failure = item(line).expect_err(line);
+            assert!(failure.message().contains(said), "{line}: {}", failure.message());
+        }
+    }
+}
