@@ -1,0 +1,113 @@
+//! Exit codes, error messages and hints.
+
+use std::process::Stdio;
+
+use serde_json::Value;
+
+use crate::{bosingak, run, text};
+
+#[test]
+fn exit_codes_tell_what_kind_of_failure_it_was() {
+    for (args, code, said) in [
+        (&["trigger", "get", "missing"][..], 3, "try: `bosingak trigger list`"),
+        (&["trigger", "reschedule", "fired", "--in", "1s"], 4, "FIRED at log index 20 of partition 1"),
+        (&["trigger", "run-now", "moved"], 4, "VERSION_MISMATCH"),
+        (&["trigger", "cancel", "fired"], 4, "try: `bosingak trigger abort ID`"),
+        (&["trigger", "abort", "x", "missing"], 5, "missing: refused"),
+        (&["trigger", "retry-now", "fresh"], 4, "`bosingak trigger run-now ID`"),
+        (&["bulk", "drop", "--topic", "gift"], 2, "dropping 2 dead letters"),
+        (&["trigger", "get", "denied"], 7, "refused"),
+        (&["trigger", "get", "wrong"], 2, "id: has a space in it"),
+        (&["trigger", "get", "down", "--timeout", "300ms"], 6, "NO_QUORUM"),
+        (
+            &["trigger", "get", "x", "--address", "http://127.0.0.1:1", "--timeout", "300ms"],
+            6,
+            "try: is a server there?",
+        ),
+        (&["trigger", "get", "x", "--address", "nowhere"], 2, "has no port"),
+        (&["trigger", "schedule", "--topic", "t"], 2, "--at: say when it is due"),
+        (&["trigger", "schedule", "--topic", "t", "--at", "2027-02-14T00:00"], 2, "names no time zone"),
+        (&["trigger", "schedule", "--topic", "t", "--in", "5"], 2, "is not a duration"),
+        (&["dead-letter", "drop", "x"], 2, "try: the same with --yes"),
+        (&["gift", "cancel", "moved"], 4, "VERSION_MISMATCH"),
+        (&["gift", "edit", "gift-1"], 2, "say what to change"),
+        (&["gift", "edit", "gift-1", "--at", "tomorrow"], 2, "--at: "),
+        (&["gift", "open", "/"], 2, "LINK: expected a link"),
+        (&["gift", "resolve", "gift-1", "--operator", "lee", "--yes"], 2, "--sent"),
+        (&["gift", "resolve", "gift-1", "--sent", "--operator", "lee"], 2, "try: the same with --yes"),
+        (&["gift", "get", "missing"], 3, "try: `bosingak gift list --sender ID`"),
+        (&["gift", "redeem", "missing", "--shop", "x"], 3, "try: the code as"),
+        (&["gift", "redeem", "digits", "--shop", "x"], 7, "try: --terminal ID"),
+        (&["gift", "redeem", "digits", "--shop", "x", "--terminal", "till-1"], 2, "--terminal: its secret is needed"),
+        (&["gift", "redeem", "digits", "--shop", "x", "--terminal-secret-file", "f"], 2, "--terminal <ID>"),
+        (&["product", "get", "missing"], 3, "try: `bosingak product list`"),
+        (&["shop", "get", "missing"], 3, "try: `bosingak shop list`"),
+        (&["shop", "put", "wrong", "--name", "x"], 2, "id: has a space in it"),
+        (&["shop", "add-terminal", "jongno", "taken"], 4, "`bosingak shop get ID` to see"),
+        (&["shop", "revoke-terminal", "jongno", "till-1"], 2, "try: the same with --yes"),
+        (&["payment", "reconcile", "--as-of", "yesterday"], 2, "--as-of: "),
+        (&["payment", "resolve", "gift-1", "--operator", "lee", "--yes"], 2, "--captured"),
+        (&["payment", "resolve", "gift-1", "--not-captured", "--operator", "lee"], 2, "try: the same with --yes"),
+        (
+            &["payment", "resolve", "gift-1", "--not-captured", "--captured-won", "1", "--operator", "lee", "--yes"],
+            2,
+            "--captured-won",
+        ),
+        (&["payment", "resolve-refund", "gift-1", "--operator", "lee", "--yes"], 2, "--note"),
+        (&["payment", "resolve-refund", "gift-1", "--note", "x", "--operator", "lee"], 2, "try: the same with --yes"),
+        (&["payment", "retry-refund", "missing", "--operator", "lee"], 3, "try: `bosingak payment list`"),
+        (&["wallet", "debit", "kim", "--amount", "1", "--id", "c1", "--reason", "x"], 2, "try: the same with --yes"),
+        (&["wallet", "payout", "kim", "--amount", "1", "--yes"], 2, "--reason"),
+        (&["sale", "update", "noon"], 2, "no setting to change"),
+        (&["sale", "update", "busy", "--title", "x"], 4, "VERSION_MISMATCH"),
+        (&["sale", "put", "noon", "--item", "a", "--stock", "1"], 2, "--opens <TIME>"),
+        (&["sale", "put", "noon", "--file", "f", "--refund", "7=90"], 2, "cannot be used with"),
+        (&["order", "refund", "s", "o", "--amount=1", "--id=c1", "--reason=r", "--operator=lee"], 2, "with --yes"),
+        (&["notification", "get", "missing"], 3, "try: `bosingak notification list GIFT`"),
+        (&["notification", "retry", "told"], 4, "try: `bosingak notification get ID`"),
+        (&["executor", "run", "--topic", "t"], 2, "say what to do"),
+        (&["executor", "run", "--topic", "t", "--http", "ftp://x"], 2, "--http: http:// or https:// expected"),
+        (
+            &["executor", "run", "--topic", "t", "--http", "http://x", "--header", "hush"],
+            2,
+            "--header: a colon expected",
+        ),
+        (&["executor", "run", "--topic", "t", "--print", "--header", "X-Key: hush"], 2, "cannot be used with"),
+        (
+            &["cluster", "add-node", "4", "--endpoint", "n:7300", "--peer-endpoint", "ftp://n:7301"],
+            2,
+            "expected HOST:PORT",
+        ),
+        (&["nonsense"], 2, "unrecognized subcommand"),
+        (&["trigger", "cancel", "x", "missing"], 5, "missing: refused"),
+        (&["trigger", "cancel", "missing"], 3, "missing: refused"),
+    ] {
+        let output = run(args);
+        let stderr = text(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{args:?}: {stderr}");
+        assert!(stderr.contains(said), "{args:?}: {stderr}");
+    }
+}
+
+#[test]
+fn failures_are_json_too() {
+    let output = run(&["trigger", "reschedule", "fired", "--in", "1s", "-o", "json"]);
+    assert_eq!(output.status.code(), Some(4));
+    assert!(output.stdout.is_empty());
+    let failure: Value = serde_json::from_slice(&output.stderr).expect("it is JSON");
+    assert_eq!(failure["error"]["reason"], "ALREADY_FIRED");
+    assert_eq!(failure["error"]["receipt"]["outcome"], "OUTCOME_FIRED");
+    assert_eq!(failure["error"]["exitCode"], 4);
+}
+
+#[test]
+fn a_pipe_that_closes_is_no_error() {
+    let mut child = bosingak(&["trigger", "list", "--limit", "0", "-o", "jsonl"])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("it starts");
+    drop(child.stdout.take());
+    let output = child.wait_with_output().expect("it ends");
+    assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
+}

@@ -1,0 +1,74 @@
+//! Runs the built program against a fake server that holds one example of every object.
+
+mod commerce;
+mod every_command;
+mod failures;
+mod fake;
+mod operations;
+mod scheduling;
+
+use std::io::Write;
+use std::net::SocketAddr;
+use std::process::{Command, Output, Stdio};
+use std::sync::LazyLock;
+
+const RESERVE: &[&str] = &[
+    "gift-1",
+    "--product",
+    "coffee",
+    "--sender",
+    "kim",
+    "--to-phone",
+    "010-1",
+    "--at",
+    "2027-02-14",
+    "--payment-key",
+    "k",
+];
+
+struct Server {
+    address: SocketAddr,
+    _runtime: tokio::runtime::Runtime,
+}
+
+static SERVER: LazyLock<Server> = LazyLock::new(|| {
+    let (address, runtime) = fake::start();
+    Server { address, _runtime: runtime }
+});
+
+fn bosingak(args: &[&str]) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_bosingak"));
+    command
+        .args(args)
+        .env("BOSINGAK_ADDRESS", format!("http://{}", SERVER.address))
+        .env_remove("BOSINGAK_NAMESPACE")
+        .env_remove("BOSINGAK_LOG")
+        .env_remove("BOSINGAK_TERMINAL_SECRET")
+        .env_remove("CI")
+        .stdin(Stdio::null());
+    command
+}
+
+fn run(args: &[&str]) -> Output {
+    // Codes of vouchers are typed, not arguments.
+    if matches!(args, ["voucher", "get" | "use" | "return" | "uses", ..]) && !args.contains(&"--help") {
+        return fed(args, "g1gt ky5t wjdm j51c\n");
+    }
+    bosingak(args).output().expect("it starts")
+}
+
+fn text(bytes: &[u8]) -> &str {
+    std::str::from_utf8(bytes).expect("output is text")
+}
+
+/// As Windows PowerShell saves it.
+fn utf16(text: &str) -> Vec<u8> {
+    format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+fn fed(args: &[&str], stdin: impl AsRef<[u8]>) -> Output {
+    let mut child =
+        bosingak(args).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
+    child.stdin.take().expect("a pipe").write_all(stdin.as_ref()).expect("it reads");
+    child.wait_with_output().expect("it ends")
+}

@@ -1,0 +1,80 @@
+//! Commands that set up and operate a cluster.
+
+use serde_json::Value;
+
+use crate::{run, text, utf16};
+
+#[test]
+fn setup_reads_addresses_as_they_are_typed() {
+    for (node, listens, advertised) in [
+        ("1=10.0.0.1", "10.0.0.1:7300", "10.0.0.1:7300"),
+        (" 1 = https://Node.Example.com:8000/ , 10.0.0.1", "0.0.0.0:8000", "node.example.com:8000"),
+        ("1=fd00::1", "[fd00::1]:7300", "[fd00::1]:7300"),
+        ("1=[fd00::1]:8000", "[fd00::1]:8000", "[fd00::1]:8000"),
+        ("1=localhost", "127.0.0.1:7300", "localhost:7300"),
+    ] {
+        let dir = tempfile::tempdir().expect("a directory");
+        let output = run(&["setup", dir.path().to_str().expect("text"), "--node", node, "-o", "json"]);
+        assert!(serde_json::from_slice::<Value>(&output.stdout).expect(node)["written"].is_array());
+        let config = std::fs::read_to_string(dir.path().join("node-1/bosingakd.toml")).expect("written");
+        let listen = &config.parse::<toml::Table>().expect("TOML")["listen"];
+        assert_eq!((listen["client"].as_str(), listen["advertise_client"].as_str()), (Some(listens), Some(advertised)));
+    }
+}
+
+#[test]
+fn only_a_shop_key_is_bound_to_a_shop() {
+    let new = |role, shop| run(&["api-key", "new", "till-1", "--role", role, "--shop", shop]);
+    assert!(text(&new("shop", " 종로점 ").stdout).ends_with("role = \"shop\"\nshop = \"종로점\"\n"));
+    for (role, shop) in [("service", "jongno"), ("shop", " ")] {
+        assert_eq!(new(role, shop).status.code(), Some(2), "{role} {shop:?}");
+    }
+}
+
+#[test]
+fn an_api_key_is_read_as_it_was_saved() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, utf16("orders.s3cret\u{200b} \n")).expect("written");
+    let output = run(&["topic", "list", "--api-key-file", file.path().to_str().expect("text")]);
+    assert!(output.status.success(), "{}", text(&output.stderr));
+}
+
+#[test]
+fn cluster_status_is_one_screen_with_the_worst_first() {
+    let output = run(&["cluster", "status"]);
+    let stdout = text(&output.stdout);
+    assert!(stdout.starts_with("cluster demo: 1 alarms"), "{stdout}");
+    for said in ["! node 3 is unreachable", "UNREACHABLE", "99/100", "3:12", "OVERDUE:41s", "e-1"] {
+        assert!(stdout.contains(said), "{said}: {stdout}");
+    }
+    assert!(stdout.lines().count() <= 24, "{stdout}");
+}
+
+/// Turns red when the causes are not shown by name, or a node that did not answer is not mentioned.
+#[test]
+fn late_triggers_are_listed_with_their_causes() {
+    let output = run(&["cluster", "late"]);
+    let stdout = text(&output.stdout);
+    assert_eq!(output.status.code(), Some(5), "a node is missing: {}", text(&output.stderr));
+    assert!(text(&output.stderr).contains("node 3 did not answer"), "{}", text(&output.stderr));
+    let lines: Vec<&str> = stdout.lines().collect();
+    assert!(lines[1].contains("2500") && lines[1].contains("NO_LEADER") && lines[1].contains("g-2"), "{stdout}");
+    assert!(lines[2].contains("RATE_LIMIT") && lines[2].contains("paused"), "{stdout}");
+    let output = run(&["cluster", "late", "--node", "2", "--limit", "1", "-o", "jsonl"]);
+    let line: Value = serde_json::from_slice(&output.stdout).expect("one line of JSON");
+    assert_eq!(
+        (&line["id"], &line["cause"], &line["node"]),
+        (&"g-2".into(), &"LATE_CAUSE_NO_LEADER".into(), &"2".into())
+    );
+    let output = run(&["cluster", "late", "-o", "json"]);
+    let document: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    assert_eq!(document["triggers"].as_array().map(Vec::len), Some(2));
+}
+
+#[test]
+fn shells_get_their_completions() {
+    for shell in ["bash", "zsh", "fish"] {
+        let output = run(&["completion", shell]);
+        assert!(text(&output.stdout).contains("dead-letter"), "{shell}");
+    }
+}
