@@ -53,7 +53,7 @@ pub struct RunOptions {
     #[arg(long, default_value_t = 16, value_name = "N")]
     pub concurrency: usize,
     /// Let a handler run for this many seconds from its start, by extending its lease.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_parser = seconds, value_name = "SECONDS")]
     pub extend_leases: Option<u64>,
     /// How many seconds a shutdown waits for running jobs. With "auto", each of them gets its whole time.
     #[arg(long, default_value = "auto", value_parser = drain_timeout, value_name = "SECONDS")]
@@ -115,7 +115,18 @@ impl RunOptions {
 }
 
 fn drain_timeout(text: &str) -> Result<u64, &'static str> {
-    if text == "auto" { Ok(DRAIN_AUTO) } else { text.parse().map_err(|_| "expected a number of seconds, or auto") }
+    if text == "auto" {
+        Ok(DRAIN_AUTO)
+    } else {
+        seconds(text).map_err(|_| "expected whole seconds, such as 90 or 1m30s, or auto")
+    }
+}
+
+/// Parses a bare number of seconds, or a duration with units that comes to whole seconds.
+fn seconds(text: &str) -> Result<u64, &'static str> {
+    let duration = input::duration::parse(text).filter(|duration| duration.subsec_nanos() == 0);
+    let seconds = duration.map(|duration| duration.as_secs()).or_else(|| text.parse().ok());
+    seconds.ok_or("expected whole seconds, such as 90 or 1m30s")
 }
 
 /// Adds headers as they are given on the command line. The text of an error shows no value: it may be a secret.

@@ -34,7 +34,7 @@ pub struct Arguments {
     #[arg(long, value_name = "FILE")]
     pub report: Option<PathBuf>,
     /// Added to every sync of the log of spawned nodes: whole milliseconds, such as 2ms.
-    #[arg(long, value_parser = length, default_value = "0ms")]
+    #[arg(long, value_parser = duration, default_value = "0ms")]
     pub sync_delay: Duration,
     /// TLS between spawned nodes and to them; for schedule, schedule-stream and schedule-batch.
     #[arg(long, conflicts_with = "endpoint")]
@@ -306,15 +306,8 @@ fn one_line(error: &str) -> String {
     paragraph.join(" ").trim_start_matches("error: ").to_owned()
 }
 
-/// "2ms", "1s".
-fn length(text: &str) -> Result<Duration, String> {
-    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-    let number: u64 = digits.parse().map_err(|_| "expected a length such as 2ms or 1s".to_owned())?;
-    match &text[digits.len()..] {
-        "ms" => Ok(Duration::from_millis(number)),
-        "s" => Ok(Duration::from_secs(number)),
-        _ => Err("expected a unit: ms or s".into()),
-    }
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    input::duration::parse(text).ok_or("expected a duration such as 2ms or 1s")
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! Input is changed only where it has one meaning. Apply never calls this crate: its Unicode and zone tables change from build to build.
 
 pub mod contact;
+pub mod duration;
 pub mod file;
 pub mod link;
 pub mod number;

@@ -17,11 +17,8 @@ fn text(input: &[u8]) -> Option<&str> {
 fn a_length(input: &[u8]) -> bool {
     let Some(Ok(length)) = text(input).map(duration::parse) else { return false };
     assert_eq!(duration::of_proto(Some(duration::proto(length))), Some(length), "the protocol says the same");
-    // Two units of which each is as long as can be are together longer than one.
-    if u64::try_from(length.as_millis()).is_ok() {
-        let shown = duration::parse(&duration::show(length)).expect("what is shown is a length");
-        assert!(shown <= length, "the two largest units are no more than all");
-    }
+    let shown = duration::parse(&duration::show(length)).expect("a formatted duration can be parsed");
+    assert!(shown <= length, "formatting never rounds up");
     true
 }
 

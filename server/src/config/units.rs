@@ -7,14 +7,14 @@ const DURATION_UNITS: &[(&str, u64)] = &[("ms", 1), ("s", 1_000), ("m", 60_000),
 const SIZE_UNITS: &[(&str, u64)] = &[("B", 1), ("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40)];
 
 /// What a duration must look like.
-pub const DURATION_SHAPE: &str = "a whole number and one of ms, s, m, h, d, such as \"500ms\"";
+pub const DURATION_SHAPE: &str = "a duration in ms, s, m, h, d or w, such as \"500ms\" or \"1m30s\"";
 
 /// What a size must look like.
 pub const SIZE_SHAPE: &str = "a whole number and one of B, KiB, MiB, GiB, TiB, such as \"64MiB\"";
 
 /// Reads a duration in whole milliseconds; `None` when the text is no such thing or too large.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    parse(text, DURATION_UNITS).map(Duration::from_millis)
+    input::duration::parse(text)
 }
 
 /// Reads a size in bytes; `None` when the text is no such thing or too large.
@@ -63,7 +63,7 @@ mod tests {
 
     #[test]
     fn a_missing_unit_a_sign_and_an_overflow_are_no_durations() {
-        for text in ["", "5", "ms", "-5ms", "1.5s", "5 weeks", "99999999999999999999d", "18446744073709551615d"] {
+        for text in ["", "5", "ms", "-5ms", "1.5m", "5 weeks", "99999999999999999999d", "18446744073709551615d"] {
             assert_eq!(parse_duration(text), None, "{text}");
         }
     }

@@ -2,33 +2,9 @@
 
 use std::time::Duration;
 
-/// Reads one. A number needs a unit: w, d, h, m, s or ms.
+/// Parses an argument. See [`input::duration::parse`] for the syntax.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is no length of time; try: 250ms, 90s, 1h30m or 30d");
-    let mut total = Duration::ZERO;
-    let mut rest = text.trim();
-    if rest.is_empty() {
-        return Err(wrong());
-    }
-    while !rest.is_empty() {
-        let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
-        let number: u64 = rest[..digits].parse().map_err(|_| wrong())?;
-        rest = &rest[digits..];
-        let letters = rest.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(rest.len());
-        let unit_ms = match &rest[..letters] {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            "w" => 604_800_000,
-            _ => return Err(wrong()),
-        };
-        let ms = number.checked_mul(unit_ms).ok_or_else(wrong)?;
-        total = total.checked_add(Duration::from_millis(ms)).ok_or_else(wrong)?;
-        rest = rest[letters..].trim_start();
-    }
-    Ok(total)
+    input::duration::parse(text).ok_or_else(|| format!("{text:?} is not a duration; try: 250ms, 90s, 1h30m or 30d"))
 }
 
 /// The two largest units: `3d 4h`, `1m 5s`, `250ms`.
@@ -63,18 +39,6 @@ pub fn of_proto(duration: Option<prost_types::Duration>) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn what_people_write() {
-        for (text, ms) in
-            [("250ms", 250), ("90s", 90_000), ("1h30m", 5_400_000), ("30d", 2_592_000_000), ("1d 2h", 93_600_000)]
-        {
-            assert_eq!(parse(text), Ok(Duration::from_millis(ms)), "{text}");
-        }
-        for text in ["", "5", "5 minutes", "-5m", "m", "1.5h", "99999999999999999999d", "18446744073709551615w"] {
-            assert!(parse(text).is_err(), "{text}");
-        }
-    }
 
     #[test]
     fn the_two_largest_units_are_shown() {
