@@ -1,5 +1,5 @@
-//! What a person may type, given anything: lengths of time, moments, messages as JSON. In the tests only: a program has no library that
-//! libFuzzer could be built with.
+//! Feeds random input to the parsers of durations, times and JSON messages. These run only as tests, because libFuzzer
+//! needs a library crate.
 
 use fuzz::Target;
 use fuzz::allocations::Counted;
@@ -23,7 +23,7 @@ fn a_length(input: &[u8]) -> bool {
 }
 
 fn a_moment(input: &[u8]) -> bool {
-    // A gift's, whose zone may be left out, is read wherever a trigger's is.
+    // The parser for gifts, where the zone is optional, must accept every time that the parser for triggers accepts.
     let gift = text(input).is_some_and(|text| due::moment_or_local("--at", text).is_ok());
     assert!(gift || text(input).is_none_or(|text| due::at(text).is_err()), "what is a time is one for gifts too");
     let Some(Ok(when)) = text(input).map(due::at) else { return false };
@@ -77,7 +77,7 @@ fn any_json_is_read_or_refused() {
         r#"{"id": "x", "topic": "mail", "when": {"after": "5s"}, "payload": "67O07Iug6rCB", "labels": {"kind": "gift"}}"#,
         r#"{"namespace": "shop", "when": {"local": {"dateTime": "2027-02-14T00:00", "timeZone": "Asia/Seoul"}}, "priority": "PRIORITY_HIGH"}"#,
     ];
-    // The descriptors of the whole protocol are made once, at the first message, and are nothing that an input made it allocate.
+    // The protocol's descriptors are built on first use. Do that now, so that no input is charged for the allocation.
     let _ = json::message::<Trigger>(serde_json::json!({}));
     let target = Target::new("cli-json", a_message).rounds(4_000).allocates(4 << 20);
     fuzz::sweep(&target, &valid.map(|text| text.as_bytes().to_vec()));

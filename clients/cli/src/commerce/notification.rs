@@ -1,4 +1,4 @@
-//! `bosingak notification`: who was told what about gifts, and another try for what was given up.
+//! `bosingak notification`: shows and retries the notifications about gifts.
 
 use clap::Subcommand;
 use proto::notification::v1::{
@@ -11,22 +11,21 @@ use crate::common::output::Format;
 use crate::common::table::{Table, clean, cut};
 use crate::common::{json, timestamp};
 
-/// What can be done with news.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Lists the newest 32 pieces of news about a gift, the oldest first.
+    /// Lists the latest 32 notifications about a gift, the oldest first.
     List {
-        /// Id of the gift.
+        /// The id of the gift.
         gift: String,
     },
-    /// Shows one piece of news.
+    /// Shows a notification.
     Get {
-        /// Its id, as list shows it.
+        /// The id of the notification, from `notification list`.
         id: String,
     },
-    /// Tries one again that was given up, at once, attempts counted afresh.
+    /// Retries a dead-lettered notification now, and resets its attempt count.
     Retry {
-        /// Its id, as list shows it.
+        /// The id of the notification, from `notification list`.
         id: String,
     },
 }
@@ -60,7 +59,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             if context.out.is_json() {
                 context.out.message(&one)?;
             } else {
-                // It may have been told by now.
+                // It may already have been delivered.
                 context.out.line(&format!("{} is tried again, it is {}", clean(&one.id), state(&one)))?;
             }
         }

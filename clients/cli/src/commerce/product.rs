@@ -1,4 +1,4 @@
-//! `bosingak product`: what can be given.
+//! `bosingak product`: manages the products that can be sent as gifts.
 
 use clap::{Args, Subcommand, ValueEnum};
 use futures::TryStreamExt;
@@ -10,62 +10,61 @@ use crate::common::output::{Format, remark};
 use crate::common::table::{Table, clean, cut};
 use crate::common::{json, money};
 
-/// What can be done with products.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Creates or replaces a product. Gifts that are reserved keep the one they were reserved with.
+    /// Creates or replaces a product. Gifts that are already reserved keep the previous version.
     Put(Box<PutOptions>),
-    /// Shows one product.
+    /// Shows a product.
     Get {
-        /// Which.
+        /// The id of the product.
         id: String,
     },
     /// Lists products in order of partition and id.
     List {
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
 }
 
-/// What a product is.
 #[derive(Args)]
 pub struct PutOptions {
-    /// 1 to 64 characters of [A-Za-z0-9._-].
+    /// The id of the product: 1 to 64 characters of `[A-Za-z0-9._-]`.
     id: String,
-    /// As people read it.
+    /// The display name.
     #[arg(long)]
     name: String,
-    /// Whose it is.
+    /// The name of the brand.
     #[arg(long)]
     brand: String,
-    /// In won.
+    /// The price in won.
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     price: u64,
-    /// Days for which a gift can be used, not counting the day it is sent; 0 means the default, 30.
+    /// The days for which a gift is valid, not counting the day it is sent; 0 means the default, 30.
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(0..=3_650))]
     valid_days: Option<u32>,
-    /// A picture, https://.
+    /// The https:// URL of a picture.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "URL")]
     image_url: String,
-    /// How its codes look.
+    /// The format of the gift codes.
     #[arg(long, value_enum, default_value_t = Form::Base32)]
     code_form: Form,
-    /// It cannot be given for now.
+    /// Rejects new gifts of this product.
     #[arg(long)]
     off_sale: bool,
-    /// Days before its end on which the recipient is reminded, falling; 3,1 unless said, "" for none.
+    /// The days before expiry on which the recipient is reminded, in descending order (default: 3,1). "" turns
+    /// reminders off.
     #[arg(long, value_name = "DAYS", value_parser = days)]
     remind_days: Vec<Days>,
-    /// Hour of those days where the recipient is, 0 to 23; 10 unless said.
+    /// The hour of the reminders in the recipient's time zone, 0 to 23 (default: 10).
     #[arg(long, value_name = "HOUR")]
     remind_hour: Option<u32>,
-    /// Only if this is still its version.
+    /// Fails if the stored version differs from this one.
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
 }
 
-/// How codes look.
+/// The format of gift codes.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Form {
     /// 16 letters and digits.

@@ -1,4 +1,4 @@
-//! `bosingak shop`: where gifts are used, and the terminals that take their codes.
+//! `bosingak shop`: manages the shops and terminals that redeem gifts.
 
 use clap::{Args, Subcommand};
 use futures::TryStreamExt;
@@ -14,50 +14,49 @@ use crate::common::output::{Format, remark};
 use crate::common::table::{Table, clean, cut};
 use crate::common::{json, timestamp};
 
-/// What can be done with shops.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Creates a shop, or gives it another name.
+    /// Creates or renames a shop.
     Put {
-        /// 1 to 64 characters of [A-Za-z0-9._-].
+        /// The id of the shop: 1 to 64 characters of `[A-Za-z0-9._-]`.
         id: String,
-        /// As people read it, at most 60 characters.
+        /// The display name, at most 60 characters.
         #[arg(long)]
         name: String,
-        /// Only if this is still its version.
+        /// Fails if the stored version differs from this one.
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
         expected: u64,
     },
-    /// Shows one shop, with its terminals.
+    /// Shows a shop with its terminals.
     Get {
-        /// Which.
+        /// The id of the shop.
         id: String,
     },
     /// Lists shops in order of partition and id.
     List {
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
-    /// Registers a terminal and prints its secret, which is kept nowhere and cannot be asked for again.
+    /// Registers a terminal and prints its secret. The secret is not stored and cannot be shown again.
     AddTerminal(At),
-    /// Takes no more codes from a terminal. Its secret is void, also when it is registered again.
+    /// Revokes a terminal. Its secret stays invalid even if the terminal is registered again.
     RevokeTerminal {
         #[command(flatten)]
         at: At,
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Lets a terminal try again that was locked for ten wrong codes or secrets.
+    /// Unlocks a terminal that was locked after ten wrong codes or secrets.
     UnlockTerminal(At),
 }
 
-/// Which terminal.
+/// The key of a terminal.
 #[derive(Args)]
 pub struct At {
-    /// Id of its shop.
+    /// The id of the shop.
     shop: String,
-    /// Its id, unique in the shop: 1 to 64 characters of [A-Za-z0-9._-].
+    /// The id of the terminal, unique in the shop: 1 to 64 characters of `[A-Za-z0-9._-]`.
     terminal: String,
 }
 
@@ -110,7 +109,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Registers a terminal. The secret alone goes to stdout, so that it can be sent into a file.
+/// Registers a terminal. Only the secret goes to stdout, so that it can be redirected to a file.
 async fn add(context: &mut Context, at: At) -> Result<(), Failure> {
     let (shop_id, terminal_id) = (at.shop.clone(), at.terminal.clone());
     let request = AddTerminalRequest { shop_id, terminal_id, ..Default::default() };
@@ -191,7 +190,6 @@ fn terminals(terminals: &[Terminal]) -> Table {
 mod tests {
     use super::*;
 
-    /// Red when a terminal that takes no codes looks like one that does.
     #[test]
     fn a_terminal_says_what_keeps_it_from_taking_codes() {
         let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });

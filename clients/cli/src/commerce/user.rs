@@ -11,7 +11,6 @@ use crate::common::failure::Failure;
 use crate::common::table::clean;
 use crate::common::{text_file, timestamp};
 
-/// What can be done with users.
 #[derive(Subcommand)]
 pub enum Verb {
     /// Creates a user and prints a session token, which --api-key-file takes.
@@ -20,7 +19,7 @@ pub enum Verb {
     LogIn(Credentials),
     /// Ends a session.
     LogOut {
-        /// The file with its token; - is standard input.
+        /// The file with the session's token; - is standard input.
         token_file: PathBuf,
     },
     /// Shows a user.
@@ -36,14 +35,14 @@ pub enum Verb {
         #[arg(long, value_name = "FILE")]
         password_file: PathBuf,
     },
-    /// Ends all sessions and refuses new ones.
+    /// Ends all sessions of a user and rejects new ones.
     Block {
         /// A login or a user id.
         user: String,
-        /// Why.
+        /// The reason for the block.
         #[arg(long)]
         reason: Option<String>,
-        /// Lets the user log in again.
+        /// Unblocks the user.
         #[arg(long)]
         undo: bool,
     },
@@ -51,7 +50,7 @@ pub enum Verb {
     Erase {
         /// A login or a user id.
         user: String,
-        /// Why, for the audit log.
+        /// The reason, for the audit log.
         #[arg(long)]
         reason: Option<String>,
         #[command(flatten)]
@@ -61,12 +60,12 @@ pub enum Verb {
 
 #[derive(clap::Args)]
 pub struct Credentials {
-    /// Such as an e-mail address.
+    /// The login, such as an e-mail address.
     login: String,
     /// The file with the password; - is standard input.
     #[arg(long, value_name = "FILE", required_unless_present = "without_password")]
     password_file: Option<PathBuf>,
-    /// You have verified the user in another way.
+    /// Uses no password, because you have verified the user in another way.
     #[arg(long, conflicts_with = "password_file")]
     without_password: bool,
 }
@@ -112,7 +111,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     }
 }
 
-/// Spaces may be part of a password; the end of the line is not.
+/// Reads a password or token from a file. Only the line ending is removed: spaces may be part of a password.
 fn secret(argument: &str, file: &Path) -> Result<String, Failure> {
     let text = text_file::read(file)
         .map_err(|error| Failure::usage(argument, error, "a file with one line, or - for standard input"))?;

@@ -1,4 +1,4 @@
-//! `bosingak wallet`: prepaid money of users.
+//! `bosingak wallet`: manages the prepaid balances of users.
 
 use clap::{Args, Subcommand};
 use proto::wallet::v1::{
@@ -13,36 +13,35 @@ use crate::common::output::remark;
 use crate::common::table::{Table, clean};
 use crate::common::{json, money, timestamp};
 
-/// What can be done with wallets.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Adds money that the user has paid to you.
+    /// Adds money that the user has paid to you to a wallet.
     Charge {
-        /// Whose wallet.
+        /// The user id.
         user: String,
-        /// How much, in won.
+        /// The amount in won.
         #[arg(long, value_name = "WON", value_parser = money::parse)]
         amount: u64,
-        /// Your id of the charge. A repeat with the same id adds nothing; without an id, every run adds the amount.
+        /// Your id for this charge. A retry with the same id adds nothing; without an id, every run adds the amount.
         #[arg(long)]
         id: Option<String>,
     },
-    /// Shows the balance and the newest movements.
+    /// Shows the balance and the latest movements of a wallet.
     Get {
-        /// Whose wallet.
+        /// The user id.
         user: String,
     },
     /// Lists the movements of a wallet, the newest first.
     Movements {
         /// The user id.
         user: String,
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
     /// Takes money out of a wallet to correct a wrong charge.
     Debit(Debit),
-    /// Takes money out of a wallet that you pay out to the user. You transfer the real money yourself.
+    /// Records a payout to the user and reduces the balance. You transfer the real money yourself.
     Payout(Debit),
 }
 
@@ -77,7 +76,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 amount_won: amount,
                 ..Default::default()
             };
-            // With its id it can be repeated safely.
+            // The caller needs the id to retry safely.
             let answer = context.client.send(request).await.map_err(|error| Failure::from(error).about(&about))?;
             if answer.replayed {
                 warn_of_repeat(context.out.format, &charge_id, "added");

@@ -1,19 +1,20 @@
-//! Asking before something that cannot be taken back.
+//! Asks for confirmation before an action that cannot be undone.
 
 use std::io::{BufRead, IsTerminal, Write};
 
 use crate::common::failure::Failure;
 
-/// `--yes`.
+/// The option `--yes`.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub struct Confirm {
-    /// Do it without asking. Also when the environment has CI.
+    /// Skips the confirmation. It is also skipped if the environment variable CI is set.
     #[arg(short, long)]
     yes: bool,
 }
 
 impl Confirm {
-    /// Asks, where there is somebody to ask; refuses where there is not.
+    /// Asks for confirmation on a terminal, and fails if there is no terminal. `what` names the action, as in "removing
+    /// node 3".
     pub fn ask(self, what: &str) -> Result<(), Failure> {
         if self.yes || std::env::var_os("CI").is_some() {
             return Ok(());

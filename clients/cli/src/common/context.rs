@@ -1,4 +1,4 @@
-//! What every command has at hand.
+//! The client and the output that every command receives.
 
 use std::path::Path;
 use std::time::Duration;
@@ -10,15 +10,15 @@ use crate::common::failure::Failure;
 use crate::common::global::Global;
 use crate::common::output::Output;
 
-/// How long a call may take when nothing is said: the default of `--timeout`.
+/// The default of `--timeout`.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a call may take that waits for what it set going, when nothing is said.
+/// The default timeout of calls that wait for a long operation.
 const PATIENCE: Duration = Duration::from_secs(3_600);
 
-/// The connection, and where results go.
+/// The connection to the cluster, and the output.
 pub struct Context {
     pub client: Client,
-    /// As they were given.
+    /// The addresses as the user gave them, separated by commas.
     pub addresses: String,
     pub namespace: String,
     pub out: Output,
@@ -26,7 +26,7 @@ pub struct Context {
 
 impl Context {
     pub fn new(global: &Global, out: Output) -> Result<Self, Failure> {
-        // A name that is off by a comma should not take ten seconds to be told.
+        // Limit each attempt, so that a mistyped address does not use up the whole timeout.
         let attempt = (global.timeout / 3).max(Duration::from_millis(200));
         let mut builder = match &global.access {
             Some(path) => {
@@ -54,8 +54,8 @@ impl Context {
         Ok(Context { client, addresses, namespace: global.namespace.clone(), out })
     }
 
-    /// A client for calls that take as long as what they set going: to move a virtual clock, to bring a node up to date. One
-    /// attempt has all the time there is, and the default time-out, which is for calls that answer at once, is not meant.
+    /// Returns a client for long operations, such as advancing a virtual clock or adding a node. A single attempt may
+    /// use the whole timeout, and the default timeout is replaced by [`PATIENCE`].
     pub fn patient(&self) -> Client {
         let policy = self.client.policy();
         let total = if policy.total == TIMEOUT { PATIENCE } else { policy.total };
@@ -63,7 +63,6 @@ impl Context {
     }
 }
 
-/// The key in a file.
 fn read_api_key(path: &Path) -> Result<String, Failure> {
     input::file::read(path).map(|text| input::text::plain(&text)).map_err(|error| {
         let message = format!("{}: {error}", path.display());

@@ -1,6 +1,6 @@
-//! CSV that Excel shows as it was written.
+//! Writes CSV that Excel displays without changing its values.
 
-/// Without a byte order mark Excel reads UTF-8 as CP949.
+/// The byte order mark. Without it, Excel reads UTF-8 as CP949.
 pub const START: &[u8] = "\u{feff}".as_bytes();
 
 pub fn lines<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> std::io::Result<Vec<u8>> {
@@ -9,7 +9,8 @@ pub fn lines<const N: usize>(rows: impl IntoIterator<Item = [String; N]>) -> std
     writer.into_inner().map_err(csv::IntoInnerError::into_error)
 }
 
-/// Excel runs what looks like a formula, drops the zero of `010…`, and makes a date of `1-3-12`. It shows `="…"` as it is.
+/// Protects a text cell by writing it as `="…"`. Otherwise Excel runs anything that looks like a formula, drops the
+/// zero of `010…`, and turns `1-3-12` into a date.
 pub fn text(text: &str) -> String {
     let is_safe = text.chars().next().is_none_or(char::is_alphabetic);
     if is_safe { text.to_owned() } else { format!("=\"{}\"", text.replace('"', "\"\"")) }

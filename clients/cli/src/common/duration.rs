@@ -1,4 +1,4 @@
-//! Lengths of time as people write them: `250ms`, `90s`, `1h30m`, `30d`.
+//! Parses and formats durations, such as `250ms`, `90s`, `1h30m` and `30d`.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     input::duration::parse(text).ok_or_else(|| format!("{text:?} is not a duration; try: 250ms, 90s, 1h30m or 30d"))
 }
 
-/// The two largest units: `3d 4h`, `1m 5s`, `250ms`.
+/// Formats a duration with its two largest units: `3d 4h`, `1m 5s`, `250ms`.
 pub fn show(duration: Duration) -> String {
     let ms = duration.as_millis();
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
@@ -23,7 +23,7 @@ pub fn show(duration: Duration) -> String {
     }
 }
 
-/// For a message of the protocol. Every length that can be parsed fits.
+/// Converts a duration for the protocol. Every parsed duration fits.
 pub fn proto(duration: Duration) -> prost_types::Duration {
     prost_types::Duration {
         seconds: i64::try_from(duration.as_secs()).unwrap_or(i64::MAX),
@@ -31,7 +31,7 @@ pub fn proto(duration: Duration) -> prost_types::Duration {
     }
 }
 
-/// From a message of the protocol; negative ones, which no server sends, are nothing.
+/// Converts a duration from the protocol. A negative one, which no server sends, gives `None`.
 pub fn of_proto(duration: Option<prost_types::Duration>) -> Option<Duration> {
     duration.and_then(|duration| duration.try_into().ok())
 }

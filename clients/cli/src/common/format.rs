@@ -1,12 +1,12 @@
 //! The values of `--output`.
 
-/// Form of what is printed.
+/// The output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// For people: columns, relative times.
+    /// Text with columns and relative times.
     Table,
-    /// One document, the message of the protocol in camelCase.
+    /// One JSON document: the protocol message, in camelCase.
     Json,
-    /// One object per line for lists and watches, else one line.
+    /// One JSON object per line for lists and watches, and a single line otherwise.
     Jsonl,
 }

@@ -1,4 +1,4 @@
-//! Messages of the protocol as JSON, by its own descriptors: what is printed is what the API says, in camelCase.
+//! Converts protocol messages to and from JSON. The output is the API's own JSON form, in camelCase.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::common::failure::Failure;
 
-/// A message as JSON. Fields at their default are there too, so that scripts need not guess; a payload that is text is
-/// also there as text.
+/// Converts a message to JSON. Fields with default values are included, so that scripts can rely on them. A UTF-8
+/// payload is also given as `payloadText`.
 pub fn value<M: Name>(message: &M) -> Result<Value, Failure> {
     let value = protojson::value(message);
     let mut value = value.map_err(|wrong| Failure::error(format!("{} as JSON: {wrong}", M::full_name())))?;
@@ -16,7 +16,7 @@ pub fn value<M: Name>(message: &M) -> Result<Value, Failure> {
     Ok(value)
 }
 
-/// A message from JSON; unknown fields are refused.
+/// Parses a message from JSON, and rejects unknown fields.
 pub fn message<M: Name + Default>(value: Value) -> Result<M, String> {
     match value {
         Value::Object(object) => protojson::message(object).map_err(|wrong| wrong.to_string()),
@@ -24,7 +24,7 @@ pub fn message<M: Name + Default>(value: Value) -> Result<M, String> {
     }
 }
 
-/// Beside every `payload` in base64, `payloadText` when it is text.
+/// Adds `payloadText` next to every base64 `payload` that is valid UTF-8.
 fn add_payload_text(value: &mut Value) {
     match value {
         Value::Object(object) => {

@@ -1,23 +1,23 @@
-//! Money as people read it.
+//! Parses and formats amounts in won.
 
 use client::amount;
 
-/// `4,500 won`; what was taken away is negative.
+/// Formats a signed amount: `4,500 won`.
 pub fn won(amount: i64) -> String {
     format!("{} won", grouped(amount))
 }
 
-/// The same of an amount that cannot be negative.
+/// Formats an unsigned amount, as [`won`] does.
 pub fn price(amount: u64) -> String {
     won(i64::try_from(amount).unwrap_or(i64::MAX))
 }
 
-/// `4,500`, for columns that say what it is.
+/// Formats an amount without the currency: `4,500`.
 pub fn grouped(amount: i64) -> String {
     format!("{}{}", if amount < 0 { "-" } else { "" }, amount::grouped(amount.unsigned_abs()))
 }
 
-/// An amount as people type it: `4500`, `4,500`, `4,500원`, `₩4,500`.
+/// Parses an amount: `4500`, `4,500`, `4,500원` or `₩4,500`.
 pub fn parse(text: &str) -> Result<u64, String> {
     input::number::won(text).ok_or_else(|| "expected whole won, such as 4500 or 4,500".to_owned())
 }

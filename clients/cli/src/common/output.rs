@@ -1,4 +1,4 @@
-//! Where results go: data to stdout in the form asked for, everything else to stderr.
+//! Writes results to stdout in the chosen format, and everything else to stderr.
 
 use std::io::{IsTerminal, StdoutLock, Write};
 
@@ -10,7 +10,7 @@ pub use crate::common::format::Format;
 use crate::common::json;
 use crate::common::table::Table;
 
-/// Standard output. Every method fails quietly, with exit code 0, once nobody reads it.
+/// Standard output. If the reader closes the pipe, every method returns a failure that exits silently with code 0.
 pub struct Output {
     pub format: Format,
     stdout: std::io::BufWriter<StdoutLock<'static>>,
@@ -24,12 +24,12 @@ impl Output {
         Output { format, stdout: std::io::BufWriter::new(stdout), colour }
     }
 
-    /// Whether a program reads this.
+    /// Returns whether the format is JSON or JSON lines.
     pub fn is_json(&self) -> bool {
         self.format != Format::Table
     }
 
-    /// One document.
+    /// Prints one JSON document.
     pub fn json(&mut self, value: &Value) -> Result<(), Failure> {
         match self.format {
             Format::Jsonl => writeln!(self.stdout, "{value}")?,
@@ -38,13 +38,13 @@ impl Output {
         Ok(())
     }
 
-    /// One message of the protocol.
+    /// Prints a protocol message as JSON.
     pub fn message(&mut self, message: &impl Name) -> Result<(), Failure> {
         let value = json::value(message)?;
         self.json(&value)
     }
 
-    /// A list: one document under `key`, or a line for each.
+    /// Prints a list: as one document with the items under `key`, or one item per line. `more` is the next page token.
     pub fn list(&mut self, key: &str, items: Vec<Value>, more: Option<&str>) -> Result<(), Failure> {
         if self.format == Format::Jsonl {
             for item in items {
@@ -59,46 +59,42 @@ impl Output {
         self.json(&document)
     }
 
-    /// One line of a stream, told at once.
+    /// Prints one line of a stream, and flushes it.
     pub fn event(&mut self, value: &Value) -> Result<(), Failure> {
         writeln!(self.stdout, "{value}")?;
         self.flush()
     }
 
-    /// A line for people.
     pub fn line(&mut self, text: &str) -> Result<(), Failure> {
         writeln!(self.stdout, "{text}")?;
         Ok(())
     }
 
-    /// Columns for people.
     pub fn table(&mut self, table: &Table) -> Result<(), Failure> {
         write!(self.stdout, "{table}")?;
         Ok(())
     }
 
-    /// As it is.
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.stdout.write_all(bytes)?;
         Ok(())
     }
 
-    /// Everything said so far becomes visible.
     pub fn flush(&mut self) -> Result<(), Failure> {
         self.stdout.flush()?;
         Ok(())
     }
 
-    /// In red, where there is colour.
+    /// Returns the text in red if colour is enabled.
     pub fn alarming(&self, text: &str) -> String {
         if self.colour { format!("\x1b[31m{text}\x1b[0m") } else { text.to_owned() }
     }
 }
 
-/// A remark for people, on stderr. Programs are spared it.
+/// Writes a note to standard error, unless the format is JSON.
 pub fn remark(format: Format, text: &str) {
     if format == Format::Table {
-        // Where stderr is gone, so are the people.
+        // A failed write to stderr cannot be reported anywhere.
         let _ = writeln!(std::io::stderr(), "{text}");
     }
 }
@@ -111,12 +107,12 @@ pub fn warn(format: Format, text: &str) {
     };
 }
 
-/// Whether the view takes over the terminal: logs have no place there.
+/// Returns whether `top` and `sale top` show a live view. Otherwise they print snapshots.
 pub fn is_live(format: Format) -> bool {
     format == Format::Table && std::io::stdout().is_terminal()
 }
 
-/// Whether the user has not turned colours off.
+/// Returns whether colour is allowed, that is, `NO_COLOR` is unset or empty.
 pub fn wants_colour() -> bool {
     allows_colour(std::env::var_os("NO_COLOR"))
 }

@@ -1,28 +1,26 @@
-//! Columns without borders, so that `awk` can read them, whatever the width of the letters.
+//! Text tables. They have no borders, so that `awk` can read them, and they align wide characters correctly.
 
 use std::fmt;
 
 use unicode_width::UnicodeWidthStr;
 
-/// Rows under a header.
 pub struct Table {
     header: Vec<&'static str>,
     rows: Vec<Vec<String>>,
 }
 
 impl Table {
-    /// No rows yet.
     pub fn new(header: &[&'static str]) -> Self {
         Table { header: header.to_vec(), rows: Vec::new() }
     }
 
-    /// Adds a row. Control characters, which could play tricks on a terminal, are made visible.
+    /// Adds a row, and escapes its control characters.
     pub fn row<const N: usize>(&mut self, cells: [String; N]) {
         self.rows.push(cells.iter().map(|cell| clean(cell)).collect());
     }
 }
 
-/// Text of somebody else, safe for a terminal.
+/// Escapes the control characters in untrusted text, so that it cannot control the terminal.
 pub fn clean(text: &str) -> String {
     if !text.contains(char::is_control) {
         return text.to_owned();
@@ -33,7 +31,7 @@ pub fn clean(text: &str) -> String {
     text.chars().map(visible).collect()
 }
 
-/// At most `columns` wide; what is cut off is marked.
+/// Truncates a text to `columns`, and marks the cut with an ellipsis.
 pub fn cut(text: &str, columns: usize) -> String {
     if text.width() <= columns {
         return text.to_owned();

@@ -1,16 +1,16 @@
-//! Text files that commands read.
+//! Reads the input files of commands.
 
 use std::io::Read;
 use std::path::Path;
 
-/// The text of a file; `-` is standard input. The error names the file.
+/// Reads a text file of at most 4 MiB; `-` is standard input. The error names the file.
 pub fn read(path: &Path) -> Result<String, String> {
     let text = bytes(path, 4)
         .and_then(|bytes| input::file::decode(&bytes).map_err(|error| format!("{error}; save a spreadsheet as CSV")));
     text.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// The bytes of a file of at most so many MiB; `-` is standard input.
+/// Reads a file of at most `mib_max` MiB; `-` is standard input.
 pub fn bytes(path: &Path, mib_max: u64) -> Result<Vec<u8>, String> {
     let source: Box<dyn Read> = match path == Path::new("-") {
         true => Box::new(std::io::stdin()),

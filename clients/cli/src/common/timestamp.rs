@@ -1,4 +1,4 @@
-//! Moments as people read them.
+//! Formats timestamps for text output.
 
 use std::sync::OnceLock;
 use std::time::{Duration, SystemTime};
@@ -10,10 +10,10 @@ use crate::common::failure::Failure;
 
 const ZONE_VARIABLE: &str = "BOSINGAK_TIME_ZONE";
 
-/// The zone of text output, unless that is UTC.
+/// The time zone of text output. Unset means UTC.
 static ZONE: OnceLock<jiff::tz::TimeZone> = OnceLock::new();
 
-/// Takes the zone of text output from the environment. JSON stays in UTC.
+/// Reads the time zone of text output from the environment. JSON stays in UTC.
 pub fn read_zone(is_json: bool) -> Result<(), Failure> {
     let name = input::text::plain(&std::env::var(ZONE_VARIABLE).unwrap_or_default());
     if !name.is_empty() && !is_json {
@@ -30,7 +30,7 @@ pub fn read_zone(is_json: bool) -> Result<(), Failure> {
     Ok(())
 }
 
-/// RFC 3339 in UTC or the chosen zone, with milliseconds only where there are any.
+/// Formats a timestamp as RFC 3339, in UTC or the chosen zone. Milliseconds are shown unless they are zero.
 pub fn show(moment: Option<Timestamp>) -> String {
     let Some(moment) = moment.and_then(|moment| SystemTime::try_from(moment).ok()) else {
         return String::new();
@@ -45,7 +45,7 @@ pub fn show(moment: Option<Timestamp>) -> String {
     }
 }
 
-/// How far from now, by this machine's clock: `in 3d 4h`, `5s ago`.
+/// Formats a timestamp relative to this machine's clock: `in 3d 4h`, `5s ago`.
 pub fn relative(moment: Option<Timestamp>) -> String {
     let Some(moment) = moment.and_then(|moment| SystemTime::try_from(moment).ok()) else {
         return String::new();
@@ -57,12 +57,12 @@ pub fn relative(moment: Option<Timestamp>) -> String {
     }
 }
 
-/// Milliseconds matter only when there is nothing but them.
+/// Drops the milliseconds of a duration of one second or more.
 fn whole(duration: Duration) -> Duration {
     if duration < Duration::from_secs(1) { duration } else { Duration::from_secs(duration.as_secs()) }
 }
 
-/// Both: for the detail of one thing.
+/// Formats a timestamp in both absolute and relative form.
 pub fn both(moment: Option<Timestamp>) -> String {
     match moment {
         Some(_) => format!("{} ({})", show(moment), relative(moment)),
@@ -70,7 +70,7 @@ pub fn both(moment: Option<Timestamp>) -> String {
     }
 }
 
-/// `2027-02-14 00:00 KST`: in UTC a Korean midnight reads as the day before.
+/// Formats a timestamp as `2027-02-14 00:00 KST`. In UTC, a Korean midnight would show the previous date.
 pub fn korean(moment: Option<Timestamp>) -> String {
     let moment = moment.and_then(|moment| jiff::Timestamp::from_second(moment.seconds).ok());
     moment
@@ -78,7 +78,7 @@ pub fn korean(moment: Option<Timestamp>) -> String {
         .unwrap_or_default()
 }
 
-/// As [`both`], and in Korean time.
+/// Formats a timestamp as [`both`] does, and adds Korean time unless the user chose a zone.
 pub fn with_korean(moment: Option<Timestamp>) -> String {
     if ZONE.get().is_some() {
         return both(moment);

@@ -1,4 +1,4 @@
-//! When a trigger is due, as people say it.
+//! Parses due times and other time arguments.
 
 use std::time::Duration;
 
@@ -11,35 +11,35 @@ use crate::common::failure::Failure;
 
 const EXAMPLES: &str = "\"2027-02-14T00:00 Asia/Seoul\" or 2027-02-13T15:00:00Z";
 
-/// `--at` or `--in`.
+/// The options `--at` and `--in`.
 #[derive(Args, Debug, Default)]
 pub struct WhenOptions {
-    /// Due at: "2027-02-14T00:00 Asia/Seoul", or RFC 3339 as in 2027-02-13T15:00:00Z.
+    /// The due time: "2027-02-14T00:00 Asia/Seoul", or RFC 3339 as in 2027-02-13T15:00:00Z.
     #[arg(long, value_name = "TIME", group = "when")]
     pub at: Option<String>,
-    /// Due after, as in 5m, 1h30m or 250ms.
+    /// The delay until the due time, as in 5m, 1h30m or 250ms.
     #[arg(long = "in", value_name = "LENGTH", value_parser = duration::parse, group = "when")]
     pub after: Option<Duration>,
-    /// What a local time means that a clock change skipped or doubled.
+    /// The policy for a local time that a clock change skips or repeats.
     #[arg(long, value_enum, value_name = "POLICY", requires = "at")]
     pub local_policy: Option<Policy>,
 }
 
-/// What a skipped or doubled local time means.
+/// The policy for a local time that a clock change skips or repeats.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 pub enum Policy {
-    /// A skipped time moves later, a doubled one means the earlier.
+    /// A skipped time moves later; a repeated time means its first instance.
     Compatible,
-    /// The earlier.
+    /// The earlier of the two possible times.
     Earlier,
-    /// The later.
+    /// The later of the two possible times.
     Later,
-    /// Refuse it.
+    /// The request fails.
     Reject,
 }
 
 impl WhenOptions {
-    /// As the protocol says it; `None` when neither was given.
+    /// Returns the due time for the protocol, or `None` if neither option was given.
     pub fn when(&self) -> Result<Option<When>, Failure> {
         let when = match (&self.at, self.after) {
             (Some(text), _) => at(text)?,
@@ -49,7 +49,7 @@ impl WhenOptions {
         Ok(Some(When { when: Some(self.with_policy(when)?) }))
     }
 
-    /// For commands that cannot do without.
+    /// Returns the due time, and fails if none was given.
     pub fn required(&self) -> Result<When, Failure> {
         let missing =
             || Failure::usage("--at", "say when it is due", "--in 5m or --at \"2027-02-14T00:00 Asia/Seoul\"");
@@ -75,12 +75,12 @@ impl WhenOptions {
     }
 }
 
-/// What `--at` was given.
+/// Parses the value of `--at`.
 pub fn at(text: &str) -> Result<when::When, Failure> {
     with_zone("--at", text)
 }
 
-/// Reads what `argument` was given: a moment, or a local time with its zone. Whether the zone exists is the server's to say.
+/// Parses a timestamp, or a local time with its zone. The server checks whether the zone exists.
 pub fn with_zone(argument: &str, text: &str) -> Result<when::When, Failure> {
     let when = moment_or_local(argument, text)?;
     if let when::When::Local(local) = &when
@@ -93,7 +93,7 @@ pub fn with_zone(argument: &str, text: &str) -> Result<when::When, Failure> {
     Ok(when)
 }
 
-/// Reads what `argument` was given: a moment, or a local time whose zone may be left out.
+/// Parses a timestamp, or a local time with an optional zone.
 pub fn moment_or_local(argument: &str, text: &str) -> Result<when::When, Failure> {
     if let Some(moment) = moment(text) {
         return Ok(when::When::At(moment));
@@ -102,7 +102,7 @@ pub fn moment_or_local(argument: &str, text: &str) -> Result<when::When, Failure
     Ok(when::When::Local(LocalTime { date_time, time_zone, ..LocalTime::default() }))
 }
 
-/// For calls that take moments only: a local time is resolved here, and is Korean unless it names a zone.
+/// Parses a time for a call that takes only timestamps. A local time is resolved here, by default in Asia/Seoul.
 pub fn resolved(argument: &str, text: &str) -> Result<Timestamp, Failure> {
     if let Some(moment) = moment(text) {
         return Ok(moment);
@@ -121,12 +121,12 @@ fn local(argument: &str, text: &str) -> Result<(String, String), Failure> {
     input::time::local(text).ok_or_else(|| Failure::usage(argument, message(), EXAMPLES))
 }
 
-/// A moment with an offset; `None` when it is something else.
+/// Parses a timestamp with an offset. Returns `None` for any other text.
 pub fn moment(text: &str) -> Option<Timestamp> {
     input::time::moment(text).and_then(whole_millisecond)
 }
 
-/// Rounded up, as the server does: nothing is early.
+/// Rounds up to a millisecond, as the server does, so that nothing fires early.
 fn whole_millisecond(moment: jiff::Timestamp) -> Option<Timestamp> {
     let up = jiff::TimestampRound::new().smallest(jiff::Unit::Millisecond).mode(jiff::RoundMode::Ceil);
     Some(std::time::SystemTime::from(moment.round(up).ok()?).into())

@@ -1,4 +1,4 @@
-//! The values of one row. Every reader notes what is wrong, so that all mistakes of a row are told at once.
+//! Reads the values of one row. Each reader records its errors, so that all errors of a row are reported together.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,15 @@ use super::sheet::{Row, is_blank};
 use super::workbook::NOT_CALCULATED;
 use crate::common::table::cut;
 
-/// What spreadsheets show in place of a value.
+/// The error values that spreadsheets show in a cell.
 const ERRORS: [&str; 9] = ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!", "#SPILL!", "#CALC!"];
 
 pub struct Cells<'a> {
     pub columns: &'a Columns,
     row: &'a Row,
-    /// From options, for fields that the row leaves empty.
+    /// Values from the command line, for fields that the row leaves empty.
     defaults: &'a BTreeMap<Field, String>,
-    /// The first mistake in each column.
+    /// The first error in each column.
     mistakes: Vec<(String, String)>,
 }
 
@@ -26,7 +26,7 @@ impl<'a> Cells<'a> {
         Cells { columns, row, defaults, mistakes: Vec::new() }
     }
 
-    /// Everything that was wrong; `None` if nothing was.
+    /// Returns all recorded errors as one text, or `None` if there are none.
     pub fn mistakes(self) -> Option<String> {
         let all: Vec<String> = self.mistakes.iter().map(|(column, what)| format!("{column}: {what}")).collect();
         (!all.is_empty()).then(|| all.join("; "))
@@ -38,7 +38,7 @@ impl<'a> Cells<'a> {
         }
     }
 
-    /// Notes that a field does not hold what is expected.
+    /// Records that a field does not hold the expected value.
     pub fn wrong(&mut self, field: Field, expected: &str) {
         let got = match self.text(field) {
             "" => "an empty cell".to_owned(),
@@ -54,7 +54,7 @@ impl<'a> Cells<'a> {
         }
     }
 
-    /// The text in a column; empty if nothing of it can be seen.
+    /// Returns the text in a column, or an empty text if the cell has only invisible characters.
     pub fn cell(&mut self, column: &Column) -> &'a str {
         let text = self.row.cells.get(column.index).map_or("", |cell| cell.trim());
         if text == NOT_CALCULATED {
@@ -65,13 +65,13 @@ impl<'a> Cells<'a> {
         if is_blank(text) { "" } else { text }
     }
 
-    /// The text of a field, or else of its option.
+    /// Returns the text of a field, or else its default from the command line.
     pub fn text(&mut self, field: Field) -> &'a str {
         let found = self.columns.of(field).map(|column| self.cell(column)).filter(|text| !text.is_empty());
         found.or_else(|| self.defaults.get(&field).map(String::as_str)).unwrap_or_default()
     }
 
-    /// An id or key: 1 to `length_max` printable ASCII characters.
+    /// Reads an id or key of 1 to `length_max` printable ASCII characters.
     pub fn code(&mut self, field: Field, length_max: usize) -> String {
         let code = plain(self.text(field));
         self.require(!is_rounded(&code), field, "all digits (the spreadsheet rounded them: format the column as text)");
@@ -81,7 +81,7 @@ impl<'a> Cells<'a> {
         code
     }
 
-    /// Text of at most so many characters, in the form that `read` gives it.
+    /// Reads a text of at most `chars_max` characters, normalized by `read`.
     pub fn words(&mut self, field: Field, chars_max: usize, read: fn(&str) -> String) -> String {
         let text = read(self.text(field));
         if input::text::count(&text) > chars_max {
@@ -94,7 +94,7 @@ impl<'a> Cells<'a> {
         self.words(field, 60, line)
     }
 
-    /// In E.164, or empty.
+    /// Reads a phone number and returns it in E.164 form. An empty cell gives an empty text.
     pub fn phone(&mut self, field: Field) -> String {
         let text = self.text(field);
         self.require(!is_rounded(text), field, "all digits (the spreadsheet rounded them: format the column as text)");
@@ -119,7 +119,7 @@ impl<'a> Cells<'a> {
     }
 }
 
-/// Such as `1.01235E+09`.
+/// Returns whether a spreadsheet has turned the digits into scientific notation, such as `1.01235E+09`.
 fn is_rounded(text: &str) -> bool {
     text.to_uppercase().contains("E+") && text.replace(',', ".").parse::<f64>().is_ok()
 }

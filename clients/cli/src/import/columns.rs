@@ -1,10 +1,10 @@
-//! Which row is the header, and which column holds what.
+//! Finds the header row, and maps its columns to fields.
 
 use std::collections::BTreeMap;
 
 use super::sheet::{HEAD_ROWS, Row, is_blank};
 
-/// What a column can hold.
+/// The meaning of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Field {
     Id,
@@ -27,7 +27,7 @@ pub enum Field {
     Amount,
 }
 
-/// The headers of each field, its own name first. They are compared by [`key`].
+/// The accepted headers of each field, starting with the field's name. They are compared by [`key`].
 #[rustfmt::skip]
 const HEADERS: &[(Field, &[&str])] = &[
     (Field::Id, &["id", "trigger id", "gift id", "order id", "아이디", "주문번호", "관리번호", "예약번호"]),
@@ -56,12 +56,12 @@ impl Field {
     }
 }
 
-/// A header in lower case, without blanks and punctuation.
+/// Normalizes a header: lower case, without spaces and punctuation.
 pub fn key(header: &str) -> String {
     input::text::plain(&input::text::composed(header)).to_lowercase().replace(|c: char| !c.is_alphanumeric(), "")
 }
 
-/// Reads `--column`.
+/// Parses `--column`.
 pub fn choice(text: &str) -> Result<(Field, String), String> {
     let (name, header) = text.split_once('=').ok_or("expected FIELD=HEADER, such as due=행사일")?;
     let found = HEADERS.iter().find(|(_, headers)| key(headers[0]) == key(name));
@@ -69,7 +69,7 @@ pub fn choice(text: &str) -> Result<(Field, String), String> {
     Ok((found.ok_or_else(|| format!("expected one of the fields {}", names()))?.0, header.to_owned()))
 }
 
-/// The field of every header that is known or was chosen.
+/// A map from normalized headers to fields, including those of `--column`.
 pub struct Names(BTreeMap<String, Field>);
 
 impl Names {
@@ -79,13 +79,13 @@ impl Names {
         Names(known.chain(chosen.iter().map(|(field, header)| (key(header), *field))).collect())
     }
 
-    /// A remark in brackets does not count, as in `금액(원)`.
+    /// Returns the field of a header. A note in brackets is ignored, as in `금액(원)`.
     fn field(&self, header: &str) -> Option<Field> {
         let bare = || self.0.get(&key(header.split(['(', '[']).next()?));
         self.0.get(&key(header)).or_else(bare).copied()
     }
 
-    /// Where the first row with the most known fields is, and how many it has.
+    /// Returns the index of the first row with the most known fields, and the number of those fields.
     pub fn header(&self, rows: &[Row]) -> (usize, usize) {
         let count = |row: &Row| {
             row.cells.iter().filter_map(|cell| self.field(cell)).collect::<std::collections::BTreeSet<_>>().len()
@@ -114,7 +114,7 @@ impl Columns {
                     "the columns {other:?} and {header:?} both mean {name}: rename one, or choose with --column \"{name}={other}\""
                 ));
             }
-            // It may be "(UTC)".
+            // The note may name a time zone, as in "(UTC)", so it must not be ignored silently.
             if let Some(field @ (Field::Due | Field::Time)) = field
                 && !names.0.contains_key(&key(cell))
             {

@@ -1,4 +1,4 @@
-//! When a row is due: from its day, time and zone.
+//! Computes the due time of a row from its date, time and zone.
 
 use input::text::plain;
 use input::written::{self, Error, Order};
@@ -12,9 +12,9 @@ use super::columns::Field;
 
 #[derive(Clone, Debug)]
 pub struct Due {
-    /// By the zone data of this program. The server resolves a local time again.
+    /// Resolved with this program's time zone data. The server resolves a local time again.
     pub moment: Zoned,
-    /// `None` if the row names a moment with its offset.
+    /// `None` if the row has a timestamp with an offset.
     pub local: Option<LocalTime>,
 }
 
@@ -22,7 +22,7 @@ impl Due {
     pub fn read(cells: &mut Cells<'_>, order: Option<Order>) -> Option<Due> {
         let zone = zone(cells.text(Field::Zone));
         cells.require(zone.is_some(), Field::Zone, "a time zone such as Asia/Seoul");
-        // A column "time" may hold the day as well.
+        // A "time" column may hold the date as well.
         let field = if cells.text(Field::Due).is_empty() && cells.columns.of(Field::Due).is_none() {
             Field::Time
         } else {
@@ -34,7 +34,7 @@ impl Due {
             cells.require(is_alone, Field::Time, "no second time beside the one in the date");
             return Some(Due { moment: moment.to_zoned(zone?), local: None });
         }
-        // As in "2027-02-14 09:00 Asia/Seoul".
+        // The cell may end with a zone, as in "2027-02-14 09:00 Asia/Seoul".
         let named =
             text.rsplit_once([' ', '[']).and_then(|(rest, name)| Some((rest, self::zone(name.trim_end_matches(']'))?)));
         let (text, zone) = named.map_or((text.as_str(), zone), |(rest, zone)| (rest, Some(zone)));
@@ -54,7 +54,8 @@ impl Due {
         std::time::SystemTime::from(moment.round(up).unwrap_or(moment)).into()
     }
 
-    /// Whether something stored is due then. Its local time counts too, because the server may have other zone data.
+    /// Returns whether a stored item has this due time. Equal local times count too, because the server may have
+    /// different time zone data.
     pub fn is(&self, at: Option<prost_types::Timestamp>, local: Option<&LocalTime>) -> bool {
         let both = self.local.as_ref().zip(local);
         at == Some(self.at()) || both.is_some_and(|(a, b)| (&a.date_time, &a.time_zone) == (&b.date_time, &b.time_zone))
@@ -75,7 +76,7 @@ impl std::fmt::Display for Due {
 pub fn zone(given: &str) -> Option<TimeZone> {
     let name = plain(given);
     let is_home = ["kst", "seoul", "서울", "한국"].contains(&name.to_lowercase().as_str());
-    // Most words are no zone, and this spares looking for their files.
+    // Most words are not zone names. This check avoids a file lookup for them.
     let may_be_name = name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.len() > 2;
     if is_home { input::time::zone(input::time::HOME) } else { may_be_name.then(|| input::time::zone(&name))? }
 }
@@ -90,7 +91,7 @@ fn local(cells: &mut Cells<'_>, field: Field, text: &str, order: Option<Order>) 
         written::day_and_time(text, order).map_err(|error| cells.wrong(field, expected(error))).ok()?;
     if field != Field::Time && cells.columns.of(Field::Time).is_some() {
         let text = cells.text(Field::Time);
-        // A time that was forgotten must not become midnight.
+        // A missing time must not become midnight.
         if !text.is_empty() || time.is_none() {
             let beside = written::time_of_day(text);
             cells.require(beside.is_some(), Field::Time, "a time such as 09:30");

@@ -1,10 +1,10 @@
-//! A row on its way: what it asks for, and what became of it.
+//! The state of one row during an import.
 
 use client::{Error, Repeat};
 
 use super::due::Due;
 
-/// What became of a row.
+/// The result of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     Ready,
@@ -44,7 +44,7 @@ impl Outcome {
     }
 }
 
-/// An outcome, and the reason or state in words.
+/// An outcome, with its reason or the state of the existing item.
 pub type Verdict = (Outcome, String);
 
 pub struct Entry {
@@ -61,7 +61,7 @@ impl Entry {
     }
 }
 
-/// Of a row whose id is in use: the first thing that differs, if any does.
+/// Returns the verdict for a row whose id is in use and whose content differs. It names the first difference.
 pub fn taken(same: &[(bool, &str)], kind: &str) -> Option<Verdict> {
     let (_, what) = same.iter().find(|(is_same, _)| !is_same)?;
     Some((
@@ -74,7 +74,7 @@ pub fn cancelled() -> Verdict {
     (Outcome::Cancelled, "it was imported before and then cancelled; another try needs a new id".to_owned())
 }
 
-/// Of a row whose call failed.
+/// Returns the verdict for a row whose call failed.
 pub fn of_error(error: &Error) -> Verdict {
     let outcome = match error.repeat() {
         Repeat::Never => Outcome::Refused,

@@ -1,4 +1,4 @@
-//! Rows that are gifts. Each has a payment of its own.
+//! Imports rows as gifts. Each gift has its own payment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ use crate::common::money;
 
 #[derive(Default)]
 pub struct Gifts {
-    /// `None`: there is no such product.
+    /// A cache of products by id. `None` means that the product does not exist.
     products: BTreeMap<String, Option<Product>>,
     payment_keys: BTreeSet<String>,
 }
@@ -50,7 +50,7 @@ impl Kind for Gifts {
             language: language(cells),
             ..Party::default()
         };
-        // A single gift without an address goes to its sender. In a list that is an oversight.
+        // The link of a gift without an address goes to its sender. In a list, that is most likely a mistake.
         let has_address = !recipient.phone.is_empty() || !cells.text(Field::Email).is_empty();
         cells.require(has_address, Field::Phone, "a phone number, or an e-mail address beside it");
         let payment_key = cells.code(Field::PaymentKey, 200);
@@ -62,7 +62,7 @@ impl Kind for Gifts {
         let amount = cells.text(Field::Amount);
         let amount_won = input::number::won(amount).unwrap_or(0);
         cells.require(amount.is_empty() || amount_won > 0, Field::Amount, "whole won, such as 4500 or 4,500");
-        // Without a zone of its own, the time follows a later change of the recipient's zone.
+        // Leave the zone out, so that the send time follows a later change of the recipient's zone.
         let local = |local| send_time::When::Local(LocalTime { time_zone: String::new(), ..local });
         let when = due.map(|due| due.local.clone().map_or_else(|| send_time::When::At(due.at()), local));
         ReserveRequest {
@@ -124,7 +124,7 @@ impl Kind for Gifts {
 }
 
 fn verdict(gift: &Gift, if_paid: Outcome) -> Verdict {
-    // Once its money is back, only its events say why.
+    // After the refund, only the gift's events show why it ended.
     let was = |state| gift.state() == state || gift.events.iter().any(|event| event.state() == state);
     match gift.state() {
         GiftState::PendingPayment => (Outcome::Pending, "the payment is not decided yet".to_owned()),

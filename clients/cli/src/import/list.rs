@@ -1,4 +1,4 @@
-//! The table in a file: its header is found, and each row below it becomes a request or is found wrong.
+//! The table in a file. Finds its header, and turns each row below it into a request or an error.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use super::options::Options;
 use super::sheet::{self, ROWS_MAX, Row, is_blank};
 use crate::common::table::cut;
 
-/// How rows with sums begin.
+/// The words that start a row of totals.
 const SUMS: [&str; 7] = ["total", "totals", "sum", "합계", "총계", "소계", "계"];
 
 pub struct List {
@@ -34,7 +34,7 @@ impl List {
         if rows.len() > ROWS_MAX {
             return Err(format!("expected at most {ROWS_MAX} rows: split the file"));
         }
-        // Printed lists and joined files repeat it.
+        // Printed lists and concatenated files repeat the header.
         rows.retain(|row| row.cells != header.cells);
         let list = List { columns: Columns::new(&header, &names)?, header, rows, is_csv: sheet.is_csv };
         if let Some((_, chosen)) = options.columns.iter().find(|(field, _)| list.columns.of(*field).is_none()) {
@@ -49,14 +49,14 @@ impl List {
         Ok(list)
     }
 
-    /// Says that the header lacks something, and what it has.
+    /// Returns an error message that names the missing column and lists the existing ones.
     pub fn missing(&self, expected: &str) -> String {
         let headers: Vec<&str> = self.columns.all().iter().map(|column| column.header.as_str()).collect();
         let (number, headers) = (self.header.number, cut(&headers.join(", "), 200));
         format!("expected {expected}; row {number} has {headers:?}. --column FIELD=HEADER names a column")
     }
 
-    /// An entry and a request for each row. The request of a wrong row means nothing.
+    /// Returns an entry and a request for each row. The request of an invalid row must not be used.
     pub fn entries<K: Kind>(&self, kind: &mut K, options: &Options) -> Result<(Vec<Entry>, Vec<K::Request>), String> {
         let defaults = options.defaults();
         let is_given = |field: Field| self.columns.of(field).is_some() || defaults.contains_key(&field);
@@ -84,7 +84,7 @@ impl List {
         Ok(self.rows.iter().map(read).unzip())
     }
 
-    /// Why the cells of a row cannot be trusted.
+    /// Returns the reason if the row is malformed, so that its cells cannot be trusted.
     fn misshapen(&self, row: &Row) -> Option<&'static str> {
         let width = self.columns.all().last().map_or(0, |column| column.index + 1);
         let is_wider =

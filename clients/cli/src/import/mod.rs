@@ -1,6 +1,6 @@
-//! `bosingak import`: triggers or gifts from a spreadsheet.
+//! `bosingak import`: creates triggers or gifts from a spreadsheet.
 //!
-//! All rows are read, then compared with what the cluster has, and only then sent. A dry run stops before the last step.
+//! It reads all rows, compares them with the cluster's data, and only then sends them. A dry run skips the last step.
 
 mod cells;
 mod columns;
@@ -34,31 +34,31 @@ use crate::common::table::clean;
 
 const LOOKUPS_AT_ONCE: usize = 128;
 
-/// What the rows of a file are.
+/// The kind of item that the rows describe: triggers or gifts.
 trait Kind {
     type Request: Clone;
-    /// In the plural.
+    /// The name of the kind, in the plural.
     const NAME: &'static str;
-    /// Rows that are sent together.
+    /// The number of rows that are sent together.
     const AT_ONCE: usize;
-    /// Fields that need a column or an option, beside id and time.
+    /// The fields that need a column or an option, besides the id and the time.
     const REQUIRED: &'static [Field];
 
-    /// Whether the column is a field of a request.
+    /// Returns whether the column is a field of the request.
     fn reads(column: &Column) -> bool;
 
-    /// Whether the other columns make up a payload.
+    /// Returns whether the remaining columns form the payload.
     fn has_payload_of_others(_: &Columns) -> bool {
         false
     }
 
-    /// Reads a row. What is wrong is noted in `cells`.
+    /// Builds the request of a row. Errors are recorded in `cells`.
     fn request(&mut self, cells: &mut Cells<'_>, id: &str, due: Option<&Due>) -> Self::Request;
 
-    /// Compares a request with what has its id. Fails with NOT_FOUND if nothing has.
+    /// Compares a request with the existing item that has its id. Fails with NOT_FOUND if there is none.
     async fn existing(client: &Client, request: &Self::Request, due: &Due) -> Result<Verdict, Error>;
 
-    /// Completes a request whose id is free, or says why it cannot be sent.
+    /// Completes a request whose id is unused, or returns the reason why it cannot be sent.
     async fn check_new(
         &mut self,
         client: &Client,
@@ -71,7 +71,7 @@ trait Kind {
         None
     }
 
-    /// One result for each request, in their order.
+    /// Sends the requests, and returns their results in the same order.
     async fn send(client: &Client, requests: Vec<Self::Request>) -> Vec<Result<Verdict, Error>>;
 }
 
@@ -114,7 +114,7 @@ async fn import<K: Kind>(context: &mut Context, options: &Options, list: &List, 
     let mut stopped = None;
     if !options.dry_run {
         if !is_held {
-            // If this process is killed, the file stays true.
+            // Save the rows as unknown first, so that the result file is correct if this process is killed.
             ready.iter().for_each(|at| entries[*at].set((Outcome::Unknown, "import the file again".to_owned())));
             save(&entries)?;
         }
@@ -143,7 +143,7 @@ async fn import<K: Kind>(context: &mut Context, options: &Options, list: &List, 
     })
 }
 
-/// Finds the rows that exist already, and those that the cluster would refuse.
+/// Finds the rows that already exist, and those that the cluster would reject.
 async fn check<K: Kind>(
     client: &Client,
     kind: &mut K,
@@ -171,7 +171,7 @@ async fn check<K: Kind>(
     Ok(())
 }
 
-/// The time here, or the cluster's if that is later, as a virtual clock can be.
+/// Returns this machine's time, or the cluster's time if that is later, as with a virtual clock.
 async fn now(client: &Client) -> Result<Timestamp, Error> {
     let partitions = match client.cluster_status().await {
         Ok(status) => status.partitions,
@@ -189,7 +189,7 @@ fn if_found<T>(answer: Result<T, Error>) -> Result<Option<T>, Error> {
     }
 }
 
-/// Sends the rows at these places. It stops with the failure if the cluster does not answer, or does not allow it.
+/// Sends the rows at these indexes. Stops and returns the failure if the cluster is unavailable or denies access.
 async fn send<K: Kind>(
     client: &Client,
     places: &[usize],

@@ -14,54 +14,55 @@ const FILLING: &str = "For rows that do not say";
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// A CSV or xlsx file with the columns id and due; - is standard input. With a topic its rows are triggers, with a product gifts.
+    /// A CSV or xlsx file with the columns id and due; - is standard input. The rows are triggers if a topic is given,
+    /// and gifts if a product is given.
     pub file: PathBuf,
     /// Checks every row and changes nothing.
     #[arg(long)]
     pub dry_run: bool,
-    /// Imports the other rows if some are wrong. Without it, nothing is imported then.
+    /// Imports the valid rows even if others are invalid. By default, one invalid row stops the whole import.
     #[arg(long)]
     pub skip_wrong: bool,
-    /// Takes triggers whose time has passed. They fire at once.
+    /// Accepts triggers whose due time has passed. They fire at once.
     #[arg(long)]
     pub allow_past: bool,
-    /// Where to write what became of each row [default: NAME.result.csv beside the file, except in a dry run].
+    /// The file for the result of each row (default: NAME.result.csv next to the input, and none in a dry run).
     #[arg(long, value_name = "FILE")]
     result: Option<PathBuf>,
-    /// Which sheet of a workbook to read.
+    /// The sheet to read from a workbook.
     #[arg(long, value_name = "NAME")]
     pub sheet: Option<String>,
-    /// Which column holds a field, as in due=행사일; may be given more than once.
+    /// Maps a field to a column, as in due=행사일. Can be repeated.
     #[arg(long = "column", value_name = "FIELD=HEADER", value_parser = columns::choice)]
     pub columns: Vec<(Field, String)>,
-    /// Is put before every id, as in spring-.
+    /// A prefix for every id, such as spring-.
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true, value_parser = prefix)]
     pub id_prefix: String,
-    /// How to read days such as 03/04/2027 and 27.03.04: ymd, dmy or mdy.
+    /// The order of the parts in dates such as 03/04/2027 and 27.03.04: ymd, dmy or mdy.
     #[arg(long, value_name = "ORDER", value_parser = order)]
     pub date_order: Option<Order>,
-    /// A label for every trigger, as in campaign=spring; may be given more than once.
+    /// A label for every trigger, as in campaign=spring. Can be repeated.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     pub labels: Vec<(String, String)>,
-    /// Topic of the triggers.
+    /// The topic of the triggers.
     #[arg(long, help_heading = FILLING, conflicts_with_all = ["product", "sender", "sender_name", "message"])]
     pub topic: Option<String>,
-    /// When they are due, as in "2027-02-14 09:30".
+    /// The due time, as in "2027-02-14 09:30".
     #[arg(long, help_heading = FILLING, value_name = "TIME")]
     at: Option<String>,
-    /// Time zone of the days and times.
+    /// The time zone of the dates and times.
     #[arg(long, help_heading = FILLING, default_value = input::time::HOME, value_parser = zone)]
     zone: String,
-    /// Product of the gifts.
+    /// The product of the gifts.
     #[arg(long, help_heading = FILLING, value_name = "ID")]
     pub product: Option<String>,
-    /// Who gives the gifts, by an id of yours.
+    /// The sender's id in your system.
     #[arg(long, help_heading = FILLING, value_name = "ID")]
     sender: Option<String>,
-    /// Name of who gives the gifts.
+    /// The sender's name.
     #[arg(long, help_heading = FILLING, value_name = "NAME")]
     sender_name: Option<String>,
-    /// Message of the gifts.
+    /// The message to the recipients.
     #[arg(long, help_heading = FILLING, value_name = "TEXT")]
     message: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! What became of the rows: in the result file, and on the screen.
+//! Reports the result of each row, in the result file and on the screen.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::common::failure::Failure;
 use crate::common::output::Output;
 use crate::common::table::clean;
 
-/// Rows with trouble that are shown on the screen.
+/// The maximum number of problem rows that are printed.
 const SHOWN_MAX: usize = 20;
 
 fn due(entry: &Entry) -> String {

@@ -6,18 +6,18 @@ use super::workbook;
 use crate::common::text_file;
 
 const FILE_MIB_MAX: u64 = 32;
-/// Rows below the header.
+/// The maximum number of rows below the header.
 pub const ROWS_MAX: usize = 100_000;
-/// The header is among so many first rows that are not empty.
+/// The number of non-empty rows that are searched for the header.
 pub const HEAD_ROWS: usize = 50;
 
 /// A row that is not empty.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Row {
-    /// As a spreadsheet shows it, from 1.
+    /// The row number as a spreadsheet shows it, starting at 1.
     pub number: u32,
     pub cells: Vec<String>,
-    /// A quotation mark is not closed, so a cell holds the lines behind it.
+    /// Whether a quotation mark is unclosed, so that a cell has swallowed the following lines.
     pub has_open_quote: bool,
 }
 
@@ -26,10 +26,10 @@ pub struct Sheet {
     pub is_csv: bool,
 }
 
-/// How many known columns the best header among these rows has.
+/// A function that returns the number of known columns in the best header among these rows.
 pub type Score<'a> = &'a dyn Fn(&[Row]) -> usize;
 
-/// Reads a file. Its content tells what kind it is, and the header tells which separator or sheet is meant.
+/// Reads a file. The format is detected from the content, and the separator or sheet from the best header.
 pub fn read(path: &Path, sheet: Option<&str>, score: Score<'_>) -> Result<Sheet, String> {
     let bytes = text_file::bytes(path, FILE_MIB_MAX)?;
     if bytes.starts_with(b"PK\x03\x04") {
@@ -50,7 +50,7 @@ pub fn is_blank(cell: &str) -> bool {
 }
 
 fn from_csv(text: &str, score: Score<'_>) -> Result<Vec<Row>, String> {
-    // The last wins a tie.
+    // In a tie the last one wins, so the comma is preferred.
     let separator = b"|\t;,".iter().max_by_key(|one| split(text, **one, HEAD_ROWS).map_or(0, |rows| score(&rows)));
     split(text, separator.copied().unwrap_or(b','), HEAD_ROWS + ROWS_MAX + 1)
 }
@@ -62,7 +62,7 @@ fn split(text: &str, separator: u8, rows_max: usize) -> Result<Vec<Row>, String>
     while rows.len() < rows_max && reader.read_record(&mut record).map_err(|error| error.to_string())? {
         let end = reader.position().byte() as usize;
         let raw = &text.as_bytes()[std::mem::replace(&mut start, end)..end];
-        // The reader passes over empty lines, and a spreadsheet counts them.
+        // The CSV reader skips empty lines, but a spreadsheet counts them.
         number += 1 + raw.iter().take_while(|byte| **byte == b'\n').count() as u32;
         if !record.iter().all(is_blank) {
             let has_open_quote = record.iter().any(|cell| cell.contains('\n'))
@@ -73,7 +73,8 @@ fn split(text: &str, separator: u8, rows_max: usize) -> Result<Vec<Row>, String>
     Ok(rows)
 }
 
-/// Without the quotes that the reader leaves: behind a blank, and in `="0123"`, with which exports keep zeros.
+/// Removes the quotes that the CSV reader leaves: after a space, and in `="0123"`, which exports use to keep leading
+/// zeros.
 fn unwrapped(cell: &str) -> String {
     let inner = cell.strip_prefix("=\"").or_else(|| cell.strip_prefix(" \"")).and_then(|rest| rest.strip_suffix('"'));
     inner.map_or_else(|| cell.to_owned(), |inner| inner.replace("\"\"", "\""))

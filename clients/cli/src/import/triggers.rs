@@ -1,4 +1,4 @@
-//! Rows that are triggers.
+//! Imports rows as triggers.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::entry::{Entry, Outcome, Verdict, cancelled, taken};
 use crate::scheduling::trigger::state_name;
 
 const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
-/// The columns that say which trigger it is and when, and are no part of a payload.
+/// The fields of the trigger itself. They are never collected into a JSON payload.
 const OWN: [Field; 6] = [Field::Id, Field::Due, Field::Time, Field::Zone, Field::Topic, Field::Payload];
 
 pub struct Triggers {
@@ -58,7 +58,7 @@ impl Kind for Triggers {
 
     async fn existing(client: &Client, request: &ScheduleRequest, due: &Due) -> Result<Verdict, Error> {
         let found = client.get(GetRequest { id: request.id.clone(), ..GetRequest::default() }).await?;
-        // A trigger that has ended keeps neither its payload nor the time that was asked for.
+        // A trigger that has ended keeps neither its payload nor its requested due time.
         let has_ended =
             matches!(found.state(), TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted);
         let fired_at_once = has_ended
@@ -127,7 +127,8 @@ fn imported_before(state: TriggerState) -> Verdict {
     }
 }
 
-/// A JSON object of the cells that are not empty. Known fields have their English name, whatever the header is.
+/// Builds a JSON object from the remaining non-empty cells. Known fields get their English name, whatever the header
+/// is.
 fn other_columns(cells: &mut Cells<'_>) -> String {
     let mut object = BTreeMap::new();
     for column in cells.columns.all().iter().filter(|column| !Triggers::reads(column)) {

@@ -1,4 +1,4 @@
-//! Sheets of xlsx files. Numbers, days and times become text in one form, whatever the cell shows.
+//! Reads the sheets of xlsx files. Numbers, dates and times become text in a fixed form, regardless of cell formats.
 
 use std::io::Cursor;
 
@@ -6,13 +6,13 @@ use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx, XlsxError};
 
 use super::sheet::{HEAD_ROWS, ROWS_MAX, Row, Score, is_blank};
 
-/// Stands for a formula that was saved without its result.
+/// The placeholder for a formula that was saved without its result.
 pub const NOT_CALCULATED: &str = "#NOT-CALCULATED";
 const COLUMNS_MAX: u32 = 256;
 
 type Workbook = Xlsx<Cursor<Vec<u8>>>;
 
-/// The rows of the named sheet, or of the only visible one that has a header.
+/// Returns the rows of the named sheet, or of the only visible sheet that has a header.
 pub fn read(bytes: Vec<u8>, wanted: Option<&str>, score: Score<'_>) -> Result<Vec<Row>, String> {
     let mut book = Workbook::new(Cursor::new(bytes)).map_err(unreadable)?;
     let sheets = book.sheets_metadata().iter().filter(|sheet| sheet.typ == SheetType::WorkSheet);
@@ -31,7 +31,7 @@ pub fn read(bytes: Vec<u8>, wanted: Option<&str>, score: Score<'_>) -> Result<Ve
     };
     let mut rows = rows(&mut book, name, HEAD_ROWS + ROWS_MAX + 1)?;
     for area in book.merge_cells_by_sheet_name(name).map_err(unreadable)? {
-        // Only the first of merged cells has the value, and people read it for all their rows.
+        // Only the first of merged cells has the value, but it applies to all their rows.
         let Ok(first) = rows.binary_search_by_key(&area.start.0, |row| row.number - 1) else { continue };
         let Some(text) = rows[first].cells.get(area.start.1 as usize).cloned() else { continue };
         for row in rows[first + 1..].iter_mut().take_while(|row| row.number - 1 <= area.end.0) {
@@ -85,9 +85,9 @@ fn text(value: DataRef<'_>) -> String {
         DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => text,
         DataRef::SharedString(text) => text.to_owned(),
         DataRef::Int(number) => number.to_string(),
-        // A spreadsheet keeps 15 digits. In this form the loss is noticed.
+        // A spreadsheet keeps only 15 digits. Scientific notation lets later checks detect the loss.
         DataRef::Float(number) if number.abs() >= 1e15 => format!("{number:E}").replace('E', "E+"),
-        // What is behind those digits is noise from calculations.
+        // Digits after the 15th are floating-point noise.
         DataRef::Float(number) => format!("{number:.14e}").parse().unwrap_or(number).to_string(),
         DataRef::Bool(value) => value.to_string().to_uppercase(),
         DataRef::Error(error) => error.to_string(),

@@ -1,4 +1,4 @@
-//! `bosingak alert`: what the cluster tells its operators.
+//! `bosingak alert`: tests the delivery of operator alerts.
 
 use std::time::Duration;
 
@@ -13,10 +13,9 @@ use crate::common::table::clean;
 
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
-/// What can be done with alerts.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Sends a test alert. Exits with 0 when an executor has delivered it within --timeout, else with 5.
+    /// Sends a test alert. Exits with 0 if an executor delivers it within --timeout, and with 5 otherwise.
     Test,
 }
 

@@ -1,4 +1,4 @@
-//! `bosingak api-key`: what callers show to a cluster that asks them.
+//! `bosingak api-key`: creates API keys and node secrets.
 
 use std::path::PathBuf;
 
@@ -14,42 +14,43 @@ const NAME_CHARS_MAX: usize = 64;
 
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Makes a key, and says what of it belongs into the servers' api.keys_file. Calls nobody.
+    /// Creates an API key, and prints its entry for api.keys_file on the nodes. Works offline.
     New {
-        /// Its name in logs: a to z, 0 to 9, - and _.
+        /// The key's name in logs: a to z, 0 to 9, - and _.
         id: String,
-        /// What it is for.
+        /// The role, which determines the calls that the key may make.
         #[arg(long, value_enum)]
         role: Role,
-        /// Limit it to these namespaces, separated by commas.
+        /// Restricts the key to these namespaces, separated by commas.
         #[arg(long, value_delimiter = ',')]
         namespaces: Vec<String>,
-        /// Limit an executor's key to these topics, such as 'payment.*', separated by commas.
+        /// Restricts an executor's key to these topics, such as 'payment.*', separated by commas.
         #[arg(long, value_delimiter = ',')]
         topics: Vec<String>,
-        /// Bind a shop's key to this shop: it uses vouchers and redeems gifts only under that name.
+        /// Binds a shop's key to this shop: it can use vouchers and redeem gifts only under that name.
         #[arg(long)]
         shop: Option<String>,
-        /// A folder of `bosingak setup`: write ID.access there, and add the key to the file of every node.
+        /// A folder created by `bosingak setup`. Writes ID.access there, and adds the key to the keys file of every
+        /// node.
         #[arg(long = "in", value_name = "FOLDER")]
         folder: Option<PathBuf>,
     },
-    /// Makes a secret that nodes show each other, for node_secrets in api.keys_file. Calls nobody.
+    /// Creates a secret with which nodes authenticate each other, for node_secrets in api.keys_file. Works offline.
     NodeSecret,
 }
 
-/// What a key is for. What each may call is a table of the server.
+/// The role of a key. The server defines which calls each role may make.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Role {
-    /// Everything.
+    /// Makes any call.
     Operator,
-    /// A business: schedules, cancels, reserves, asks.
+    /// Schedules, cancels, reserves and reads, as your application does.
     Service,
-    /// Does the work.
+    /// Receives deliveries and reports their results.
     Executor,
-    /// Takes codes of gifts.
+    /// Redeems gift codes and vouchers.
     Shop,
-    /// Reads what is about no person.
+    /// Reads everything except personal data.
     Reader,
 }
 
@@ -65,7 +66,7 @@ impl Role {
     }
 }
 
-/// Answers without a server.
+/// Runs the command without a server.
 pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
     match verb {
         Verb::New { id, role, namespaces, topics, shop, folder } => {
@@ -104,7 +105,7 @@ pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
     }
 }
 
-/// Refuses here what would make the nodes refuse the whole keys file.
+/// Rejects a scope that would make the nodes reject the whole keys file.
 fn check_scope(role: Role, namespaces: &[String], topics: &[String]) -> Result<(), Failure> {
     let hint = "bosingak api-key new payer --role executor --namespaces shop --topics 'payment.*'";
     if !topics.is_empty() && !matches!(role, Role::Executor) {

@@ -1,4 +1,4 @@
-//! `bosingak audit`: who did what.
+//! `bosingak audit`: reads the audit log.
 
 use clap::Subcommand;
 use prost_types::Timestamp;
@@ -9,18 +9,17 @@ use crate::common::failure::Failure;
 use crate::common::table::Table;
 use crate::common::{duration, json, timestamp, when};
 
-/// What can be done with the audit log.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Lists calls of operators, pauses and changes of topics in all namespaces, oldest first.
+    /// Lists operator calls, pauses and topic changes in all namespaces, the oldest first.
     List {
-        /// From when: a length of time such as 1h, a day, or a moment.
+        /// The start of the period: a duration such as 1h, a date, or a timestamp.
         #[arg(long, default_value = "24h")]
         since: String,
         /// Only calls with this key id.
         #[arg(long, value_name = "ID")]
         key: Option<String>,
-        /// Only methods that have this in their name, such as pause.
+        /// Only methods whose name contains this text, such as pause.
         #[arg(long, value_name = "TEXT")]
         method: Option<String>,
     },

@@ -43,7 +43,7 @@ pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
     Ok(PARTIAL)
 }
 
-/// Takes an empty directory, or one that an interrupted backup has left. Returns the locked draft of the manifest.
+/// Claims an empty directory, or one that an interrupted backup has left. Returns the locked draft of the manifest.
 fn claim(dir: &Path) -> io::Result<File> {
     let not_empty = || match dir.join(MANIFEST).exists() {
         true => io::Error::other("it is not empty: it holds a complete backup"),
@@ -63,7 +63,7 @@ fn claim(dir: &Path) -> io::Result<File> {
     let file = File::options().write(true).create_new(!is_interrupted).open(&draft)?;
     match file.try_lock() {
         Err(TryLockError::WouldBlock) => return Err(io::Error::other("another backup is writing to it")),
-        // On a file system without locks, only the command that created the draft may go on.
+        // On a file system without locks, only the command that created the draft may continue.
         Err(TryLockError::Error(_)) if is_interrupted => return Err(not_empty()),
         _ => {}
     }
@@ -105,7 +105,7 @@ async fn receive(client: &Client, dir: &Path) -> Result<(BackupManifest, u64), F
     }
 }
 
-/// Appends a chunk to its file. After the last one the file is durable and checked.
+/// Appends a chunk to its file. After the last chunk, syncs the file and verifies its checksum.
 fn store(dir: &Path, open: &mut Option<File>, chunk: &BackupChunk) -> io::Result<()> {
     let name = Path::new(&chunk.path);
     if !name.starts_with(PARTITIONS) || !name.components().all(|part| matches!(part, Component::Normal(_))) {

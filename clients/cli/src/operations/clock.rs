@@ -1,4 +1,4 @@
-//! `bosingak clock`: the virtual clock of a development server.
+//! `bosingak clock`: advances the virtual clock of a development server.
 
 use std::time::Duration;
 
@@ -9,15 +9,14 @@ use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::{duration, timestamp, when};
 
-/// What can be done with a virtual clock.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Moves it, stopping at each due time until nothing is in flight.
+    /// Advances the virtual clock. At each due time, it waits until no delivery is in flight.
     Advance {
-        /// How far, as in 30d.
+        /// The duration to advance by, as in 30d.
         #[arg(value_parser = duration::parse, required_unless_present = "to", value_name = "LENGTH")]
         by: Option<Duration>,
-        /// To this day or time (Korean unless it names a zone) instead.
+        /// Advances to this date or time instead. The default time zone is Asia/Seoul.
         #[arg(long, value_name = "TIME", conflicts_with = "by")]
         to: Option<String>,
     },

@@ -1,4 +1,4 @@
-//! Work that needs an operator, in words, with the command that helps.
+//! Describes the work that needs an operator's action, and suggests a command for each case.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::common::output::Output;
 use crate::common::table::{clean, cut};
 use crate::scheduling::pause;
 
-/// `cluster status` must answer without a quorum too.
+/// The timeout of each call. It is short because `cluster status` must also work without a quorum.
 const WITHIN: Duration = Duration::from_secs(3);
 
-/// What is the case, and what helps.
+/// A problem or state, and the command that addresses it.
 pub struct Finding {
     pub text: String,
     /// Empty if there is nothing to do.
@@ -35,7 +35,7 @@ impl Finding {
     }
 }
 
-/// The findings of all namespaces. A cluster of the first release has none.
+/// Returns the findings of all namespaces. A cluster of release 0.1.0 reports none.
 pub async fn of_cluster(client: &Client) -> Vec<Finding> {
     let client = client.with_policy(Policy { total: WITHIN, attempt: WITHIN, ..client.policy() });
     let note = |text| Finding { text, command: String::new() };
@@ -44,7 +44,7 @@ pub async fn of_cluster(client: &Client) -> Vec<Finding> {
         Err(error) if pause::is_too_new(&error) => return Vec::new(),
         Err(error) => return vec![note(format!("the state of the work is unknown: {error}"))],
     };
-    // The pause of a namespace is told once, also when it holds no topic yet.
+    // Report a namespace's pause once, even if it has no topics yet.
     let mut pauses: BTreeMap<String, (Pause, u64)> = BTreeMap::new();
     if !backlog.unconfirmed.contains(&0) {
         let namespaces = client.send(ListNamespacesRequest {}).await.unwrap_or_default().namespaces;
@@ -108,7 +108,7 @@ fn of_topic(backlog: &TopicBacklog) -> Vec<Finding> {
     findings
 }
 
-/// The command that starts an executor for a topic.
+/// Returns the command that starts an executor for a topic.
 pub fn executor_command(namespace: &str, topic: &str) -> String {
     match topic.split_once('.') {
         Some(("gift" | "notify" | "payment" | "operator", _)) => {

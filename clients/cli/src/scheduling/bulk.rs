@@ -13,22 +13,21 @@ use crate::common::table::{Table, clean};
 use crate::common::{duration, timestamp};
 use crate::scheduling::trigger::list::{Filter, label};
 
-/// What can be done with many triggers.
 #[derive(Subcommand)]
 pub enum Verb {
     /// Cancels triggers that have not fired.
     Cancel(Options),
-    /// Moves triggers that have not fired. To keep them from firing meanwhile, pause their topic first.
+    /// Shifts the due time of triggers that have not fired. Pause their topic first if they must not fire meanwhile.
     Shift {
-        /// How far, as in +30m or -1h.
+        /// The amount to shift by, as in +30m or -1h.
         #[arg(allow_hyphen_values = true, value_parser = signed)]
         by: (bool, Duration),
         #[command(flatten)]
         options: Options,
     },
-    /// Makes dead letters of what is due in paused topics. Gifts among them fail and are refunded.
+    /// Dead-letters the due triggers of paused topics. Gifts among them fail and are refunded.
     Skip(Options),
-    /// Requeues dead letters. Their attempts are counted from 1 again.
+    /// Requeues dead letters, and resets their attempt counts.
     #[command(after_help = "Example: bosingak bulk requeue --topic mail --due-from \"2027-02-14 00:00\"")]
     Requeue(Options),
     /// Drops dead letters. They cannot be requeued afterwards.
@@ -41,7 +40,7 @@ pub struct Options {
     /// Only triggers of this topic.
     #[arg(long, required_unless_present_any = ["labels", "due_from", "due_to"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     topic: Option<String>,
-    /// Only triggers with this label; may be repeated.
+    /// Only triggers with this label. Can be repeated.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
     /// Only triggers due at or after this time.
@@ -53,14 +52,14 @@ pub struct Options {
     /// Shows the preview and its token, and changes nothing.
     #[arg(long, conflicts_with = "token")]
     dry_run: bool,
-    /// Changes what an earlier preview counted. Use it to finish a command that broke off: nothing is changed twice.
+    /// Changes the triggers of an earlier preview. Use it to finish an interrupted command: nothing is changed twice.
     #[arg(long)]
     token: Option<String>,
     #[command(flatten)]
     confirm: Confirm,
 }
 
-/// Whether it is earlier, and by how much.
+/// Parses a signed duration. Returns whether it is negative, and its magnitude.
 fn signed(text: &str) -> Result<(bool, Duration), String> {
     let text = input::text::plain(text);
     Ok((text.starts_with('-'), duration::parse(text.strip_prefix(['+', '-']).unwrap_or(&text))?))

@@ -1,4 +1,4 @@
-//! `bosingak dead-letter`: triggers that were given up.
+//! `bosingak dead-letter`: lists, requeues and drops dead-lettered triggers.
 
 use clap::Subcommand;
 use futures::TryStreamExt;
@@ -12,33 +12,32 @@ use crate::common::table::{Table, clean, cut};
 use crate::common::{json, timestamp};
 use crate::scheduling::trigger::Results;
 
-/// What can be done with dead letters.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Lists them in the order they died, per partition.
+    /// Lists the dead letters of each partition in the order in which they were dead-lettered.
     List {
-        /// Only of this topic.
+        /// Only dead letters of this topic.
         #[arg(long)]
         topic: Option<String>,
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
     /// Requeues dead letters by id. `bosingak bulk requeue` takes a filter.
     Requeue {
-        /// Which.
+        /// The ids of the triggers.
         #[arg(required = true, value_name = "ID")]
         ids: Vec<String>,
-        /// Only if this is still the generation; for a single id.
+        /// Fails if the trigger has another generation; 0 skips the check. Only for a single id.
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
     },
     /// Drops dead letters by id. `bosingak bulk drop` takes a filter.
     Drop {
-        /// Which.
+        /// The ids of the triggers.
         #[arg(required = true, value_name = "ID")]
         ids: Vec<String>,
-        /// Only if this is still the generation; for a single id.
+        /// Fails if the trigger has another generation; 0 skips the check. Only for a single id.
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
         #[command(flatten)]

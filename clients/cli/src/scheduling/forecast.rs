@@ -1,4 +1,4 @@
-//! `bosingak forecast`: how many triggers are due when.
+//! `bosingak forecast`: a chart of the number of triggers that are due over time.
 
 use std::time::Duration;
 
@@ -9,19 +9,18 @@ use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::{duration, timestamp};
 
-/// Columns of the longest bar.
+/// The width of the longest bar, in columns.
 const BAR: usize = 40;
 
-/// Of what, how fine, how far.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Only of this topic.
+    /// Only triggers of this topic.
     #[arg(long)]
     topic: Option<String>,
-    /// Width of a cell: 1s up to an hour ahead, 1m up to a day, 1h beyond.
+    /// The time that one bar covers. The finest step is 1s for the next hour, 1m for the next day, and 1h after that.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     step: Option<Duration>,
-    /// How far to look; 60 steps by default.
+    /// How far to look ahead (default: 60 steps).
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     span: Option<Duration>,
 }
@@ -43,7 +42,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     Ok(0)
 }
 
-/// A bar for each cell, the longest for the largest.
+/// Returns the lines of the chart: one bar per cell, scaled to the largest.
 fn chart(forecast: &ForecastResponse) -> Vec<String> {
     let largest = forecast.cells.iter().map(|cell| cell.count).max().unwrap_or(0).max(1);
     let digits = largest.to_string().len();
@@ -65,7 +64,7 @@ fn chart(forecast: &ForecastResponse) -> Vec<String> {
     lines
 }
 
-/// In eighths of a column, and never nothing for something.
+/// Draws a bar in eighths of a column. A count above zero is always visible.
 fn bar(count: u64, largest: u64) -> String {
     const EIGHTHS: [&str; 8] = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"];
     let scaled = u128::from(count) * BAR as u128 * 8 / u128::from(largest.max(1));

@@ -1,4 +1,4 @@
-//! `bosingak namespace`: quotas and sealing of a tenant, and pauses of all its work.
+//! `bosingak namespace`: manages the quotas, payload encryption and pause of a namespace.
 
 use clap::Subcommand;
 use proto::v1::{
@@ -12,42 +12,40 @@ use crate::common::output::remark;
 use crate::common::table::{Table, clean};
 use crate::scheduling::pause::{self, Stopped};
 
-/// What can be done with namespaces.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Lists the namespaces with their quotas and what they use of them.
+    /// Lists the namespaces with their quotas and usage.
     List,
-    /// Changes its quotas, or whether its payloads are sealed; what is left out keeps its value.
+    /// Changes the quotas or the payload encryption of a namespace. Omitted settings keep their values.
     Update(Update),
-    /// Stops handing out work in all its topics. Payments are not confirmed meanwhile.
+    /// Stops dispatching in all topics of a namespace. Payments are not confirmed during the pause.
     Pause {
-        /// Which, or '*' for all.
+        /// The name of the namespace, or '*' for all.
         name: String,
         #[command(flatten)]
         options: pause::Options,
     },
-    /// Ends its pause. Topics with a pause of their own stay paused.
+    /// Resumes a namespace. Topics that were paused individually stay paused.
     Resume {
-        /// Which, or '*'.
+        /// The name of the namespace, or '*' to end the pause of all namespaces.
         name: String,
     },
 }
 
-/// New settings of a namespace.
 #[derive(clap::Args)]
 pub struct Update {
-    /// Which.
+    /// The name of the namespace.
     name: String,
-    /// Refuse new triggers while this many have not ended; 0 is unlimited.
+    /// Rejects new triggers while this many have not ended; 0 means no limit.
     #[arg(long, value_name = "N", value_parser = count::<u64>)]
     pending_max: Option<u64>,
-    /// New triggers per second, at most 1,000,000; 0 is unlimited.
+    /// The limit of new triggers per second, at most 1,000,000; 0 means no limit.
     #[arg(long, value_name = "N", value_parser = count::<u32>)]
     schedules_per_second: Option<u32>,
-    /// Encrypt new payloads with the file NAME.key in payload.key_directory of the nodes.
+    /// Encrypts new payloads with the key in NAME.key, in the nodes' payload.key_directory.
     #[arg(long, conflicts_with = "not_sealed")]
     sealed: bool,
-    /// Store new payloads as they are. Sealed ones stay sealed.
+    /// Stores new payloads unencrypted. Encrypted payloads stay encrypted.
     #[arg(long)]
     not_sealed: bool,
 }

@@ -1,4 +1,4 @@
-//! What the pauses of topics and of namespaces share: their options, the wait for executors, and their words.
+//! Code that `topic pause` and `namespace pause` share: the options, the wait for executors, and the output.
 
 use std::time::Duration;
 
@@ -15,23 +15,23 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// Why; it is shown for as long as the pause lasts.
+    /// The reason, which is shown for as long as the pause lasts.
     #[arg(long, default_value = "", hide_default_value = true)]
     pub reason: String,
-    /// Returns only when executors have finished the work that they hold.
+    /// Waits until executors have finished the deliveries that they hold.
     #[arg(long)]
     pub wait: bool,
 }
 
-/// How far a pause has stopped the work.
+/// The progress of a pause.
 pub struct Stopped {
-    /// `None`: the server does not tell.
+    /// The number of deliveries that executors still hold, or `None` if the server is too old to report it.
     pub outstanding: Option<u64>,
     pub unconfirmed: Vec<u32>,
 }
 
 impl Stopped {
-    /// Waits until executors hold no paused work. An empty `topic` stands for all.
+    /// Waits until executors hold no paused work. An empty `topic` means all topics.
     pub async fn wait(&mut self, context: &Context, namespace: &str, topic: &str) -> Result<(), Failure> {
         if !self.unconfirmed.is_empty() {
             return Ok(());
@@ -53,7 +53,7 @@ impl Stopped {
         Ok(())
     }
 
-    /// Prints what is paused as JSON, or else the last line of its text, and returns the exit code.
+    /// Prints `paused` with the progress as JSON, or only the progress as text. Returns the exit code.
     pub fn tell(self, context: &mut Context, paused: &impl prost::Name) -> Result<u8, Failure> {
         if context.out.is_json() {
             let mut value = json::value(paused)?;
@@ -76,14 +76,14 @@ impl Stopped {
     }
 }
 
-/// Whether a node of an older release did not know the call.
+/// Returns whether the call failed because a node is of an older release.
 pub fn is_too_new(error: &client::Error) -> bool {
     error
         .refusal()
         .is_some_and(|it| it.code == tonic::Code::Unimplemented || it.reason == Reason::from_wire("UPGRADE_UNFINISHED"))
 }
 
-/// As in `paused with namespace shop since … by kim: provider down`.
+/// Formats a pause, as in `paused with namespace shop since … by kim: provider down`.
 pub fn describe(pause: &Pause) -> String {
     let part =
         |words: &str, text: &str| if text.is_empty() { String::new() } else { format!("{words} {}", clean(text)) };
@@ -100,7 +100,7 @@ pub fn describe(pause: &Pause) -> String {
     )
 }
 
-/// The command that ends the pause of this topic.
+/// Returns the command that ends this pause.
 pub fn resume_command(pause: &Pause, namespace: &str, topic: &str) -> String {
     clean(&match pause.namespace.as_str() {
         "" => format!("bosingak -n {namespace} topic resume {topic}"),

@@ -1,4 +1,4 @@
-//! `bosingak topic`: handlers that triggers are for, and their limits.
+//! `bosingak topic`: shows, configures, pauses and resumes topics.
 
 use std::time::Duration;
 
@@ -15,73 +15,73 @@ use crate::common::table::{Table, clean};
 use crate::common::{duration, json};
 use crate::scheduling::pause::{self, Stopped};
 
-/// What can be done with topics.
 #[derive(Subcommand)]
 pub enum Verb {
     /// Lists the topics of the namespace.
     List,
-    /// Shows one topic.
+    /// Shows the limits and counts of a topic.
     #[command(visible_alias = "describe")]
     Get {
-        /// Which.
+        /// The name of the topic.
         name: String,
     },
-    /// Creates or changes a topic; what is left out keeps its value.
+    /// Creates a topic or changes its limits. Omitted settings keep their values.
     #[command(after_help = "Example: bosingak topic update reports --lease 1m --max-run-time 30m")]
     Update(Box<Update>),
-    /// Stops handing out its work, also what has fired. What falls due waits and can still be cancelled.
+    /// Stops dispatching a topic's triggers, including those that have fired.
+    ///
+    /// Triggers that become due during the pause wait, and can still be cancelled.
     Pause {
-        /// Which.
+        /// The name of the topic.
         name: String,
         #[command(flatten)]
         options: pause::Options,
     },
-    /// Fires again, what fell due meanwhile first.
+    /// Resumes a topic. Triggers that became due during the pause fire first.
     Resume {
-        /// Which.
+        /// The name of the topic.
         name: String,
     },
 }
 
-/// New limits of a topic.
 #[derive(clap::Args)]
 pub struct Update {
-    /// Which.
+    /// The name of the topic.
     name: String,
     /// How long an executor may work on a delivery: 1s to 12h.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     lease: Option<Duration>,
-    /// How long one attempt may take, however often its lease is extended: 1s to 7d; 0s is unlimited.
+    /// How long one attempt may take, including lease extensions: 1s to 7d; 0s means no limit.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     max_run_time: Option<Duration>,
-    /// Attempts before a trigger is a dead letter; 1 means no retry.
+    /// The number of attempts before a trigger is dead-lettered; 1 means no retry.
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
-    /// Delay before the second attempt.
+    /// The delay before the second attempt.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     initial_backoff: Option<Duration>,
-    /// Upper bound of the delay.
+    /// The maximum delay between attempts.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
-    /// Growth of the delay in percent: 200 doubles it.
+    /// The growth of the delay per attempt, in percent: 200 doubles it.
     #[arg(long, value_name = "PERCENT")]
     multiplier: Option<u32>,
-    /// How much of the delay is left to chance, in percent.
+    /// The random part of the delay, in percent.
     #[arg(long, value_name = "PERCENT")]
     jitter: Option<u32>,
-    /// Triggers fired, and deliveries made, per second; 0 is unlimited.
+    /// The limit of fired triggers, and of deliveries, per second; 0 means no limit.
     #[arg(long, value_name = "N")]
     rate: Option<u32>,
-    /// Deliveries in flight; 0 is unlimited.
+    /// The limit of deliveries in flight; 0 means no limit.
     #[arg(long, value_name = "N")]
     max_concurrency: Option<u32>,
-    /// How long an ended trigger can be read: 1s to 400d.
+    /// How long a trigger can be read after it has ended: 1s to 400d.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     retention: Option<Duration>,
-    /// How late its work may be handed out before alerts count it; 0s is the default.
+    /// The lateness target: alerts count deliveries that are later than this. 0s restores the default.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     target: Option<Duration>,
-    /// Only if this is still its version.
+    /// Fails if the topic has another version; 0 skips the check.
     #[arg(long, default_value_t = 0, value_name = "VERSION")]
     expected: u64,
 }
@@ -216,7 +216,8 @@ fn per_second(rate: Option<u32>) -> String {
     rate.filter(|rate| *rate > 0).map(|rate| format!("{rate}/s")).unwrap_or_default()
 }
 
-/// As set, and what holds when that is more. A server of the first release does not say what holds.
+/// Formats the configured limit, and the effective limit if that is higher. Release 0.1.0 does not report the effective
+/// limit.
 fn concurrency(set: u32, in_force: u32) -> String {
     match set {
         0 => String::new(),

@@ -52,7 +52,7 @@ fn resolving_a_payment_too_early_names_the_time_to_wait() {
     assert!(text(&output.stderr).contains("ten minutes after it began"), "{output:?}");
 }
 
-/// Red when a script that pays for gifts goes on after one was declined, or after books that do not add up.
+/// Fails if a script would continue after a declined payment, or after a ledger that does not add up.
 #[test]
 fn what_went_wrong_with_money_is_no_success() {
     let declined: Vec<&str> = ["gift", "reserve", "declined"].into_iter().chain(RESERVE[1..].iter().copied()).collect();
@@ -66,7 +66,7 @@ fn what_went_wrong_with_money_is_no_success() {
     assert!(text(&passed_on.stdout).contains("passed on"), "{}", text(&passed_on.stdout));
 }
 
-/// Red when what an operator says does not reach the server as it was said, or is told as something else.
+/// Fails if an operator's decision reaches the server changed, or is reported incorrectly.
 #[test]
 fn decisions_about_money_are_told_as_they_are() {
     let by = ["--operator", "lee", "--yes"];
@@ -91,7 +91,7 @@ fn a_sale_update_starts_again_after_a_conflict() {
     assert_eq!((sale["title"].as_str(), sale["items"][1]["stock"].as_u64()), (Some("theirs"), Some(5)));
 }
 
-/// Red when the secret of a terminal is mixed with other words, or is not taken from where it was put.
+/// Fails if a terminal's secret is printed together with other text, or is not read from its file or variable.
 #[test]
 fn a_terminal_proves_who_it_is_with_what_was_printed() {
     let added = run(&["shop", "add-terminal", "jongno", "till-1"]);

@@ -24,7 +24,7 @@ const REFUND: &[&str] =
 const EXTEND: &[&str] =
     &["noon", "order-1", "--until", "2028-01-01T00:00 Asia/Seoul", "--reason", "ill", "--operator", "lee", "--yes"];
 
-/// Arguments of a call of every command, its exit code, and a pointer that must be in its JSON.
+/// A call of every command: its name, arguments, exit code, and a JSON pointer that must exist in its output.
 const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("trigger schedule", &["--topic", "gift", "--id", "x", "--in", "5m", "--payload", "hi"], 0, "/receipt/logIndex"),
     ("trigger schedule", &["--topic", "gift", "--id", "x", "--in", "5m", "--if-exists", "replace"], 0, "/existed"),
@@ -45,7 +45,7 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("topic get", &["gift"], 0, "/limits/ratePerSecond"),
     ("topic update", &["gift", "--lease", "1m", "--rate", "5", "--max-attempts", "3"], 0, "/limits/lease"),
     ("topic pause", &["gift"], 0, "/paused"),
-    // A node of the first release does not tell what executors hold.
+    // A node of release 0.1.0 does not report the deliveries that executors hold.
     ("topic pause", &["released"], 5, "/paused"),
     ("topic pause", &["leaderless", "--wait"], 5, "/unconfirmed/0"),
     ("namespace list", &[], 0, "/namespaces/0/pause/reason"),
@@ -57,7 +57,7 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("bulk skip", &["-l", "a=b", "--token", "t"], 0, "/outstanding"),
     ("bulk requeue", &["--topic", "gift", "--yes"], 0, "/changedTotal"),
     ("bulk drop", &["-l", "a=b", "--dry-run"], 0, "/token"),
-    // Every id is taken there.
+    // On the fake server, every id is already in use.
     ("import", &["../../docs/samples/campaign.csv", "--topic", "t", "--dry-run"], 2, "/rows/0/detail"),
     ("trigger explain", &["x"], 0, "/findings/1/command"),
     ("gift summary", &["--due", "내일"], 0, "/sent"),
@@ -172,7 +172,7 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
     ("version", &[], 0, "/version"),
 ];
 
-/// Red when a command prints a table whatever the form asked for.
+/// Fails if a command prints a table although JSON was requested.
 #[test]
 fn every_command_speaks_json() {
     for (command, args, code, pointer) in COMMANDS {
@@ -209,7 +209,7 @@ fn every_command_speaks_to_people() {
     }
 }
 
-/// The leaves of the help, so that no command can be forgotten above.
+/// Walks the help, so that no command can be missing from `COMMANDS`.
 #[test]
 fn no_command_is_left_out() {
     fn leaves(path: &mut Vec<String>, found: &mut BTreeSet<String>) {
@@ -239,7 +239,7 @@ fn no_command_is_left_out() {
     assert!(found.remove("cluster backup"));
     // Its output is a script, not data.
     assert!(found.remove("completion"));
-    // It writes a folder: see the test below.
+    // It writes a folder, and is tested in `operations`.
     assert!(found.remove("setup"));
     let listed: BTreeSet<String> = COMMANDS.iter().map(|(name, ..)| (*name).to_owned()).collect();
     assert_eq!(found, listed);

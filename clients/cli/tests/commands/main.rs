@@ -50,7 +50,7 @@ fn bosingak(args: &[&str]) -> Command {
 }
 
 fn run(args: &[&str]) -> Output {
-    // Codes of vouchers are typed, not arguments.
+    // Voucher codes are read from standard input, not from arguments.
     if matches!(args, ["voucher", "get" | "use" | "return" | "uses", ..]) && !args.contains(&"--help") {
         return fed(args, "g1gt ky5t wjdm j51c\n");
     }
@@ -61,7 +61,7 @@ fn text(bytes: &[u8]) -> &str {
     std::str::from_utf8(bytes).expect("output is text")
 }
 
-/// As Windows PowerShell saves it.
+/// Encodes a text as Windows PowerShell saves it.
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect()
 }

@@ -50,7 +50,7 @@ fn cluster_status_is_one_screen_with_the_worst_first() {
     assert!(stdout.lines().count() <= 24, "{stdout}");
 }
 
-/// Turns red when the causes are not shown by name, or a node that did not answer is not mentioned.
+/// Fails if the causes are not shown by name, or if an unresponsive node is not mentioned.
 #[test]
 fn late_triggers_are_listed_with_their_causes() {
     let output = run(&["cluster", "late"]);

@@ -65,7 +65,7 @@ fn operations_are_read_as_lines_as_a_list_and_as_a_body() {
     }
 }
 
-/// Red when an executor that reaches nobody is silent, or ends like one that worked.
+/// Fails if an executor that cannot connect logs nothing, or exits with success.
 #[test]
 fn an_executor_that_never_got_to_work_says_so() {
     let args = ["executor", "run", "--topic", "t", "--print", "--address", "http://127.0.0.1:1"];
@@ -126,7 +126,7 @@ fn a_batch_is_read_as_it_was_saved() {
 
 #[test]
 fn a_receiver_on_this_machine_is_called_without_the_proxy() {
-    // It is both, and tells them apart by the request: a proxy gets the whole URL.
+    // The listener is both proxy and receiver. A request to a proxy would contain the whole URL.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}/", listener.local_addr().expect("bound"));
     let mut command = bosingak(&["executor", "run", "--topic", "t", "--http", &url]);

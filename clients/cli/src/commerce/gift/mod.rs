@@ -1,4 +1,4 @@
-//! `bosingak gift`: gifts, for who gives, who sells, and who looks after them.
+//! `bosingak gift`: commands for senders, shops and operators.
 
 mod people;
 mod privacy;
@@ -21,81 +21,80 @@ use crate::common::output::{Format, remark};
 use crate::common::table::{Table, clean, cut};
 use crate::common::{json, money, timestamp, when};
 
-/// What can be done with gifts.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Reserves a gift and takes the money.
+    /// Reserves a gift and captures its payment.
     Reserve(Box<reserve::Options>),
-    /// Shows one gift, with what happened to it.
+    /// Shows a gift and its history.
     Get {
-        /// Which.
+        /// The id of the gift.
         id: String,
         #[command(flatten)]
         sender: OfSender,
     },
     /// Counts the gifts of a day: due, waiting, sent, failed.
     Summary {
-        /// The day in Korea on which they are sent: 2027-02-14, today, tomorrow or yesterday.
+        /// The send date in Korean time: 2027-02-14, today, tomorrow or yesterday.
         #[arg(long, value_name = "DAY", value_parser = day)]
         due: jiff::civil::Date,
     },
-    /// Lists gifts: all, or those of a sender, a shop or a day.
+    /// Lists gifts, optionally filtered by sender, shop or send date.
     List {
-        /// Whose, by the id they were reserved with.
+        /// Only gifts of this sender.
         #[arg(long, value_name = "ID")]
         sender: Option<String>,
-        /// Only those that were used at this shop.
+        /// Only gifts that were redeemed at this shop.
         #[arg(long)]
         shop: Option<String>,
-        /// Only those to be sent on this day in Korea, such as 2027-02-14.
+        /// Only gifts with this send date in Korean time, such as 2027-02-14.
         #[arg(long, value_parser = day)]
         day: Option<jiff::civil::Date>,
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
-    /// Changes recipient, message or time, until an hour before it is sent.
+    /// Changes the recipient, message or send time of a gift, until one hour before it is sent.
     Edit(Box<EditOptions>),
-    /// Takes a gift back, until the moment it is sent.
+    /// Cancels and refunds a gift that has not been sent yet.
     Cancel {
-        /// Which.
+        /// The id of the gift.
         id: String,
         #[command(flatten)]
         sender: OfSender,
-        /// Only if this is still its version.
+        /// Fails if the stored version differs from this one.
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
         expected: u64,
     },
-    /// Follows one gift until it has ended.
+    /// Prints each change of a gift until the gift has ended.
     Watch {
-        /// Which.
+        /// The id of the gift.
         id: String,
         #[command(flatten)]
         sender: OfSender,
-        /// End after this many changes, the gift as it is counted; 0 goes on.
+        /// Stops after this many updates, counting the initial state; 0 means no limit.
         #[arg(long, default_value_t = 0, value_name = "N")]
         count: u64,
     },
-    /// Shows what the page of a link shows. Changes nothing.
+    /// Shows a gift as its recipient sees it. Changes nothing.
     Open {
-        /// The link, or its last part.
+        /// The gift's link, or the token at its end.
         link: String,
     },
-    /// A shop takes a code.
+    /// Redeems a gift's code at a shop.
     Redeem(redeem::Options),
-    /// Lists the gifts that wait for a human, with the reason.
+    /// Lists the gifts that need manual review, with the reason.
     Attention {
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
-    /// Says of a gift in SEND_UNKNOWN whether it was sent. Of one that was not, the money goes back.
+    /// Records whether a gift in the state SEND_UNKNOWN was sent. A gift that was not sent is refunded.
     Resolve {
-        /// Which.
+        /// The id of the gift.
         id: String,
         #[command(flatten)]
         found: Found,
-        /// Who found out.
+        /// Your name, for the audit log.
         #[arg(long, value_name = "NAME")]
         operator: String,
         #[command(flatten)]
@@ -108,48 +107,47 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// Whether a shop says it, who knows nothing but the code.
+    /// Returns whether the caller is a shop, which knows only the code of a gift.
     pub fn is_of_shop(&self) -> bool {
         matches!(self, Verb::Redeem(_))
     }
 }
 
-/// Whose gift it has to be.
+/// An optional check of the gift's sender.
 #[derive(Args, Debug, Default)]
 pub struct OfSender {
-    /// Only if it is of this sender.
+    /// Fails unless the gift belongs to this sender.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "ID")]
     sender: String,
 }
 
-/// What an operator found out.
+/// The result of an operator's investigation.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 pub struct Found {
-    /// The recipient has it.
+    /// The recipient received the gift.
     #[arg(long)]
     sent: bool,
-    /// Nobody has it.
+    /// The gift was not delivered.
     #[arg(long)]
     not_sent: bool,
 }
 
-/// What to change.
 #[derive(Args)]
 pub struct EditOptions {
-    /// Which.
+    /// The id of the gift.
     id: String,
     #[command(flatten)]
     sender: OfSender,
     #[command(flatten)]
     recipient: people::Recipient,
-    /// What the sender writes.
+    /// The new message to the recipient.
     #[arg(long)]
     message: Option<String>,
-    /// When it is to be sent, as in reserve.
+    /// The new send time, in the same form as for `gift reserve`.
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
-    /// Only if this is still its version.
+    /// Fails if the stored version differs from this one.
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
 }
@@ -163,7 +161,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             whole(context, &gift)
         }
         Verb::Summary { due } => summary::run(context, due).await,
-        // Nodes of the first release answer this too.
+        // Nodes of release 0.1.0 support this call too.
         Verb::List { sender: Some(sender_id), shop: None, day: None, limit } => {
             let request = ListGiftsRequest { sender_id, page_size: page(limit), ..Default::default() };
             list(context, context.client.clone().list_all_gifts(request), limit, show::table).await
@@ -231,7 +229,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     }
 }
 
-/// Items in a page of a list.
+/// Returns the page size for a `--limit`.
 fn page(limit: usize) -> u32 {
     if limit == 0 { 1_000 } else { u32::try_from(limit).unwrap_or(1_000).min(1_000) }
 }
@@ -311,7 +309,7 @@ async fn watch(context: &mut Context, id: String, sender: OfSender, count: u64) 
     while count == 0 || seen < count {
         let gift = tokio::select! {
             gift = watch.next() => gift?,
-            // A watch that is interrupted has done what it was asked.
+            // Ctrl-C is the normal way to end a watch.
             _ = tokio::signal::ctrl_c() => break,
         };
         let Some(gift) = gift else { break };
@@ -348,7 +346,7 @@ async fn open(context: &mut Context, link: &str) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// The last part of a link.
+/// Returns the token at the end of a link.
 fn token(link: &str) -> Result<String, Failure> {
     let token = input::link::token(link);
     if token.is_empty() {
@@ -357,7 +355,7 @@ fn token(link: &str) -> Result<String, Failure> {
     Ok(token)
 }
 
-/// Everything about a gift.
+/// Prints a gift with its history.
 fn whole(context: &mut Context, gift: &Gift) -> Result<u8, Failure> {
     if context.out.is_json() {
         context.out.message(gift)?;
@@ -378,7 +376,7 @@ fn rows(context: &mut Context, rows: &[(&'static str, String)]) -> Result<(), Fa
     Ok(())
 }
 
-/// What the log says about it.
+/// Formats the position of the log entry that decided the request.
 fn decided(receipt: Option<GiftReceipt>) -> String {
     let of = |receipt: GiftReceipt| format!(" (partition {}, log index {})", receipt.partition, receipt.log_index);
     receipt.map(of).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! People and moments of gifts on the command line.
+//! Options for the recipient and the send time of a gift.
 
 use clap::Args;
 use proto::gift::v1::{Party, SendTime, send_time};
@@ -7,7 +7,7 @@ use proto::v1::when;
 use crate::common::failure::Failure;
 use crate::common::when as due;
 
-/// The recipient. Without phone, Kakao id and e-mail the sender gets the link to pass on.
+/// The recipient. If there is no phone number, Kakao id or e-mail address, the sender gets the link to forward.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Recipient {
     /// Name of the recipient.
@@ -22,16 +22,16 @@ pub struct Recipient {
     /// E-mail address of the recipient.
     #[arg(long, value_name = "ADDRESS")]
     to_email: Option<String>,
-    /// Time zone of the recipient; Asia/Seoul unless said.
+    /// Time zone of the recipient (default: Asia/Seoul).
     #[arg(long, value_name = "ZONE")]
     to_zone: Option<String>,
-    /// Language of the recipient, ko or en; ko unless said.
+    /// Language of the recipient: ko (default) or en.
     #[arg(long, value_name = "LANGUAGE")]
     to_language: Option<String>,
 }
 
 impl Recipient {
-    /// As the protocol says it; `None` when nothing was said.
+    /// Returns the protocol message, or `None` if no option was given.
     pub fn party(self) -> Option<Party> {
         let said = [&self.to_name, &self.to_phone, &self.to_kakao, &self.to_email, &self.to_zone, &self.to_language];
         if said.iter().all(|one| one.is_none()) {
@@ -49,7 +49,7 @@ impl Recipient {
     }
 }
 
-/// Reads when a gift is to be sent: a moment, a local time, or a date alone; where the recipient is unless a zone is named.
+/// Parses a send time: a timestamp, a local time or a date. The default zone is the recipient's.
 pub fn send_time(text: &str) -> Result<SendTime, Failure> {
     let when = match due::moment_or_local("--at", text)? {
         when::When::At(at) => send_time::When::At(at),

@@ -7,7 +7,6 @@ use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
 
-/// The options of `gift erase`.
 #[derive(Args)]
 pub struct EraseOptions {
     #[command(flatten)]
@@ -33,13 +32,12 @@ struct Person {
     recipient_kakao: Option<String>,
 }
 
-/// The options of `gift retention`.
 #[derive(Args)]
 pub struct RetentionOptions {
-    /// Delete gifts this many days after they have ended: 7 to 36500. This applies to existing gifts too.
+    /// Deletes gifts this many days after they have ended: 7 to 36500. This applies to existing gifts too.
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(7..=36_500))]
     keep_days: Option<u32>,
-    /// Stop deleting gifts.
+    /// Stops deleting gifts.
     #[arg(long, conflicts_with = "keep_days")]
     forever: bool,
     #[command(flatten)]

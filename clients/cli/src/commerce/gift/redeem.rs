@@ -1,4 +1,4 @@
-//! `bosingak gift redeem`: a shop takes a code, by itself or at a terminal that proves who it is.
+//! `bosingak gift redeem`: redeems a code at a shop, optionally through an authenticated terminal.
 
 use std::path::{Path, PathBuf};
 
@@ -11,19 +11,18 @@ use crate::common::failure::Failure;
 use crate::common::money;
 use crate::common::table::clean;
 
-/// Holds the secret of the terminal, where there is no file of it.
+/// The environment variable that holds the terminal's secret if no file is given.
 const SECRET_VARIABLE: &str = "BOSINGAK_TERMINAL_SECRET";
 
-/// Which code, where, and who says so.
 #[derive(Args)]
 pub struct Options {
-    /// As it was typed or scanned.
+    /// The code, as it was typed or scanned.
     code: String,
-    /// Which shop: its id where there is a terminal.
+    /// The name of the shop. With --terminal, the id of the shop.
     #[arg(long)]
     shop: String,
-    /// Id of the shop's terminal that takes it; codes of digits need one. Its secret comes from a file, or else from
-    /// BOSINGAK_TERMINAL_SECRET: everybody on this machine could read it here.
+    /// The id of the shop's terminal, which numeric codes require. Its secret is read from --terminal-secret-file or
+    /// BOSINGAK_TERMINAL_SECRET, because other users can see a command line.
     #[arg(long, value_name = "ID")]
     terminal: Option<String>,
     /// File with the secret of the terminal, as `shop add-terminal` printed it.
@@ -55,7 +54,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     Ok(0)
 }
 
-/// The secret in the file, or else that of the environment.
+/// Returns the terminal's secret from the file, or else from the environment variable.
 fn secret(file: Option<&Path>, variable: Option<String>) -> Result<String, Failure> {
     let refused = |argument: &str, message: String| {
         Failure::usage(argument, message, "the secret that `bosingak shop add-terminal SHOP TERMINAL` printed")

@@ -1,4 +1,4 @@
-//! `bosingak gift reserve`.
+//! `bosingak gift reserve`: reserves a gift and captures its payment.
 
 use clap::Args;
 use proto::gift::v1::{GiftState, Party, PaymentRequest, ReserveRequest};
@@ -11,43 +11,42 @@ use crate::common::output::remark;
 use crate::common::table::clean;
 use crate::common::{money, timestamp};
 
-/// Who gives what to whom, when, and how it was paid.
 #[derive(Args)]
 pub struct Options {
-    /// Up to 64 characters of [A-Za-z0-9_-]; Toss Payments needs at least 6. It is the idempotency key, and the order
-    /// id at the payment provider.
+    /// An id of your choice: up to 64 characters of `[A-Za-z0-9_-]`; Toss Payments needs at least 6. It is the
+    /// idempotency key, and the order id at the payment provider.
     id: String,
-    /// Id of the product.
+    /// The id of the product.
     #[arg(long, value_name = "ID")]
     product: String,
-    /// Who gives, by an id of yours.
+    /// The sender's id in your system.
     #[arg(long, value_name = "ID")]
     sender: String,
-    /// Name of who gives.
+    /// The sender's name.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "NAME")]
     sender_name: String,
-    /// Where news go: phone number of who gives.
+    /// The sender's phone number, for notifications.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "NUMBER")]
     sender_phone: String,
-    /// Where news go: e-mail address of who gives.
+    /// The sender's e-mail address, for notifications.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "ADDRESS")]
     sender_email: String,
     #[command(flatten)]
     recipient: people::Recipient,
-    /// What the sender writes, at most 500 characters.
+    /// The message to the recipient, at most 500 characters.
     #[arg(long, default_value = "", hide_default_value = true)]
     message: String,
-    /// When it is to be sent, 10 minutes to 366 days ahead: 2027-02-14 for its midnight or "2027-02-14 09:30", where the recipient is
-    /// unless a zone follows; or a moment in RFC 3339.
+    /// The send time, 10 minutes to 366 days ahead: 2027-02-14 (midnight), "2027-02-14 09:30", or RFC 3339. A local
+    /// time is in the recipient's time zone unless a zone follows it.
     #[arg(long, value_name = "TIME")]
     at: String,
-    /// What the provider's widget answered the payer.
+    /// The payment key that the provider's checkout widget returned.
     #[arg(long, value_name = "KEY")]
     payment_key: String,
-    /// What was paid, in won; the price of the product unless said.
+    /// The amount paid, in won (default: the price of the product).
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     amount: Option<u64>,
-    /// Payment provider; the cluster's own unless said.
+    /// The payment provider (default: the cluster's default provider).
     #[arg(long, default_value = "", hide_default_value = true, value_name = "NAME")]
     provider: String,
 }
@@ -108,6 +107,6 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         let id = clean(&gift.id);
         remark(context.out.format, &format!("the payment is asked about until it is known: gift watch {id}"));
     }
-    // A declined payment is an answer, and no success.
+    // The call succeeds even if the payment is declined, but a script must not continue.
     Ok(if gift.state() == GiftState::Failed { crate::common::failure::CONFLICT } else { 0 })
 }

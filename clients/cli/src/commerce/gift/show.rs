@@ -1,16 +1,16 @@
-//! Gifts as people read them.
+//! Formats gifts as text.
 
 use proto::gift::v1::{Channel, Gift, GiftEvent, Party};
 
 use crate::common::table::{Table, clean, cut};
 use crate::common::{money, timestamp};
 
-/// Name of a state as people say it.
+/// Returns the name of the state without its protocol prefix.
 pub fn state(gift: &Gift) -> String {
     gift.state().as_str_name().trim_start_matches("GIFT_STATE_").to_owned()
 }
 
-/// One per line.
+/// Returns a table with one row per gift.
 pub fn table(gifts: &[Gift]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "PRODUCT", "PRICE", "TO", "SEND AT", "EXPIRES", "SEND AT IN KOREA"]);
     for gift in gifts {
@@ -29,7 +29,7 @@ pub fn table(gifts: &[Gift]) -> Table {
     table
 }
 
-/// Those that wait for a human, with the reason.
+/// Returns a table of gifts that need manual review, with the reason.
 pub fn attention(gifts: &[Gift]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "PRICE", "CHANNEL", "TROUBLE"]);
     for gift in gifts {
@@ -45,7 +45,7 @@ pub fn attention(gifts: &[Gift]) -> Table {
     table
 }
 
-/// Everything about one.
+/// Returns the fields of a gift as pairs of label and value.
 pub fn detail(gift: &Gift) -> Vec<(&'static str, String)> {
     let product = gift.product.clone().unwrap_or_default();
     let local = gift.send_at_local.as_ref().map(|local| format!("{} {}", local.date_time, local.time_zone));
@@ -69,7 +69,7 @@ pub fn detail(gift: &Gift) -> Vec<(&'static str, String)> {
     ]
 }
 
-/// What happened to one, in order.
+/// Returns a gift's history as a table.
 pub fn events(events: &[GiftEvent]) -> Table {
     let mut table = Table::new(&["AT", "STATE", "WHAT", "LOG INDEX"]);
     for event in events {
@@ -83,7 +83,7 @@ pub fn events(events: &[GiftEvent]) -> Table {
     table
 }
 
-/// A name, and where they are reached.
+/// Formats the first two of a party's name, address and id that are set.
 fn person(party: Option<&Party>) -> String {
     let Some(party) = party else { return String::new() };
     let addresses = [&party.phone, &party.kakao, &party.email];

@@ -1,4 +1,4 @@
-//! `bosingak gift summary`: what became of the gifts of a day.
+//! `bosingak gift summary`: counts the gifts of one day by their state.
 
 use proto::gift::v1::{SummarizeGiftsRequest, SummarizeGiftsResponse};
 

@@ -1,4 +1,4 @@
-//! `bosingak payment compare`: what the provider has captured or refunded, and the books do not show.
+//! `bosingak payment compare`: finds captures and refunds at the provider that the ledger does not have.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -20,7 +20,7 @@ use crate::common::output::remark;
 use crate::common::table::{Table, clean};
 use crate::common::when;
 
-/// Payments that are read at a time.
+/// The number of payments that are read concurrently.
 const READS: usize = 32;
 
 /// The name of a difference, and what to do about it.
@@ -40,7 +40,7 @@ pub struct Options {
     /// `-` is standard input.
     #[arg(required_unless_present = "since", conflicts_with_all = ["since", "toss_key_file", "toss_url"])]
     file: Option<PathBuf>,
-    /// Fetch the transactions since this time from Toss Payments. The time is Korean unless it names a zone.
+    /// Fetches the transactions since this time from Toss Payments. The default time zone is Asia/Seoul.
     #[arg(long, value_name = "TIME", requires = "toss_key_file")]
     since: Option<String>,
     /// File with the secret key of the merchant account.
@@ -49,7 +49,7 @@ pub struct Options {
     /// Address of Toss Payments (default: `https://api.tosspayments.com`).
     #[arg(long, value_name = "URL")]
     toss_url: Option<String>,
-    /// Your gift ids start with this text. Other unknown ids, except SALE=ORDER, are foreign. Can be repeated.
+    /// The prefix of your gift ids. Other unknown ids, except SALE=ORDER, are reported as foreign. Can be repeated.
     #[arg(long, value_name = "TEXT")]
     gift_prefix: Vec<String>,
 }
@@ -141,9 +141,9 @@ async fn load(options: &Options) -> Result<Statement, Failure> {
     }
 }
 
-/// Decides by its order id whether a payment that the books lack belongs to this namespace.
+/// Decides by its order id whether a payment that is missing from the ledger belongs to this namespace.
 struct Owners<'a> {
-    /// The list is a file of payments, which by default has only the namespace's own.
+    /// Whether every listed payment belongs to the namespace. This is the default for a file of payments.
     is_all_ours: bool,
     gift_prefixes: &'a [String],
     /// The listed sales that exist in the namespace.
@@ -214,7 +214,8 @@ async fn booked(client: &Client, id: &str) -> Result<Option<Payment>, Failure> {
     }
 }
 
-/// Returns the provider's amounts and the difference, if any. `if_missing` names a capture that the books lack.
+/// Returns the provider's amounts and the difference, if any. `if_missing` is the difference to report for a capture
+/// that the ledger lacks.
 fn compare(theirs: Listed, ours: &Payment, if_missing: Difference) -> Option<(Amounts, Difference)> {
     let theirs = match theirs {
         Listed::Whole(amounts) => amounts,

@@ -1,4 +1,4 @@
-//! `bosingak payment list`.
+//! `bosingak payment list`: lists payments, optionally by state or sale.
 
 use proto::payment::v1::{ListPaymentsRequest, Payment, PaymentState};
 
@@ -9,7 +9,6 @@ use crate::common::output::remark;
 use crate::common::table::{Table, clean, cut};
 use crate::common::{json, money};
 
-/// The options of `payment list`.
 #[derive(clap::Args, Debug)]
 pub struct Options {
     /// Only payments whose result is UNKNOWN.
@@ -21,7 +20,7 @@ pub struct Options {
     /// Only the payments of this sale's orders.
     #[arg(long, value_name = "SALE")]
     sale: Option<String>,
-    /// At most this many; 0 is all.
+    /// The maximum number of results; 0 means no limit.
     #[arg(long, default_value_t = 1_000, value_name = "N")]
     limit: usize,
 }

@@ -18,34 +18,35 @@ use crate::common::failure::{self, Failure};
 use crate::common::table::{Table, clean};
 use crate::common::{money, timestamp, when};
 
-/// What can be done about payments.
 #[derive(Subcommand)]
 pub enum Verb {
     /// Shows the payment of a gift or an order.
     Get {
-        /// Id of the gift; of an order, SALE=ORDER.
+        /// The id of the gift, or SALE=ORDER for an order.
         id: String,
     },
     /// Lists the payments of gifts and orders.
     List(list::Options),
-    /// Says where the money is. Exits with 5 when it does not add up.
+    /// Shows the ledger's balances. Exits with 5 if they do not add up.
     Reconcile {
-        /// As of this time, or the start of this day (Korean unless it names a zone); of the newest moment that every partition has reached unless said.
+        /// The time of the report, or a day for its start. The default time zone is Asia/Seoul. Without this option,
+        /// the latest time that every partition has reached.
         #[arg(long, value_name = "TIME")]
         as_of: Option<String>,
-        /// Also what each day changed.
+        /// Also shows the changes of each day.
         #[arg(long)]
         days: bool,
     },
-    /// Compares the provider's list of payments with the books, as after a restore. Exits with 5 when they differ.
+    /// Compares the provider's list of payments with the ledger, for example after a restore. Exits with 5 if they
+    /// differ.
     Compare(compare::Options),
     /// Records the result of a payment that has had none for a day (a gift) or for ten minutes (an order).
     Resolve {
-        /// Id of the gift; of an order, SALE=ORDER.
+        /// The id of the gift, or SALE=ORDER for an order.
         id: String,
         #[command(flatten)]
         found: Found,
-        /// How much was captured, in won; what was to be unless said. Another amount goes back.
+        /// The captured amount in won (default: the price). Any other amount is refunded.
         #[arg(
             long,
             default_value_t = 0,
@@ -54,43 +55,43 @@ pub enum Verb {
             conflicts_with = "not_captured"
         )]
         captured_won: u64,
-        /// Who found out.
+        /// Your name, for the audit log.
         #[arg(long, value_name = "NAME")]
         operator: String,
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Says that money was given back by other means, which the provider would not give back.
+    /// Records that you refunded a payment by other means, because the provider rejected the refund.
     ResolveRefund {
-        /// Id of the gift; of an order, SALE=ORDER.
+        /// The id of the gift, or SALE=ORDER for an order.
         id: String,
-        /// By which means, without personal data: at most 200 characters.
+        /// How it was refunded: at most 200 characters without personal data.
         #[arg(long, value_name = "TEXT")]
         note: String,
-        /// Who gave it back.
+        /// Your name, for the audit log.
         #[arg(long, value_name = "NAME")]
         operator: String,
         #[command(flatten)]
         confirm: Confirm,
     },
-    /// Has the provider asked for the money again, after it refused or nobody could ask it.
+    /// Retries a refund that the provider rejected, or that failed because the provider was unreachable.
     RetryRefund {
-        /// Id of the gift; of an order, SALE=ORDER.
+        /// The id of the gift, or SALE=ORDER for an order.
         id: String,
-        /// Who asks for it.
+        /// Your name, for the audit log.
         #[arg(long, value_name = "NAME")]
         operator: String,
     },
 }
 
-/// What an operator found out.
+/// The result of an operator's investigation.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 pub struct Found {
-    /// The provider has taken the money; its name for the payment, as its records show it.
+    /// The provider captured the payment. The value is the payment key in the provider's records.
     #[arg(long, value_name = "PAYMENT_KEY")]
     captured: Option<String>,
-    /// The provider has not taken it, and never will.
+    /// The provider did not capture the payment, and never will.
     #[arg(long)]
     not_captured: bool,
 }
@@ -146,7 +147,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     }
 }
 
-/// Where a payment stands after a decision.
+/// Prints the state of a payment after an operator's decision.
 fn decided(context: &mut Context, payment: &Payment) -> Result<u8, Failure> {
     if context.out.is_json() {
         context.out.message(payment)?;
@@ -161,7 +162,7 @@ fn state(payment: &Payment) -> &'static str {
     payment.state().as_str_name().trim_start_matches("PAYMENT_STATE_")
 }
 
-/// `None`: nobody asked for one.
+/// Returns the name of the refund's state, or `None` if no refund was requested.
 fn refund(payment: &Payment) -> Option<&'static str> {
     let name = payment.refund().as_str_name().trim_start_matches("REFUND_STATE_");
     (name != "UNSPECIFIED").then_some(name)

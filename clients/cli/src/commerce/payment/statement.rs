@@ -12,10 +12,10 @@ const CAPTURED: &[&str] = &["capturedwon", "totalamount", "결제금액", "결�
 const REFUNDED: &[&str] = &["refundedwon", "cancelamount", "취소금액", "취소액"];
 const BALANCE: &[&str] = &["balanceamount", "잔액"];
 const STATUS: &[&str] = &["status"];
-/// States of Toss Payments in which an amount was asked for and not taken.
+/// The states of Toss Payments in which a payment was requested but not captured.
 pub const NOT_CAPTURED: [&str; 5] = ["READY", "IN_PROGRESS", "WAITING_FOR_DEPOSIT", "ABORTED", "EXPIRED"];
 
-/// In won.
+/// The amounts of one payment, in won.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Amounts {
     pub captured: u64,

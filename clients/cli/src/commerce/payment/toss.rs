@@ -16,7 +16,7 @@ use crate::common::failure::Failure;
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The pauses before the retries of a failed call.
 const PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
-/// Payments that are queried at a time.
+/// The number of payments that are queried concurrently.
 const QUERIES: usize = 4;
 
 /// Returns the current amounts of every payment that has had a transaction since that time.

@@ -27,7 +27,7 @@ const HEADER: [&str; 15] = [
 ];
 
 pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure> {
-    // A mistyped sale is an error, and not an empty file.
+    // A mistyped sale id must be an error, not an empty file.
     super::get(&context.client, sale).await?;
     context.out.bytes(csv_file::START)?;
     context.out.bytes(&lines([HEADER.map(str::to_owned)])?)?;

@@ -1,4 +1,4 @@
-//! `bosingak line`: a user's place in the waiting line of a sale.
+//! `bosingak line`: manages a user's entry in the line (waiting room) of a sale.
 
 use std::time::Duration;
 
@@ -10,31 +10,30 @@ use crate::common::failure::Failure;
 use crate::common::table::clean;
 use crate::common::{duration, timestamp};
 
-/// What can be done in a line.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Puts a user into the line, and prints the token for the user's browser. A user who is in it keeps the place.
+    /// Adds a user to the line, and prints the token for the user's browser. Joining again keeps the position.
     Join {
         #[command(flatten)]
         whose: Whose,
-        /// Into the queue that is admitted first.
+        /// Joins the priority queue, which is admitted first.
         #[arg(long)]
         priority: bool,
     },
-    /// Shows a user's position.
+    /// Shows a user's position in the line.
     Get(Whose),
-    /// Lets a user in whose turn has come.
+    /// Admits a user who has reached the front of the line.
     Enter(Whose),
-    /// Gives a user's place up.
+    /// Removes a user from the line.
     Leave(Whose),
 }
 
-/// Which place.
+/// The key of an entry in a line.
 #[derive(Args)]
 pub struct Whose {
-    /// Of which sale.
+    /// The id of the sale.
     sale: String,
-    /// Of which user.
+    /// The id of the user.
     #[arg(long, value_name = "ID")]
     user: String,
 }
@@ -86,7 +85,7 @@ fn said(place: &Place) -> String {
     format!("{} {what}; {} units are free, {} held", clean(&place.user_id), place.free, place.held)
 }
 
-/// Who is in a line.
+/// Formats the number of users in a line, by state.
 pub(super) fn counts(line: &Line) -> String {
     format!("{} waiting, {} may enter, {} of {} inside", line.waiting, line.offered, line.active, line.active_max)
 }

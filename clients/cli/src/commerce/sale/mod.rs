@@ -28,21 +28,20 @@ use crate::common::json;
 use crate::common::output::{Format, remark};
 use crate::common::table::{Table, cut};
 
-/// The commands for sales.
 #[derive(Subcommand)]
 pub enum Verb {
     /// Creates a sale, or replaces all its settings. To change only some, use `sale update`.
     Put(Box<put::PutOptions>),
     /// Changes the named settings of a sale and keeps all others, also while it is open.
     Update(Box<update::UpdateOptions>),
-    /// Shows one sale with its stock and results.
+    /// Shows a sale with its stock and results.
     Get {
         /// The id of the sale.
         id: String,
     },
     /// Lists sales in order of partition and id.
     List {
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
@@ -65,15 +64,18 @@ pub enum Verb {
         #[arg(long)]
         names: bool,
     },
-    /// Shows a sale live: orders, rejections, stock, line and payments. Ctrl-C ends it.
+    /// Shows a sale live: orders, rejections, stock, line and payments.
+    ///
+    /// Ctrl-C ends it. With -o json or jsonl, or if standard output is not a terminal, it prints one snapshot after one
+    /// interval.
     Top(top::Options),
-    /// Takes items off sale and cancels all their orders in full, as when a show is called off. It can be repeated.
+    /// Takes items off sale and refunds all their orders in full, as when a show is cancelled. It is safe to run again.
     RefundAll(refund_all::Options),
     /// Opens a sale now.
     Open {
         /// The id of the sale.
         id: String,
-        /// When it closes, if that is to change: "2027-03-08T12:00 Asia/Seoul", or RFC 3339.
+        /// A new closing time: "2027-03-08T12:00 Asia/Seoul", or RFC 3339.
         #[arg(long, value_name = "TIME")]
         closes: Option<String>,
     },
@@ -114,7 +116,7 @@ async fn get(client: &client::Client, id: &str) -> Result<Sale, client::Error> {
     Ok(client.send(GetSaleRequest { sale_id: id.to_owned(), ..Default::default() }).await?.sale.unwrap_or_default())
 }
 
-/// The orders of a sale, page by page.
+/// Streams the orders of a sale, page by page.
 fn orders(client: &client::Client, sale: &str) -> impl Stream<Item = Result<Vec<Order>, client::Error>> {
     futures::stream::try_unfold(Some(String::new()), move |token| async move {
         let Some(page_token) = token else { return Ok(None) };
@@ -125,7 +127,7 @@ fn orders(client: &client::Client, sale: &str) -> impl Stream<Item = Result<Vec<
     })
 }
 
-/// Returns the ids of `--item`, if there are any and the sale has them all.
+/// Returns the ids of `--item`. Fails if there are none, or if the sale lacks one of them.
 fn named_items(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
     let all: Vec<&str> = sale.items.iter().map(|item| item.id.as_str()).collect();
     let message = match ids.iter().find(|id| !all.contains(&id.as_str())) {
@@ -136,7 +138,7 @@ fn named_items(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure> {
     Err(Failure::usage("--item", message, "`bosingak sale get ID` lists the items"))
 }
 
-/// Returns the ids of the items of a show. As in `sale shows`, an item without a show is one of its own.
+/// Returns the ids of the items of a show. As in `sale shows`, an item without a show counts as a show by itself.
 fn items_of_show(sale: &Sale, argument: &str, show: &str) -> Result<Vec<String>, Failure> {
     let classes = sale.items.iter().filter(|item| !show.is_empty() && item.show == show);
     let mut ids: Vec<String> = classes.map(|item| item.id.clone()).collect();
@@ -177,7 +179,7 @@ async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// At most `limit` items of a list, 0 being all, and whether there are more.
+/// Reads up to `limit` items of a list (0 means all), and returns them and whether there may be more.
 async fn pages<T>(
     limit: usize,
     mut page: impl AsyncFnMut(u32, String) -> Result<(Vec<T>, String), client::Error>,

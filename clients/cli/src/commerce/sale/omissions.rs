@@ -94,7 +94,7 @@ impl Given {
     }
 }
 
-/// Returns whether the sale in a file, or one of its items, has a field, be it `null`.
+/// Returns whether the sale in a file, or one of its items, has a field, even if its value is `null`.
 fn has_field(file: &Value, item: Option<&str>, field: &str) -> bool {
     let object = match item {
         Some(id) => file["items"].as_array().and_then(|items| items.iter().find(|item| item["id"] == id)),

@@ -1,4 +1,4 @@
-//! `bosingak order`: units that users get.
+//! `bosingak order`: places, pays, cancels and shows the orders of a sale.
 
 use clap::Subcommand;
 use proto::sale::v1::{
@@ -13,14 +13,14 @@ use crate::common::output::{Format, remark, warn};
 use crate::common::table::{Table, clean};
 use crate::common::{json, money, timestamp};
 
-/// What can be done with orders.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Takes units for a user, and prints their vouchers unless the order must be approved or paid. It can be repeated.
+    /// Places an order for a user, and prints its vouchers unless it needs approval or payment. It is safe to run
+    /// again.
     Place {
         /// The id of the sale.
         sale: String,
-        /// Of your choice: 6 to 36 characters of [A-Za-z0-9_-]. Another one is another order.
+        /// An id of your choice: 6 to 36 characters of `[A-Za-z0-9_-]`. A different id places a second order.
         id: String,
         /// The id of the item.
         #[arg(long, value_name = "ID")]
@@ -28,39 +28,40 @@ pub enum Verb {
         /// The id of the user.
         #[arg(long, value_name = "ID")]
         user: String,
-        /// How many: 1 to 10. One, or one for each seat, unless said.
+        /// The number of units, 1 to 10 (default: 1, or one for each seat).
         #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
         units: Option<u32>,
-        /// Which seats, such as A-3-12,A-3-13.
+        /// The seats, such as A-3-12,A-3-13.
         #[arg(long = "seat", alias = "seats", value_name = "SEATS", value_delimiter = ',')]
         seats: Vec<String>,
-        /// Your name, to give it by hand: free of charge, and times, line and limit do not apply.
+        /// Your name, to issue the order manually. It is then free, and the opening times, the line and the user limit
+        /// do not apply.
         #[arg(long, value_name = "NAME")]
         given_by: Option<String>,
     },
-    /// Has the payment provider take the price of an order, waits for its answer and prints the vouchers.
+    /// Captures the payment of an order, waits for the provider's response and prints the vouchers.
     Pay {
         /// The id of the sale.
         sale: String,
         /// The id of the order.
         id: String,
-        /// What the provider's widget answered the payer.
+        /// The payment key that the provider's checkout widget returned.
         #[arg(long, value_name = "KEY", required_unless_present = "wallet")]
         payment_key: Option<String>,
         /// The price of the order, in won.
         #[arg(long, value_name = "WON", value_parser = money::parse, required_unless_present = "wallet")]
         amount: Option<u64>,
-        /// From the wallet of the order's user.
+        /// Pays from the user's wallet.
         #[arg(long, conflicts_with = "payment_key")]
         wallet: bool,
     },
-    /// Cancels an order or some of its units, and refunds them by the terms of the order.
+    /// Cancels an order or some of its units, and refunds them according to the order's terms.
     Cancel(refund::CancelOptions),
     /// Shows what `order cancel` would refund now. Changes nothing.
     Quote(refund::Cancellation),
-    /// Refunds a chosen amount, for operators. Tickets and coupons stay valid; a gift card loses the amount.
+    /// Refunds a chosen amount, for operators. Tickets and coupons stay valid; a gift card's balance is reduced.
     Refund(refund::RefundOptions),
-    /// Prints a line whenever an order changes, until nothing can follow.
+    /// Prints each change of an order until the order can change no more.
     Watch {
         /// The id of the sale.
         sale: String,
@@ -72,19 +73,19 @@ pub enum Verb {
         /// The id of the sale.
         sale: String,
     },
-    /// Shows one order with the codes of its vouchers.
+    /// Shows an order with the codes of its vouchers.
     Get {
         /// The id of the sale.
         sale: String,
         /// The id of the order.
         id: String,
     },
-    /// Lists the orders of a user, or of a sale, or those that wait for a human; without codes.
+    /// Lists the orders of a user or a sale, or those that need manual review. Codes are not shown.
     List {
-        /// Only of this user.
+        /// Only orders of this user.
         #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
         user: String,
-        /// Only of this sale.
+        /// Only orders of this sale.
         #[arg(
             long,
             value_name = "ID",
@@ -93,10 +94,10 @@ pub enum Verb {
             required_unless_present_any = ["user", "attention"]
         )]
         sale: String,
-        /// Those that wait for a human, of all sales.
+        /// Only orders that need manual review, from all sales.
         #[arg(long, conflicts_with_all = ["user", "sale"])]
         attention: bool,
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
@@ -248,7 +249,7 @@ fn show(context: &mut Context, order: &Order) -> Result<(), Failure> {
     Ok(())
 }
 
-/// As people read it.
+/// Returns the state of an order as a lowercase word.
 pub(super) fn order_state(order: &Order) -> String {
     order.state().as_str_name().trim_start_matches("ORDER_STATE_").to_lowercase()
 }
@@ -269,7 +270,7 @@ fn vouchers(vouchers: &[Voucher]) -> Table {
     table
 }
 
-/// The seat of a ticket, or the balance of a gift card; else nothing.
+/// Formats the seat of a ticket or the balance of a gift card. Empty for other vouchers.
 pub(super) fn worth(voucher: &Voucher) -> String {
     match (voucher.seat.as_str(), voucher.value_won) {
         ("", 0) => String::new(),
@@ -289,7 +290,7 @@ pub(super) fn grouped(code: &str) -> String {
     letters.chunks(4).map(String::from_iter).collect::<Vec<_>>().join(" ")
 }
 
-/// As people read it.
+/// Returns the state of a voucher as a lowercase word.
 pub(super) fn state(voucher: &Voucher) -> String {
     voucher.state().as_str_name().trim_start_matches("VOUCHER_STATE_").to_lowercase()
 }

@@ -15,7 +15,6 @@ use crate::common::failure::Failure;
 use crate::common::output::warn;
 use crate::common::{json, text_file};
 
-/// A whole sale.
 #[derive(Args)]
 #[command(
     mut_arg("opens", |arg| arg.required_unless_present("file")),
@@ -23,12 +22,12 @@ use crate::common::{json, text_file};
     mut_arg("stock", |arg| arg.required_unless_present_any(["file", "seats", "seats_file"]))
 )]
 pub struct PutOptions {
-    /// 1 to 24 characters of [A-Za-z0-9_-].
+    /// The id of the sale: 1 to 24 characters of `[A-Za-z0-9_-]`.
     id: String,
     /// The sale in JSON, as `sale get -o json` prints it; - is standard input.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["item", "SaleOptions", "ItemOptions"])]
     file: Option<PathBuf>,
-    /// The id of its only item.
+    /// The id of the sale's only item.
     #[arg(long, value_name = "ID", required_unless_present = "file")]
     item: Option<String>,
     #[command(flatten)]

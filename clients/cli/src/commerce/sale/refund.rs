@@ -32,7 +32,6 @@ pub struct Cancellation {
     in_full: bool,
 }
 
-/// A cancellation to carry out.
 #[derive(Args)]
 pub struct CancelOptions {
     #[command(flatten)]
@@ -40,12 +39,11 @@ pub struct CancelOptions {
     /// Cancels only if the refund is this sum in won, as `order quote` printed it.
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     expect: Option<u64>,
-    /// Your id of the request. With the same id, a repeat of --units cancels nothing more.
+    /// Your id for this request. If you retry --units with the same id, nothing more is cancelled.
     #[arg(long, value_name = "ID")]
     request_id: Option<String>,
 }
 
-/// A refund of a chosen amount.
 #[derive(Args)]
 pub struct RefundOptions {
     /// The id of the sale.

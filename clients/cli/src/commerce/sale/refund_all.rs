@@ -1,6 +1,6 @@
-//! `bosingak sale refund-all`: cancels all orders of a show that is called off.
+//! `bosingak sale refund-all`: cancels and refunds all orders of a cancelled show.
 //!
-//! All progress is in the cluster, so the command can be killed and run again.
+//! The cluster holds all progress, so the command can be killed and run again.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,6 @@ const AT_ONCE: usize = 16;
 /// The pause before orders are listed again.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// The orders to cancel.
 #[derive(clap::Args)]
 pub struct Options {
     /// The id of the sale.
@@ -36,7 +35,7 @@ pub struct Options {
     confirm: Confirm,
 }
 
-/// Orders, and their refunds.
+/// A count of orders, and the sum of their refunds.
 #[derive(Default)]
 struct Total {
     orders: u64,

@@ -9,11 +9,11 @@ use crate::common::failure::Failure;
 use crate::common::table::Table;
 use crate::common::text_file;
 
-/// What the columns may be called, in lower case and without anything between the words.
+/// The accepted names of each column, in lower case and without separators.
 const COLUMNS: [&[&str]; 4] =
     [&["section", "구역"], &["rows", "열수"], &["seatsperrow", "열당좌석수"], &["firstrow", "시작열"]];
 
-/// `50`, `A:50` or `A:10x20`.
+/// Parses a block of seats: `50`, `A:50` or `A:10x20`.
 pub(super) fn block(text: &str) -> Result<SeatBlock, String> {
     let (section, size) = text.split_once(':').unwrap_or(("", text));
     let (rows, seats) = size.split_once(['x', 'X', '×', '*']).unwrap_or(("0", size));
@@ -25,7 +25,7 @@ pub(super) fn block(text: &str) -> Result<SeatBlock, String> {
     }
 }
 
-/// The blocks in a CSV file.
+/// Reads blocks of seats from a CSV file.
 pub(super) fn from_file(path: &Path) -> Result<Vec<SeatBlock>, Failure> {
     let blocks = text_file::read(path).and_then(|text| from_csv(&text));
     blocks.map_err(|error| {
@@ -43,7 +43,7 @@ fn from_csv(text: &str) -> Result<Vec<SeatBlock>, String> {
             .collect::<Result<_, _>>()
             .map_err(|error| error.to_string())?;
         let mut records = records.iter().filter(|record| record.iter().any(|cell| !cell.is_empty()));
-        // A title may stand above the header.
+        // A title may come before the header.
         let Some(header) = records.find_map(columns) else { continue };
         let rows = records.filter(|record| columns(record) != Some(header));
         let blocks: Vec<SeatBlock> = rows.map(|record| from_record(record, header)).collect::<Result<_, _>>()?;
@@ -56,7 +56,7 @@ fn from_csv(text: &str) -> Result<Vec<SeatBlock>, String> {
     Err("expected a header with the columns section, rows and seats per row".to_owned())
 }
 
-/// Where each column is, if this is the header.
+/// Returns the index of each column, if this record is the header.
 fn columns(record: &csv::StringRecord) -> Option<[Option<usize>; 4]> {
     let found = COLUMNS.map(|names| record.iter().position(|cell| names.contains(&plain(cell).as_str())));
     found[..3].iter().all(Option::is_some).then_some(found)
@@ -100,7 +100,7 @@ pub(super) async fn run(context: &mut Context, sale_id: String, item_id: String,
         return context.out.line("the item has no named seats: `bosingak sale get` shows its stock").map(|()| 0);
     }
     if names {
-        // Separated as `order place --seat` takes them.
+        // Uses the separator that `order place --seat` accepts.
         let mut table = Table::new(&["STATE", "SEATS"]);
         for (state, seats) in [("free", &plan.free_seats), ("held", &plan.held_seats), ("sold", &plan.sold_seats)] {
             table.row([state.to_owned(), seats.join(",")]);

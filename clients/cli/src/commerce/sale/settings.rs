@@ -192,7 +192,7 @@ impl ItemOptions {
             item.valid_days = self.valid_days.unwrap_or_default();
             (item.valid_until, item.valid_until_local) = time("--valid-until", self.valid_until.as_deref())?;
         }
-        // The server rejects a hold time that has no use, so an old one goes when its use does.
+        // The server rejects a hold time that does not apply, so drop the old one with the price or the approval.
         let is_paid = item.price_won > 0;
         let is_only_approved = !is_paid && !item.approval_topic.is_empty();
         item.pay_within = self.pay_within.map(duration::proto).or(item.pay_within.filter(|_| is_paid));

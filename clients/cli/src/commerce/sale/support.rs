@@ -6,9 +6,10 @@ use tonic::Code;
 
 use crate::common::failure::{Failure, UPGRADE};
 
-/// Fails if the node that takes this sale's calls is too old. `what` names the input that it would ignore.
+/// Fails if the node that serves this sale is too old. `what` names the input that it would ignore.
 ///
-/// It quotes an order that cannot exist: that call is new, and has the route and the roles of the calls to protect.
+/// The probe is a quote for an order that cannot exist. That call is new, and it has the same routing and roles as the
+/// calls that it protects.
 pub(super) async fn require(client: &Client, sale: &str, what: &str) -> Result<(), Failure> {
     let request = QuoteCancelRequest { sale_id: sale.to_owned(), order_id: "none".to_owned(), ..Default::default() };
     match client.send(request).await {
@@ -20,7 +21,7 @@ pub(super) async fn require(client: &Client, sale: &str, what: &str) -> Result<(
     }
 }
 
-/// Fails if `after` has settings that the server would drop. A server that returned some in `before` knows them all.
+/// Fails if `after` has settings that the server would drop. If `before` has any of them, the server supports all.
 pub(super) async fn require_for_settings(client: &Client, before: &Sale, after: &Sale) -> Result<(), Failure> {
     if has_new_settings(after) && !has_new_settings(before) {
         require(client, &after.id, "titles, shows, providers, approval and cancellation terms").await?;

@@ -1,4 +1,4 @@
-//! `bosingak sale top`: one sale on one screen. Rates are the difference between two looks.
+//! `bosingak sale top`: a live view of one sale. Rates come from the difference between two polls.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,22 +18,21 @@ use crate::common::{duration, fit, json, output, timestamp};
 
 /// The live view reports an outage after this time, or after one interval if that is longer.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Columns of the names of facts, with the space after them.
+/// The width of the labels, including the space after them.
 const INDENT: usize = 13;
-/// Columns that remain of an item's id, however narrow the terminal is.
+/// The minimum width of an item's id, however narrow the terminal is.
 const ITEM_COLUMNS_MIN: usize = 8;
 
-/// Which sale. Where standard output is no terminal, or with -o, one snapshot is printed, which takes one interval.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Which.
+    /// The id of the sale.
     id: String,
-    /// Time between two looks, at least 100ms.
+    /// The time between updates, at least 100ms.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse, default_value = "2s")]
     interval: Duration,
 }
 
-/// Who works for the sale.
+/// The sale's partition, its leader, and the number of payment executors there.
 #[derive(Clone, Copy, Debug)]
 struct Staff {
     partition: u32,
@@ -41,7 +40,7 @@ struct Staff {
     executors: usize,
 }
 
-/// The room for a screen.
+/// The space that is available for the view.
 #[derive(Clone, Copy, Debug)]
 struct Size {
     columns: usize,
@@ -76,7 +75,7 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
         tokio::time::sleep(options.interval).await;
         let sale = match super::get(client, &options.id).await {
             Ok(sale) => sale,
-            // An outage is when the screen is needed most.
+            // Keep the view open: it is needed most during an outage.
             Err(error) if is_live => {
                 let screen = outage(&options.id, looked.elapsed(), &error.to_string(), Size::of_terminal());
                 out.bytes(format!("{top_left}{}", out.alarming(&screen)).as_bytes())?;
@@ -124,7 +123,7 @@ fn sum(sale: &Sale, of: impl Fn(&Results) -> u64) -> u64 {
     sale.items.iter().filter_map(|item| item.results.as_ref()).map(of).sum()
 }
 
-/// Orders, repeats, each reason of refusal, and users who entered.
+/// Returns the rates per second of orders, duplicate requests, each rejection reason, and admitted users.
 fn rates(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String, f64> {
     let counters = |sale: &Sale| {
         let orders = sum(sale, |results| results.completed + results.pending + results.failed + results.cancelled);
@@ -185,7 +184,7 @@ fn screen(before: &Sale, sale: &Sale, seconds: f64, staff: Option<Staff>, size: 
     fitted(&lines, size)
 }
 
-/// Returns the screen that replaces the figures while the sale cannot be read.
+/// Returns the screen that is shown while the sale cannot be read.
 fn outage(sale: &str, since: Duration, error: &str, size: Size) -> String {
     let since = duration::show(Duration::from_secs(since.as_secs().max(1)));
     let facts = [("SALE", format!("{sale} is unknown: no answer for {since}")), ("ERROR", error.to_owned())];
@@ -206,7 +205,7 @@ fn fact_lines(facts: impl Iterator<Item = (&'static str, String)>, columns: usiz
     lines
 }
 
-/// Returns the table of items. Their ids are cut if the figures need the room.
+/// Returns the table of items. Their ids are truncated if the numbers need the space.
 fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Vec<String> {
     let table = |id_columns: usize| -> Vec<String> {
         let mut table = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "USED", "SPENT", "RUNS OUT"]);
@@ -222,7 +221,7 @@ fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Ve
     table(id_columns.saturating_sub(excess).max(ITEM_COLUMNS_MIN))
 }
 
-/// At the rate since the look before.
+/// Estimates when an item sells out, at the rate since the previous poll.
 fn runs_out(before: &Sale, item: &Item, seconds: f64) -> String {
     let was = before.items.iter().find(|one| one.id == item.id).map_or(0, |one| one.held + one.sold);
     match (item.free, (item.held + item.sold).saturating_sub(was)) {

@@ -11,10 +11,9 @@ use crate::common::failure::Failure;
 use crate::common::output::warn;
 use crate::common::timestamp;
 
-/// How often a change is tried while other callers change the sale.
+/// The maximum number of attempts while other callers change the sale concurrently.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// Changes to a sale.
 #[derive(Args)]
 pub struct UpdateOptions {
     /// The id of the sale.
@@ -212,7 +211,7 @@ mod tests {
             ("--item a --fee 50", json!({ "/items/0/cancelTerms/feeWon": 50 })),
             ("--item a --remove free-days", json!({ "/items/0/cancelTerms/freeDays": null })),
             ("--item b --remove seats --stock 9", json!({ "/items/1/seats": null, "/items/1/stock": 9 })),
-            // Settings that the server would reject beside the new ones go too.
+            // Settings that the server would reject together with the new ones are removed too.
             ("--item a --remove price", json!({ "/items/0/priceWon": 0, "/items/0/payWithin": null })),
             ("--item c --price 5", json!({ "/items/2/priceWon": 5, "/items/2/approveWithin": null })),
             (

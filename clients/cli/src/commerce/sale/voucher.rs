@@ -17,7 +17,7 @@ use crate::common::operation_id::warn_of_repeat;
 use crate::common::table::{Table, clean};
 use crate::common::{json, money, timestamp};
 
-/// The commands for vouchers. A code is read from standard input, because other users can see a command line.
+/// Codes are read from standard input, because other users can see a command line.
 #[derive(Subcommand)]
 pub enum Verb {
     /// Shows what a voucher is for and whether it can be used. Reads its code from standard input.
@@ -35,7 +35,7 @@ pub enum Verb {
     },
     /// Lists the uses of a voucher, the newest first. Reads its code from standard input.
     Uses {
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
@@ -44,7 +44,7 @@ pub enum Verb {
         /// The id of the user.
         #[arg(long, value_name = "ID")]
         user: String,
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
@@ -59,16 +59,15 @@ impl Verb {
     }
 }
 
-/// A use of a voucher.
 #[derive(Args)]
 pub struct UseOptions {
     /// The name of the shop or gate.
     #[arg(long, default_value = "", hide_default_value = true)]
     shop: String,
-    /// The amount to spend of a gift card, in won.
+    /// The amount to spend from a gift card, in won.
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     amount: Option<u64>,
-    /// Your id of the use (default: a new one). A repeat with the same id spends nothing.
+    /// Your id for this use (default: a new one). A retry with the same id spends nothing more.
     #[arg(long)]
     id: Option<String>,
     /// Accepts only a voucher of this sale.
@@ -82,7 +81,6 @@ pub struct UseOptions {
     show: Option<String>,
 }
 
-/// A later expiry.
 #[derive(Args)]
 pub struct ExtendOptions {
     /// The id of the sale.
@@ -136,7 +134,7 @@ async fn take(context: &mut Context, code: String, options: UseOptions) -> Resul
     let request =
         UseVoucherRequest { code, shop, request_id, amount_won, sale_id, item_id, show, ..Default::default() };
     let answer = context.client.send(request).await.map_err(Failure::from);
-    // The id lets the caller repeat or return the use of a gift card.
+    // The caller needs the id to retry or undo the use of a gift card.
     let answer = answer.map_err(|failure| if amount.is_some() { failure.about(&about) } else { failure })?;
     // The JSON output has the field `replayed`.
     if answer.replayed && !context.out.is_json() {
@@ -240,7 +238,7 @@ fn said(item: &str, voucher: &Voucher) -> String {
     format!("{}: {}", clean(item), parts.join(", "))
 }
 
-/// The first line, asked for where somebody types it.
+/// Reads a code from the first line of the input. Prompts for it on a terminal.
 fn code(input: &mut impl BufRead) -> Result<String, Failure> {
     if std::io::stdin().is_terminal() {
         let mut stderr = std::io::stderr();

@@ -1,4 +1,4 @@
-//! `bosingak setup`: all files that a cluster with TLS and API keys needs.
+//! `bosingak setup`: writes all files for a cluster with TLS and API keys.
 
 mod node;
 mod plan;
@@ -20,23 +20,24 @@ const EXAMPLE: &str = "bosingak setup shop --node 1=10.0.0.1 --node 2=10.0.0.2 -
 
 #[derive(clap::Args)]
 pub struct Options {
-    /// Where the files go. Running it again adds nodes and keeps what is there.
+    /// The folder for the files. A second run adds nodes and keeps the existing files.
     folder: PathBuf,
-    /// A node, its address, and further names that callers use. PORT (7300) is for clients, the next two for peers and metrics.
+    /// A node's number, its address, and other names that callers use for it. PORT (default: 7300) is for clients, and
+    /// the next two ports are for peers and metrics. Can be repeated.
     #[arg(long = "node", value_name = "N=HOST[:PORT][,NAME...]", value_parser = Node::parse)]
     nodes: Vec<Node>,
-    /// Name of the cluster [default: that of the folder].
+    /// The name of the cluster (default: the name of the folder).
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
-    /// What links to gifts begin with [default: /g/ of the first node].
+    /// The URL prefix of gift links (default: /g/ on the first node).
     #[arg(long, value_name = "URL")]
     link_base: Option<String>,
-    /// Issue new certificates for all nodes and access files. The CA and the API keys stay.
+    /// Issues new certificates for all nodes and access files. The CA and the API keys do not change.
     #[arg(long)]
     renew: bool,
 }
 
-/// Writes what is missing, and with `--renew` new certificates.
+/// Writes the missing files, and with `--renew` new certificates.
 pub fn run(out: &mut Output, options: Options) -> Result<(), Failure> {
     let plan = Plan::of(&options)?;
     let (ids, addresses) = (plan.ids(), plan.addresses());
@@ -47,7 +48,7 @@ pub fn run(out: &mut Output, options: Options) -> Result<(), Failure> {
         return Err(failure.or_hint(format!("copy it from a node to {}", folder.node(ids[0]).display())));
     }
     for node in &plan.nodes {
-        // A run that did not finish may have certified a new node for other hosts.
+        // An interrupted run may have issued a new node's certificate for other hosts.
         folder.certify(node.id, &node.hosts, options.renew || plan.added.contains(&node.id))?;
     }
     folder.share_gift_key(&ids)?;
@@ -83,7 +84,7 @@ pub fn run(out: &mut Output, options: Options) -> Result<(), Failure> {
     report(out, &folder, &next)
 }
 
-/// `api-key new --in`.
+/// Adds a key to a folder of `setup`, for `api-key new --in`.
 pub fn add_key(out: &mut Output, dir: &Path, key: &ApiKey) -> Result<(), Failure> {
     let plan = Plan::read(dir)?.ok_or_else(|| not_set_up("--in", dir))?;
     let mut folder = Folder::open(dir, SystemTime::now())?;

@@ -6,22 +6,22 @@ use serde::{Deserialize, Serialize};
 use tls::certificate::{NODE_DOMAIN, is_host};
 
 const PORT: u16 = 7300;
-/// For clients, peers and metrics.
+/// The number of ports of a node: one each for clients, peers and metrics.
 const PORTS: u16 = 3;
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Node {
     pub id: u64,
-    /// The names in its certificate. Others reach it by the first.
+    /// The names in the node's certificate. The first is its advertised address.
     pub hosts: Vec<String>,
     pub port: u16,
-    /// It was added after the founders.
+    /// Whether the node was added after the cluster's bootstrap.
     pub joins: bool,
 }
 
 impl Node {
-    /// From `N=HOST[:PORT][,NAME...]`.
+    /// Parses `N=HOST[:PORT][,NAME...]`.
     pub fn parse(text: &str) -> Result<Node, String> {
         let text = input::text::plain(text).to_ascii_lowercase();
         let (id, hosts) = text.split_once('=').ok_or("expected N=HOST, as in 1=10.0.0.1")?;
@@ -39,7 +39,7 @@ impl Node {
         node.check().map(|()| node)
     }
 
-    /// Says what was expected, if a field is out of bounds.
+    /// Checks the bounds of the fields. The error names the expected value.
     pub fn check(&self) -> Result<(), String> {
         if !(1..=i32::MAX as u64).contains(&self.id) {
             return Err(format!("expected a node from 1 to {}, got {}", i32::MAX, self.id));
@@ -56,17 +56,17 @@ impl Node {
         Ok(())
     }
 
-    /// Where callers reach it.
+    /// Returns the address for clients.
     pub fn client(&self) -> String {
         self.address(self.port)
     }
 
-    /// Where nodes reach it.
+    /// Returns the address for other nodes.
     pub fn peers(&self) -> String {
         self.address(self.port + 1)
     }
 
-    /// Where it listens for clients, peers and metrics. Metrics need no key, so they stay on loopback.
+    /// Returns the listen addresses for clients, peers and metrics. Metrics need no key, so they stay on loopback.
     pub fn listen(&self) -> [SocketAddr; 3] {
         let ip = match self.hosts[0].as_str() {
             "localhost" => Ipv4Addr::LOCALHOST.into(),
@@ -76,12 +76,12 @@ impl Node {
         [(ip, self.port), (ip, self.port + 1), (admin, self.port + 2)].map(SocketAddr::from)
     }
 
-    /// Whether it is another node on the same host.
+    /// Returns whether `other` is a different node on the same host.
     pub fn shares_host(&self, other: &Node) -> bool {
         self.id != other.id && self.hosts[0] == other.hosts[0]
     }
 
-    /// Whether both need the same port.
+    /// Returns whether the two nodes need the same port.
     pub fn collides(&self, other: &Node) -> bool {
         self.shares_host(other) && self.port.abs_diff(other.port) < PORTS
     }

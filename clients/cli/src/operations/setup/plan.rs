@@ -1,4 +1,4 @@
-//! What `setup` was told in all its runs, and the configuration files that follow from it.
+//! The accumulated arguments of all runs of `setup`, and the configuration files that are generated from them.
 
 use std::io::ErrorKind;
 use std::path::Path;
@@ -10,7 +10,7 @@ use toml::Value;
 use super::{EXAMPLE, Node, Options, not_set_up};
 use crate::common::failure::Failure;
 
-/// Where the plan is kept in the folder.
+/// The name of the plan's file in the folder.
 pub const FILE: &str = "setup.toml";
 
 #[derive(Deserialize, Serialize)]
@@ -19,7 +19,7 @@ pub struct Plan {
     cluster: String,
     link_base: String,
     pub nodes: Vec<Node>,
-    /// An earlier run has made the keys: the plan is written after them.
+    /// Whether an earlier run has created the keys. The plan is written after them, so its file proves this.
     #[serde(skip)]
     pub has_secrets: bool,
     /// The nodes that this run adds.
@@ -28,7 +28,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// That of earlier runs, if there were any.
+    /// Reads the plan of earlier runs, if there is one.
     pub fn read(dir: &Path) -> Result<Option<Plan>, Failure> {
         let path = dir.join(FILE);
         let wrong = |reason: String| Failure::error(format!("{}: {reason}", path.display()));
@@ -45,7 +45,7 @@ impl Plan {
         Ok(Some(Plan { has_secrets: true, ..plan }))
     }
 
-    /// That of earlier runs with the nodes of this one.
+    /// Returns the plan of earlier runs, extended by the nodes of this run.
     pub fn of(options: &Options) -> Result<Plan, Failure> {
         let cluster = options.cluster.as_deref().map(cluster_name).transpose()?;
         let link_base = options.link_base.as_deref().map(link_base).transpose()?;
@@ -108,23 +108,22 @@ impl Plan {
         Ok(())
     }
 
-    /// The numbers of the nodes.
     pub fn ids(&self) -> Vec<u64> {
         self.nodes.iter().map(|node| node.id).collect()
     }
 
-    /// What access files list.
+    /// Returns the addresses for access files.
     pub fn addresses(&self) -> Vec<String> {
         self.nodes.iter().map(|node| format!("https://{}", node.client())).collect()
     }
 
-    /// As it is kept.
+    /// Returns the content of the plan's file.
     pub fn text(&self) -> Result<String, Failure> {
         let text = toml::to_string(self).map_err(|error| Failure::error(error.to_string()))?;
         Ok(format!("# What `bosingak setup` was told. Nodes do not read this file.\n{text}"))
     }
 
-    /// The configuration file of a node.
+    /// Returns the content of a node's configuration file.
     pub fn config(&self, node: &Node) -> String {
         let founders = self.nodes.iter().filter(|it| !it.joins);
         let members: Vec<_> = founders.map(|it| format!("{}={}/{}", it.id, it.client(), it.peers())).collect();

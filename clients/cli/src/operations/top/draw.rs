@@ -1,4 +1,4 @@
-//! The state of the view as a frame.
+//! Draws the view as a terminal frame.
 
 use std::time::Duration;
 
@@ -15,17 +15,17 @@ use super::view::{Span, View};
 use crate::common::table::{clean, cut};
 use crate::common::{duration, fit};
 
-/// Lines for what a person should know first; what is more than that is counted.
+/// The maximum number of notes on the screen. Further notes are only counted.
 const NOTES_MAX: usize = 4;
-/// Lines that one note may fill.
+/// The maximum number of lines of one note.
 const NOTE_LINES_MAX: usize = 2;
-/// Partitions that get their lines before the executors and the forecast do.
+/// The number of partition rows that take priority over the executors and the forecast.
 const PARTITIONS_MIN: usize = 4;
-/// Lines of the forecast, with its title.
+/// The height of the forecast, including its title.
 const FORECAST_LINES: u16 = 4;
-/// Lines of executors, with their header.
+/// The maximum height of the executor table, including its header.
 const EXECUTORS_MAX: u16 = 8;
-/// A screen lower than this has no room for the forecast.
+/// The minimum screen height at which the forecast is shown.
 const FORECAST_FROM_HEIGHT: u16 = 16;
 
 /// The columns of the partitions: the title, and the title on a narrow terminal. The short titles fill 80 columns.
@@ -43,7 +43,7 @@ const PARTITION_COLUMNS: [(&str, &str); 12] = [
     ("DONE/S", "DONE/S"),
     ("HEALTH", "HEALTH"),
 ];
-/// Columns that give way to the others below 80 columns, in this order.
+/// The columns that are dropped, in this order, on a terminal of fewer than 80 columns.
 const DISPENSABLE: [&str; 6] = ["APPLIED", "TERM", "LAG", "FIRED/S", "BUSY", "DONE/S"];
 
 const HELP: &str = " q, Esc      leave
@@ -62,7 +62,6 @@ const HELP: &str = " q, Esc      leave
  HEARSAY     the leader does not answer: figures of another node
  ? as figure unknown: there is no leader, or it does not answer";
 
-/// Draws everything.
 pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     let style = Styles { colour };
     let area = frame.area();
@@ -107,7 +106,7 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     }
 }
 
-/// Colours where they are wanted; without them, weight alone.
+/// The text styles. Without colour, only bold and dim text are used.
 struct Styles {
     colour: bool,
 }
@@ -221,7 +220,7 @@ fn draw_forecast(view: &View, picture: &Picture, style: &Styles, frame: &mut Fra
     );
 }
 
-/// The cells over so many columns: each as wide as fits, or several added up in one.
+/// Fits the cells to `columns`: widens each cell, or sums several cells into one column.
 fn resampled(cells: &[u64], columns: usize) -> Vec<u64> {
     if cells.is_empty() || columns == 0 {
         return Vec::new();
@@ -233,14 +232,14 @@ fn resampled(cells: &[u64], columns: usize) -> Vec<u64> {
     cells.chunks(cells.len().div_ceil(columns)).map(|chunk| chunk.iter().sum()).collect()
 }
 
-/// The lines that fit, and which they are when there are others.
+/// Returns the visible lines of the partition table, and the scroll position as text if some are hidden.
 fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>>, String) {
     let partitions = view.partitions();
     let table = partition_table(&partitions, usize::from(area.width));
     let unwell = |at: usize| partitions[at].health > Health::Good;
     let mut lines = styled(table, style, unwell);
     let shown = usize::from(area.height).saturating_sub(1);
-    // Never scrolled so far that lines stay empty.
+    // Do not scroll past the last full page.
     let first = view.scrolled.min(partitions.len().saturating_sub(shown));
     lines.drain(1..=first);
     let place = if first == 0 && lines.len() <= shown + 1 {
@@ -343,7 +342,7 @@ fn executor_lines<'a>(picture: &Picture, style: &Styles, area: Rect) -> Vec<Line
     lines
 }
 
-/// Lines of columns: numbers to the right, the last column, and the first of executors, to the left.
+/// Lays out a table. Cells are right-aligned, except in the last column and the column of executor names.
 fn columns(header: &[&str], rows: &[Vec<String>], gap: &str) -> Vec<String> {
     let last = header.len() - 1;
     let width = |column: usize| {
@@ -372,7 +371,7 @@ fn columns(header: &[&str], rows: &[Vec<String>], gap: &str) -> Vec<String> {
     lines
 }
 
-/// Highlights the header of a table, and the rows that are alarming.
+/// Highlights the header of a table, and the rows that show a problem.
 fn styled<'a>(table: Vec<String>, style: &Styles, alarming: impl Fn(usize) -> bool) -> Vec<Line<'a>> {
     let line = |(at, text): (usize, String)| match at.checked_sub(1) {
         None => Line::styled(text, style.bold()),
@@ -397,12 +396,12 @@ fn draw_help(frame: &mut Frame<'_>, area: Rect) {
     frame.render_widget(Paragraph::new(HELP).block(Block::bordered().title(" keys and words ")), place);
 }
 
-/// An upper bound of lateness.
+/// Formats an upper bound of lateness.
 fn bound(bound: Option<Duration>) -> String {
     bound.map_or_else(|| "> 10m".into(), |bound| format!("≤ {}", duration::show(bound)))
 }
 
-/// A length of time in few letters: what matters of `1m 5s` and `250ms`.
+/// Formats a duration compactly. From one second on, milliseconds are dropped.
 fn brief(length: Duration) -> String {
     if length >= Duration::from_secs(1) {
         duration::show(Duration::from_secs(length.as_secs()))

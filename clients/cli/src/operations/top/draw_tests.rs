@@ -9,7 +9,7 @@ use super::super::round::Round;
 use super::super::view::{Event, Key};
 use super::*;
 
-/// Writes frames instead of comparing them, after which they are to be looked at.
+/// If this variable is set, the tests write the expected frames. Review the changes afterwards.
 const BLESS: &str = "BOSINGAK_BLESS";
 
 fn frame(view: &View, (columns, lines): (u16, u16)) -> String {
@@ -21,7 +21,7 @@ fn frame(view: &View, (columns, lines): (u16, u16)) -> String {
         let mut line = String::new();
         let mut covered = 0;
         for x in 0..columns {
-            // A wide letter covers the cell behind it.
+            // A wide character covers the next cell too.
             if covered > 0 {
                 covered -= 1;
                 continue;
@@ -59,20 +59,19 @@ fn press(letter: char) -> Event {
     Event::Key(Key::Char(letter))
 }
 
-/// Turns red when anything moves, is missing or is said otherwise on a screen of 100 columns.
+/// Fails if anything changes on a screen of 100 columns.
 #[test]
 fn a_cluster_at_work() {
     let view = after([answered(round()), answered(next_round())]);
     same_as("at_work.txt", &frame(&view, (100, 24)));
 }
 
-/// Turns red when the first round shows rates it cannot know.
 #[test]
 fn the_first_round_has_no_rates() {
     same_as("first_round.txt", &frame(&after([answered(round())]), (100, 24)));
 }
 
-/// Turns red when a node that is down is not named, or the figures of its partitions look like its own.
+/// Fails if a node that is down is not named, or if its partitions' numbers are not marked as second-hand.
 #[test]
 fn a_node_is_down() {
     let mut second = next_round();
@@ -82,7 +81,7 @@ fn a_node_is_down() {
     same_as("node_down.txt", &frame(&after([answered(round()), answered(second)]), (100, 24)));
 }
 
-/// Turns red when old figures are shown, or the reason is not.
+/// Fails if stale numbers are shown, or if the reason is missing.
 #[test]
 fn nobody_answers() {
     let silent = || Round {
@@ -93,13 +92,13 @@ fn nobody_answers() {
     same_as("no_answer_any_more.txt", &frame(&after([answered(round()), answered(silent())]), (100, 24)));
 }
 
-/// Turns red when the help does not fit or hides what it is about.
+/// Fails if the help does not fit on the screen.
 #[test]
 fn the_keys_are_explained() {
     same_as("help.txt", &frame(&after([answered(round()), press('?')]), (100, 24)));
 }
 
-/// Turns red when a pause, the day or the order are not to be seen.
+/// Fails if the pause, the forecast's span or the sort order is not visible.
 #[test]
 fn keys_show() {
     let view =
@@ -107,7 +106,7 @@ fn keys_show() {
     same_as("keys.txt", &frame(&view, (100, 24)));
 }
 
-/// Turns red when what does not fit is cut off without a word, or scrolling leaves lines empty.
+/// Fails if rows are hidden without a hint, or if scrolling leaves empty lines.
 #[test]
 fn many_partitions_scroll() {
     let mut many = round();
@@ -169,7 +168,7 @@ fn figures_are_unknown_without_a_quorum() {
     assert!(frame(&view, (80, 24)).contains("pending 1,196,400"));
 }
 
-/// Turns red when a small terminal makes it panic.
+/// Fails if a small terminal causes a panic.
 #[test]
 fn any_size_is_drawn() {
     let view = after([answered(round()), answered(next_round()), press('?')]);
@@ -180,13 +179,12 @@ fn any_size_is_drawn() {
     }
 }
 
-/// Turns red when a key stops doing what the help says.
 #[test]
 fn keys_do_what_they_say() {
     for key in [Key::Char('q'), Key::Escape, Key::Interrupt] {
         assert!(after([Event::Key(key)]).is_over(), "{key:?}");
     }
-    // Escape leaves the help first.
+    // Escape closes the help first.
     assert!(!after([press('?'), Event::Key(Key::Escape)]).is_over());
     assert!(after([press('p')]).paused && !after([press('p'), press(' ')]).paused);
     let order = |keys: &str| {
@@ -195,12 +193,12 @@ fn keys_do_what_they_say() {
     };
     assert_eq!(order(""), [0, 1, 2]);
     assert_eq!(order("r"), [2, 1, 0]);
-    // By number, leader, pending, overdue.
+    // The sort keys are number, leader, pending, overdue, and so on.
     assert_eq!(order("sss"), [2, 1, 0]);
     assert_eq!(order("ssssss"), [0, 1, 2]);
 }
 
-/// Turns red when a count is shown in the wrong column of a chart, or one gets lost.
+/// Fails if a count is lost, or lands in the wrong column of the chart.
 #[test]
 fn cells_are_spread_over_columns() {
     assert_eq!(resampled(&[1, 2, 3], 7), [1, 1, 2, 2, 3, 3]);

@@ -1,4 +1,4 @@
-//! Answers of a cluster of three, for tests.
+//! Responses of a three-node cluster, for tests.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::round::Round;
 /// Sunday, 14 February 2027, 00:00:30 in Seoul.
 pub const NOW_S: i64 = 1_802_530_830;
 
-/// What one node says: node 1 leads partitions 0 and 1, node 2 leads partition 2.
+/// Returns the status that one node reports. Node 1 leads partitions 0 and 1, and node 2 leads partition 2.
 pub fn status(node: u64) -> StatusResponse {
     let leaders = [1, 1, 2];
     StatusResponse {
@@ -46,7 +46,7 @@ pub fn status(node: u64) -> StatusResponse {
     }
 }
 
-/// What `node` says of a partition.
+/// Returns the status that `node` reports for a partition.
 pub fn partition(number: u32, leader: u64, node: u64) -> PartitionStatus {
     let leads = leader == node;
     PartitionStatus {
@@ -54,7 +54,7 @@ pub fn partition(number: u32, leader: u64, node: u64) -> PartitionStatus {
         leader,
         term: 4,
         committed_index: 1_000,
-        // Followers hear of it a little later.
+        // Followers apply entries slightly later.
         applied_index: if leads { 1_000 } else { 998 },
         scheduled: 400_000,
         fired: 25,
@@ -69,12 +69,12 @@ pub fn partition(number: u32, leader: u64, node: u64) -> PartitionStatus {
     }
 }
 
-/// Counts up to 1, 5 and 100 ms, and beyond.
+/// Returns a histogram with buckets up to 1, 5 and 100 ms, and above.
 pub fn lateness(counts: [u64; 4]) -> LatenessCounts {
     LatenessCounts { bounds_ms: vec![1, 5, 100], counts: counts.into() }
 }
 
-/// All three answer.
+/// Returns a round in which all three nodes respond.
 pub fn round() -> Round {
     Round {
         at: Duration::from_secs(10),
@@ -85,7 +85,7 @@ pub fn round() -> Round {
     }
 }
 
-/// Two seconds later: node 1 has delivered and completed.
+/// Returns the round two seconds later, after more triggers have fired and completed.
 pub fn next_round() -> Round {
     let mut round = round();
     round.at = Duration::from_secs(12);
@@ -95,7 +95,7 @@ pub fn next_round() -> Round {
             partition.fired += 200;
             partition.scheduled -= 1_200;
             if let Some(lateness) = &mut partition.lateness {
-                // 100 more: 40 at once, 58 within 5 ms, 2 within 100.
+                // 100 more: 40 within 1 ms, 58 within 5 ms, and 2 within 100 ms.
                 *lateness = self::lateness([45, 63, 2, 0]);
             }
         }

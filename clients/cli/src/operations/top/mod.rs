@@ -1,4 +1,7 @@
-//! `bosingak top`: the cluster as it goes, on a terminal or as data. Asks by the public protocol, every node for itself.
+//! `bosingak top`: a live view of the cluster, or snapshots of it as text or JSON.
+//!
+//! `poll` queries every node through the public protocol, and `round` merges the responses. `view` holds the state of
+//! the screen, `draw` renders it, and `screen` owns the terminal. `report` prints snapshots.
 
 mod draw;
 #[cfg(test)]
@@ -19,26 +22,21 @@ use crate::common::output::{self, Format};
 use poll::Poll;
 use round::Picture;
 
-/// Bounds of the time between two rounds.
+/// The bounds of `--interval`.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 
-/// How often, and how many.
-///
-/// Keys: q quit, p pause, s sort, r reverse, f forecast of the hour or the day, arrows scroll, ? help. Where standard
-/// output is no terminal, or with -o, one snapshot is printed, which takes one interval; -o jsonl prints one for every
-/// interval until interrupted.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Time between two rounds, 100ms to 1h; rates and lateness are of this time.
+    /// The time between updates, 100ms to 1h. Rates and lateness are measured over this time.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse, default_value = "2s")]
     interval: Duration,
-    /// End after this many snapshots of -o jsonl; 0 goes on until interrupted.
+    /// With -o jsonl, stops after this many snapshots; 0 means no limit.
     #[arg(long, default_value_t = 0, value_name = "N")]
     count: u64,
 }
 
-/// Runs until it is left, or prints what was asked for.
+/// Runs the live view until the user quits, or prints snapshots.
 pub async fn run(context: Context, options: Options) -> Result<u8, Failure> {
     let interval = options.interval;
     if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
@@ -47,14 +45,14 @@ pub async fn run(context: Context, options: Options) -> Result<u8, Failure> {
     }
     let poll = Poll::new(&context.client, &context.addresses, interval);
     if output::is_live(context.out.format) {
-        // The screen writes to the terminal itself; nobody else may hold standard output meanwhile.
+        // The screen writes to the terminal itself, so release the lock on standard output.
         drop(context.out);
         return screen::run(poll, interval).await;
     }
     print(context, poll, &options).await
 }
 
-/// One snapshot, or one for every interval.
+/// Prints one snapshot, or with `-o jsonl` one per interval.
 async fn print(mut context: Context, mut poll: Poll, options: &Options) -> Result<u8, Failure> {
     let mut before = first(&mut poll).await?;
     let mut ticks = tokio::time::interval_at(tokio::time::Instant::now() + options.interval, options.interval);
@@ -66,7 +64,7 @@ async fn print(mut context: Context, mut poll: Poll, options: &Options) -> Resul
                 ticks.tick().await;
                 poll.round().await
             } => round,
-            // Whoever interrupts a stream of snapshots has seen enough of them.
+            // Ctrl-C is the normal way to end a stream of snapshots.
             _ = tokio::signal::ctrl_c() => return Ok(if printed > 0 { 0 } else { INTERRUPTED }),
         };
         if !round.is_answered() {
@@ -87,10 +85,10 @@ async fn print(mut context: Context, mut poll: Poll, options: &Options) -> Resul
     }
 }
 
-/// Exit code of a process that was interrupted, as shells say it.
+/// The exit code that shells use for SIGINT.
 const INTERRUPTED: u8 = 130;
 
-/// The round that rates are counted from.
+/// Polls the first round, which is the baseline for rates.
 async fn first(poll: &mut Poll) -> Result<(Duration, Picture), Failure> {
     let round = poll.round().await;
     if !round.is_answered() {

@@ -11,16 +11,16 @@ use super::round::Round;
 use crate::common::duration;
 use crate::common::failure::Failure;
 
-/// A node that has not answered by then is called silent, whatever the interval is.
+/// The timeout for a node's response, unless the interval is longer.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// Forecasts count rows of the nearest minutes: not oftener than this.
+/// The minimum time between forecasts, which are costly: they count the rows of the next minutes.
 const FORECAST_EVERY: Duration = Duration::from_secs(5);
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3_600);
 const DAY: Duration = Duration::from_secs(86_400);
 
-/// Whom to ask, and what was said last.
+/// The endpoints to query, and the latest forecast and errors.
 pub struct Poll {
     client: Client,
     endpoints: Vec<String>,
@@ -32,7 +32,7 @@ pub struct Poll {
 type Forecasts = (Option<ForecastResponse>, Option<ForecastResponse>);
 
 impl Poll {
-    /// Begins with these addresses; nodes they name are asked too.
+    /// Starts with these addresses. Nodes that appear in the responses are queried too.
     pub fn new(client: &Client, addresses: &str, interval: Duration) -> Poll {
         let policy = client.policy();
         let attempt = policy.attempt.min(PATIENCE.max(interval));
@@ -46,7 +46,7 @@ impl Poll {
         }
     }
 
-    /// Asks everybody at once.
+    /// Queries all nodes concurrently.
     pub async fn round(&mut self) -> Round {
         let at = self.began.elapsed();
         let asked = self.endpoints.iter().map(|endpoint| {
@@ -78,14 +78,14 @@ impl Poll {
         round
     }
 
-    /// The failure to end with when nobody answered a round.
+    /// Returns the failure to exit with after a round in which no node responded.
     pub fn why_silent(&mut self, round: &Round) -> Failure {
         let first = round.answers.iter().find_map(|(endpoint, _)| self.errors.remove(endpoint));
         first.map_or_else(|| Failure::error("no address to ask"), Failure::from)
     }
 }
 
-/// The forecasts of the next hour and day. Without an answer there is none, and the view says so.
+/// Fetches the forecasts for the next hour and day. A failed call gives `None`, which the view shows as unknown.
 async fn forecasts(client: &Client) -> Forecasts {
     let ask = |step, span| {
         client.forecast(ForecastRequest {
@@ -98,7 +98,7 @@ async fn forecasts(client: &Client) -> Forecasts {
     (hour.ok(), day.ok())
 }
 
-/// Why a node does not answer, without the endpoint that is said beside it.
+/// Describes an error without its endpoint, which the view already shows.
 fn brief(error: &client::Error) -> String {
     match error {
         client::Error::TimedOut { after } => format!("no answer within {}", duration::show(*after)),

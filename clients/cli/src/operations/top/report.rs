@@ -1,4 +1,4 @@
-//! A picture of the cluster as data, and as text where nothing can be drawn.
+//! Prints a snapshot of the cluster as JSON or plain text.
 
 use std::time::Duration;
 
@@ -12,9 +12,9 @@ use crate::common::output::Output;
 use crate::common::table::{Table, clean};
 use crate::common::{duration, timestamp};
 
-/// One document. Counts are numbers, times are in milliseconds, `null` is what nobody knows.
+/// Returns a snapshot as JSON. Counts are numbers, durations are in milliseconds, and `null` means unknown.
 ///
-/// Counts stay numbers when they are old or incomplete; `current` is false then.
+/// Counts remain numbers when they are stale or incomplete; `current` is then false.
 pub fn json(picture: &Picture, now_s: i64) -> Value {
     json!({
         "at": timestamp::show(Some(Timestamp { seconds: now_s, nanos: 0 })),
@@ -89,7 +89,7 @@ fn ms(length: Option<Duration>) -> Option<u64> {
     length.map(|length| u64::try_from(length.as_millis()).unwrap_or(u64::MAX))
 }
 
-/// For people whose output is no terminal.
+/// Prints a snapshot as text, for output that is not a terminal.
 pub fn text(picture: &Picture, out: &mut Output) -> Result<(), Failure> {
     let answering = format!("{} of {} nodes answer", picture.answering(), picture.nodes.len());
     out.line(&format!("cluster {}, version {}: {answering}", clean(&picture.cluster), clean(&picture.version)))?;

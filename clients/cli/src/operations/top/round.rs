@@ -1,5 +1,5 @@
-//! What the nodes answered at one moment, put together: of each partition what its leader says, and what changed since
-//! the round before. A calculation; asking is in [`super::poll`].
+//! Merges the nodes' responses of one polling round into a snapshot, and computes the changes since the previous round.
+//! A partition's leader is the preferred source. This module does no I/O: see [`super::poll`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,158 +9,150 @@ use proto::v1::ForecastResponse;
 
 use crate::common::duration;
 
-/// The answers of one round.
+/// The responses of one polling round.
 #[derive(Clone, Debug, Default)]
 pub struct Round {
-    /// When it was asked, since the view began.
+    /// The time of the round, since the start of the command.
     pub at: Duration,
-    /// When it was asked, in seconds since the Unix epoch, by this machine's clock.
+    /// The time of the round by this machine's clock, in seconds since the Unix epoch.
     pub now_s: i64,
-    /// Every endpoint that was asked, and its status or why there is none.
+    /// Each queried endpoint, with its status or its error.
     pub answers: Vec<(String, Result<StatusResponse, String>)>,
-    /// What is due per minute of the next hour, when somebody said.
+    /// The forecast per minute of the next hour, if the call succeeded.
     pub hour: Option<ForecastResponse>,
-    /// What is due per quarter of an hour of the next day, when somebody said.
+    /// The forecast per 15 minutes of the next day, if the call succeeded.
     pub day: Option<ForecastResponse>,
 }
 
-/// The cluster at the moment of a round.
+/// The state of the cluster in one round.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Picture {
-    /// Its name.
     pub cluster: String,
-    /// Version of the nodes; several when they differ.
+    /// The version of the nodes, or a list if they differ.
     pub version: String,
-    /// By number.
+    /// Sorted by number.
     pub nodes: Vec<Node>,
-    /// Endpoints that did not answer and belong to no known node.
+    /// Endpoints that did not respond and belong to no known node, with their errors.
     pub unknown: Vec<(String, String)>,
-    /// By number.
+    /// Sorted by number.
     pub partitions: Vec<Partition>,
-    /// By name.
+    /// Sorted by name.
     pub executors: Vec<Executor>,
-    /// What the nodes that answered call alarming.
+    /// The alarms of all nodes that responded.
     pub alarms: Vec<String>,
-    /// What is due in each minute of the next hour; empty when nobody says.
+    /// The triggers due in each minute of the next hour; empty if unknown.
     pub hour: Vec<u64>,
-    /// What is due in each quarter of an hour of the next day; empty when nobody says.
+    /// The triggers due in each 15 minutes of the next day; empty if unknown.
     pub day: Vec<u64>,
-    /// Time since the round before; `None` for the first.
+    /// The time since the previous round; `None` in the first.
     pub interval: Option<Duration>,
-    /// Of what was handed out since then for the first time.
+    /// The lateness of the first attempts that were dispatched since the previous round.
     pub lateness: Lateness,
 }
 
-/// One node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Node {
-    /// Its number.
     pub node: u64,
-    /// Where it was asked.
     pub endpoint: String,
-    /// Why it did not answer; empty when it did.
+    /// The reason why the node did not respond; empty if it did.
     pub silent: String,
-    /// Its leadership is being moved off.
+    /// Whether leadership is being moved off the node.
     pub draining: bool,
-    /// How many partitions it leads.
+    /// The number of partitions that the node leads.
     pub leads: usize,
 }
 
-/// One partition, as its leader says where it answered.
+/// One partition, as reported by its leader if the leader responded.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Partition {
-    /// Its number.
     pub partition: u32,
-    /// 0 when nobody knows of one.
+    /// 0 if no node knows a leader.
     pub leader: u64,
-    /// Of that leader.
     pub term: u64,
-    /// Index of the last entry applied.
+    /// The index of the last applied entry.
     pub applied: u64,
-    /// Entries the follower furthest behind has to catch up.
+    /// The number of entries that the slowest follower is behind.
     pub lag: u64,
-    /// Not due yet, or held back.
+    /// Triggers that are not due yet, or are held back.
     pub pending: u64,
-    /// Fired and not ended.
+    /// Triggers that have fired and not ended.
     pub overdue: u64,
-    /// How long the oldest of them is due.
+    /// The time since the oldest overdue trigger was due.
     pub oldest: Option<Duration>,
-    /// Handed out and not ended.
+    /// Triggers that were dispatched and have not ended.
     pub in_flight: u64,
-    /// Given up.
+    /// Dead letters.
     pub dead: u64,
-    /// Fired per second since the round before.
+    /// The rate since the previous round.
     pub fired_per_s: Option<f64>,
-    /// Completed per second since the round before.
+    /// The rate since the previous round.
     pub completed_per_s: Option<f64>,
-    /// How it is.
     pub health: Health,
-    /// The counts come from a running replica that has a leader. Otherwise they are old, or zero for lack of data.
+    /// Whether the counts come from a running replica that has a leader. Otherwise they are stale, or zero for lack of
+    /// data.
     pub is_current: bool,
-    /// The leader answered. Only the leader knows the lag, the oldest trigger, the executors and what is in flight.
+    /// Whether the leader responded. Only the leader knows the lag, the oldest trigger, the executors and the
+    /// deliveries in flight.
     pub is_from_leader: bool,
-    /// Completed since the partition began.
+    /// Triggers completed since the partition was created.
     completed_total: u64,
-    /// Of the leader, in its term.
+    /// The leader's histogram for its current term.
     lateness: LatenessCounts,
 }
 
-/// How a partition is, the worst last.
+/// The health of a partition, ordered from best to worst.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Health {
-    /// Led, and served by the leader.
+    /// The leader responded, and nothing is wrong.
     #[default]
     Good,
-    /// A follower has entries to catch up.
+    /// A follower is behind by more than [`LAG_MAX`] entries.
     Lagging,
-    /// The leader did not answer: what is shown is what another node knows.
+    /// The leader did not respond, so the numbers come from another node.
     Hearsay,
-    /// Replicated time stands still; why.
+    /// Replicated time is stopped, for the given reason.
     Held(String),
-    /// The replica of the node asked is being opened again, or is shut down.
+    /// The replica on the queried node is being reopened, or is shut down.
     Down,
-    /// A replica stopped for good.
+    /// A replica has stopped permanently.
     Halted,
-    /// Nobody leads it.
     Leaderless,
-    /// No node answers.
+    /// No node responds.
     Unknown,
 }
 
-/// One executor, all its streams together.
+/// One executor, summed over its streams.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Executor {
-    /// Its name.
     pub executor: String,
-    /// Partitions at whose leader it has a stream.
+    /// The number of partitions whose leader it is connected to.
     pub partitions: usize,
-    /// What it works on.
     pub topics: BTreeSet<String>,
-    /// Handed to it and not ended.
+    /// Deliveries that it holds and has not finished.
     pub in_flight: u64,
-    /// What it would still take.
+    /// The number of further deliveries that it accepts.
     pub credit: u64,
 }
 
-/// How late triggers were handed out.
+/// Percentiles of the time from due to dispatch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lateness {
-    /// How many.
+    /// The number of samples.
     pub count: u64,
-    /// Half were at most this late; `None` when there were none, or they were later than can be said.
+    /// An upper bound of the median. `None` if there are no samples, or if it is above the largest bucket.
     pub p50: Option<Duration>,
-    /// 99 of 100 were at most this late.
+    /// An upper bound of the 99th percentile.
     pub p99: Option<Duration>,
 }
 
-/// Entries a follower may be behind while the leader works: one on its way to it, and one it is about to apply.
+/// The lag that is normal under load, when entries are in transit or not yet applied.
 const LAG_MAX: u64 = 100;
-/// Cells of the hour, a minute each, and of the day, a quarter of an hour each.
+/// The number of forecast cells and their width in seconds, for the hour and for the day.
 const HOUR: (usize, i64) = (60, 60);
 const DAY: (usize, i64) = (96, 900);
 
 impl Health {
-    /// In a word.
+    /// Returns the text for the HEALTH column.
     pub fn word(&self) -> String {
         match self {
             Health::Good => "ok".into(),
@@ -176,12 +168,12 @@ impl Health {
 }
 
 impl Round {
-    /// Whether anybody answered.
+    /// Returns whether any node responded.
     pub fn is_answered(&self) -> bool {
         self.answers.iter().any(|(_, answer)| answer.is_ok())
     }
 
-    /// Where to ask the next time: where this round asked, and where its answers say that nodes are.
+    /// Returns the endpoints for the next round: those of this round, and those of all nodes in its responses.
     pub fn endpoints(&self) -> Vec<String> {
         let mut endpoints: Vec<String> = self.answers.iter().map(|(endpoint, _)| endpoint.clone()).collect();
         for node in self.statuses().flat_map(|status| &status.nodes) {
@@ -192,7 +184,7 @@ impl Round {
         endpoints
     }
 
-    /// Puts the answers together, beside those of the round before.
+    /// Merges the responses. `before` is the time and result of the previous round, for rates.
     pub fn picture(&self, before: Option<(Duration, &Picture)>) -> Picture {
         let interval = before.map(|(at, _)| self.at.saturating_sub(at)).filter(|interval| !interval.is_zero());
         let versions: BTreeSet<&str> = self.statuses().map(|status| status.version.as_str()).collect();
@@ -214,7 +206,7 @@ impl Round {
         picture
     }
 
-    /// Of every node once, though it may have been asked by two names.
+    /// Returns one status per node, even if a node was queried under two names.
     fn statuses(&self) -> impl Iterator<Item = &StatusResponse> {
         let mut seen = BTreeSet::new();
         let answered = self.answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
@@ -222,7 +214,8 @@ impl Round {
     }
 
     fn partitions(&self) -> Vec<Partition> {
-        // What a leader says of itself is worth most, then who knows the newest term, then who hears a leader, then who is furthest.
+        // Prefer a leader's own report, then the newest term, then a node that knows a leader, then the highest applied
+        // index.
         let worth = |node: u64, status: &PartitionStatus| {
             (status.leader != 0 && status.leader == node, status.term, (status.leader != 0, status.applied_index))
         };
@@ -234,7 +227,7 @@ impl Round {
                     halted.insert(partition.partition);
                 }
                 let known = best.entry(partition.partition).or_insert((status.node, partition));
-                // An old leader that has not heard of the new one says that it leads, in an older term.
+                // A deposed leader may still claim to lead, in an older term.
                 let newer = match (worth(known.0, known.1), worth(status.node, partition)) {
                     ((true, known, _), (true, new, _)) => new > known,
                     ((true, known, _), (false, new, _)) => new > known && partition.leader != 0,
@@ -286,7 +279,7 @@ impl Round {
             });
             node.draining |= known.draining;
         }
-        // The node itself knows first.
+        // A node is the first to know its own drain state.
         for status in self.statuses() {
             let own = status.nodes.iter().find(|known| known.node == status.node);
             if let (Some(own), Some(node)) = (own, nodes.get_mut(&status.node)) {
@@ -311,7 +304,7 @@ impl Round {
         (nodes.into_values().collect(), unknown)
     }
 
-    /// Executors as the leaders know them: whoever has lost a leadership may still hold streams that are being closed.
+    /// Collects the executors from current leaders only: a former leader may still hold streams that are closing.
     fn executors(&self, partitions: &[Partition]) -> Vec<Executor> {
         let mut executors: BTreeMap<&str, Executor> = BTreeMap::new();
         for status in self.statuses() {
@@ -355,25 +348,25 @@ fn health(status: &PartitionStatus, node: u64, halted: bool) -> Health {
 }
 
 impl Picture {
-    /// Rates and lateness of the time between two pictures.
+    /// Computes the rates and the lateness since the previous round.
     fn compare(&mut self, before: &Picture, interval: Duration) {
         let mut lateness: BTreeMap<u32, u64> = BTreeMap::new();
         let mut beyond = 0;
         for partition in &mut self.partitions {
             let Some(was) = before.partitions.iter().find(|was| was.partition == partition.partition) else { continue };
-            // A replica that is behind the one asked before, or a dead letter that was dropped: nothing, not less.
+            // A counter can fall if another replica responds or a dead letter is dropped. The rate is then zero.
             let is_known = partition.is_current && was.is_current;
             let rate = |now: u64, then: u64| is_known.then(|| now.saturating_sub(then) as f64 / interval.as_secs_f64());
             partition.completed_per_s = rate(partition.completed_total, was.completed_total);
             partition.fired_per_s = rate(partition.ever_fired(), was.ever_fired());
             if partition.term == was.term && partition.lateness.counts.is_empty() {
-                // The leader did not answer this time: what it said before is what the next answer is compared with.
+                // The leader did not respond. Keep its last histogram as the baseline for its next response.
                 partition.lateness = was.lateness.clone();
             }
             let same_count = partition.term == was.term && partition.lateness.bounds_ms == was.lateness.bounds_ms;
             let mut counts = partition.lateness.counts.clone();
             if partition.term == was.term && !same_count {
-                // Nothing to compare with: not the whole term instead of what happened since.
+                // There is no baseline. Count nothing, or the whole term would count as this interval.
                 counts.clear();
             }
             if same_count {
@@ -391,7 +384,7 @@ impl Picture {
             Lateness { count, p50: percentile(&lateness, count, 50), p99: percentile(&lateness, count, 99) };
     }
 
-    /// Marks everything as unknown, after a round that no node answered.
+    /// Marks everything as unknown, after a round in which no node responded.
     pub fn expire(&mut self) {
         for partition in &mut self.partitions {
             (partition.is_current, partition.is_from_leader) = (false, false);
@@ -405,32 +398,32 @@ impl Picture {
         self.partitions.iter().all(|partition| partition.is_current)
     }
 
-    /// Returns whether the leaders of all partitions answered.
+    /// Returns whether the leaders of all partitions responded.
     pub fn is_from_leaders(&self) -> bool {
         self.partitions.iter().all(|partition| partition.is_from_leader)
     }
 
-    /// Over all partitions.
+    /// Sums a count over all partitions.
     pub fn sum(&self, of: impl Fn(&Partition) -> u64) -> u64 {
         self.partitions.iter().map(of).sum()
     }
 
-    /// Over all partitions; `None` before there are two rounds.
+    /// Sums a rate over all partitions. Returns `None` until there are two rounds.
     pub fn rate(&self, of: impl Fn(&Partition) -> Option<f64>) -> Option<f64> {
         self.partitions.iter().filter_map(of).reduce(|sum, one| sum + one)
     }
 
-    /// How long the oldest trigger that has not ended is due.
+    /// Returns the time since the oldest overdue trigger was due.
     pub fn oldest(&self) -> Option<Duration> {
         self.partitions.iter().filter_map(|partition| partition.oldest).max()
     }
 
-    /// How many nodes answered.
+    /// Returns the number of nodes that responded.
     pub fn answering(&self) -> usize {
         self.nodes.iter().filter(|node| node.silent.is_empty()).count()
     }
 
-    /// What a person should know first: nodes that do not answer, then what the others call alarming.
+    /// Returns the problems to show at the top: unresponsive nodes first, then alarms.
     pub fn notes(&self) -> Vec<String> {
         let asked = if self.answering() > 0 { "; the others were asked" } else { "" };
         let silent = self.nodes.iter().filter(|node| !node.silent.is_empty());
@@ -444,18 +437,18 @@ impl Picture {
 }
 
 impl Partition {
-    /// Triggers that ever fired, except those that were aborted and dead letters that were dropped.
+    /// Returns the number of triggers that have ever fired, except aborted triggers and dropped dead letters.
     fn ever_fired(&self) -> u64 {
         self.completed_total + self.overdue + self.dead
     }
 }
 
-/// Returns the text of a figure, or a question mark if the figure is not known.
+/// Returns the text, or a question mark if the value is unknown.
 pub fn if_known(is_known: bool, text: String) -> String {
     if is_known { text } else { "?".to_owned() }
 }
 
-/// The bound below which `percent` of 100 lie.
+/// Returns the upper bound of the bucket that holds this percentile.
 fn percentile(counts: &BTreeMap<u32, u64>, count: u64, percent: u64) -> Option<Duration> {
     let mut left = (count * percent).div_ceil(100);
     if left == 0 {
@@ -470,14 +463,14 @@ fn percentile(counts: &BTreeMap<u32, u64>, count: u64, percent: u64) -> Option<D
     None
 }
 
-/// Counts of as many cells of `width_s` from the one that now is in; the answer leaves out those that are empty.
+/// Returns `count` cells of `width_s` seconds, starting with the current one. The response omits empty cells.
 fn cells(forecast: Option<&ForecastResponse>, now_s: i64, (count, width_s): (usize, i64)) -> Vec<u64> {
     let Some(forecast) = forecast else { return Vec::new() };
     let mut cells = vec![0; count];
     let first_s = now_s - now_s.rem_euclid(width_s);
     for cell in &forecast.cells {
         let start_s = cell.start.map_or(0, |start| start.seconds);
-        // What should have fired already is due now.
+        // Overdue triggers count in the current cell.
         let at = usize::try_from((start_s - first_s).max(0) / width_s).unwrap_or(usize::MAX);
         if let Some(cell_) = cells.get_mut(at) {
             *cell_ += cell.count;
@@ -486,7 +479,7 @@ fn cells(forecast: Option<&ForecastResponse>, now_s: i64, (count, width_s): (usi
     cells
 }
 
-/// Whether two endpoints are one, with or without `http://`.
+/// Returns whether two endpoints are equal, ignoring a scheme such as `http://`.
 fn same(one: &str, other: &str) -> bool {
     let bare = |endpoint: &str| endpoint.rsplit("://").next().unwrap_or("").trim_end_matches('/').to_owned();
     bare(one) == bare(other)

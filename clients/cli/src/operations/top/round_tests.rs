@@ -7,7 +7,7 @@ fn two() -> Picture {
     next_round().picture(Some((first.at, &before)))
 }
 
-/// Turns red when a follower's figures are shown where the leader has answered, in whatever order they come.
+/// Fails if a follower's numbers are shown although the leader responded, in any order of responses.
 #[test]
 fn of_each_partition_the_leader_is_believed() {
     for turn in 0..3 {
@@ -25,12 +25,12 @@ fn of_each_partition_the_leader_is_believed() {
     }
 }
 
-/// Turns red when a leader that has been replaced without noticing is believed, or its executors are counted.
+/// Fails if the numbers or the executors of a deposed leader are used.
 #[test]
 fn a_leader_of_an_older_term_is_not_believed() {
     for turn in 0..3 {
         let mut round = round();
-        // Node 3 leads partition 0 since term 5; node 1 has not heard of it, node 2 has.
+        // Node 3 leads partition 0 since term 5. Node 2 knows this, and node 1 does not.
         for (at, heard) in [(1, true), (2, true)] {
             let status = round.answers[at].1.as_mut().unwrap();
             if heard {
@@ -43,12 +43,12 @@ fn a_leader_of_an_older_term_is_not_believed() {
         let picture = round.picture(None);
         assert_eq!((picture.partitions[0].leader, picture.partitions[0].applied), (3, 900));
         let gifts = picture.executors.iter().find(|one| one.executor == "gift-worker").unwrap();
-        // In partitions 1 and 2; what node 1 knows of partition 0 is of the past.
+        // Only partitions 1 and 2 count, because node 1's view of partition 0 is stale.
         assert_eq!((gifts.partitions, gifts.in_flight, gifts.credit), (2, 80, 1_920));
     }
 }
 
-/// Turns red when rates are not of the time between the rounds, or go below zero.
+/// Fails if rates do not cover the time between the rounds, or become negative.
 #[test]
 fn rates_are_of_the_interval() {
     let first = round();
@@ -58,7 +58,7 @@ fn rates_are_of_the_interval() {
     assert_eq!(picture.interval, Some(Duration::from_secs(2)));
     assert_eq!(picture.rate(|one| one.completed_per_s), Some(1_500.0));
     assert_eq!(picture.rate(|one| one.fired_per_s), Some(1_800.0));
-    // The same answers again, later: nothing has happened; and older ones afterwards are not less than nothing.
+    // Unchanged counters give a rate of zero, and so do counters that fall.
     let again = Round { at: Duration::from_secs(14), ..next_round() };
     let still = again.picture(Some((Duration::from_secs(12), &picture)));
     assert_eq!(still.rate(|one| one.completed_per_s), Some(0.0));
@@ -66,7 +66,7 @@ fn rates_are_of_the_interval() {
     assert_eq!(back.picture(Some((again.at, &still))).rate(|one| one.completed_per_s), Some(0.0));
 }
 
-/// Turns red when lateness from before the interval counts, or counts of another term are taken off.
+/// Fails if lateness from before the interval counts, or if counts of another term are subtracted.
 #[test]
 fn lateness_is_of_the_interval() {
     let picture = two();
@@ -84,7 +84,7 @@ fn lateness_is_of_the_interval() {
     assert_eq!(later.lateness, Lateness { count: 3, p50: None, p99: None });
 }
 
-/// Turns red when a follower that is cut off from its leader makes the partition look as if nobody led it.
+/// Fails if a follower that is cut off from its leader makes the partition look leaderless.
 #[test]
 fn who_hears_a_leader_is_believed() {
     for turn in 0..2 {
@@ -98,7 +98,6 @@ fn who_hears_a_leader_is_believed() {
     }
 }
 
-/// Turns red when a node that was asked by two names counts twice.
 #[test]
 fn a_node_asked_by_two_names_is_one() {
     let plain = round().picture(None);
@@ -110,7 +109,7 @@ fn a_node_asked_by_two_names_is_one() {
     assert_eq!(picture.notes(), Vec::<String>::new());
 }
 
-/// Turns red when a round in which the leader was silent makes the next one count its whole term as new.
+/// Fails if the leader's whole term counts as new after a round in which it did not respond.
 #[test]
 fn lateness_outlasts_a_round_of_hearsay() {
     let first = round();
@@ -123,7 +122,7 @@ fn lateness_outlasts_a_round_of_hearsay() {
     assert_eq!(after.lateness, two().lateness);
 }
 
-/// Turns red when a node that does not answer is not named, or what the others know of its partitions is not shown.
+/// Fails if an unresponsive node is not named, or if the other nodes' view of its partitions is not shown.
 #[test]
 fn a_silent_node_is_named_and_the_others_are_believed() {
     let mut round = round();
@@ -134,12 +133,12 @@ fn a_silent_node_is_named_and_the_others_are_believed() {
     let health: Vec<&Health> = picture.partitions.iter().map(|one| &one.health).collect();
     assert_eq!(health, [&Health::Hearsay, &Health::Hearsay, &Health::Good]);
     assert_eq!(picture.partitions[0].applied, 998);
-    // What nobody knows of is not lost either.
+    // An endpoint that belongs to no known node is reported too.
     round.answers.push(("http://10.0.0.9:7300".into(), Err("no route".into())));
     assert!(round.picture(None).notes()[1].starts_with("http://10.0.0.9:7300 does not answer"));
 }
 
-/// Turns red when nodes that an answer names are not asked, or one is asked twice.
+/// Fails if a node that appears in a response is not queried, or is queried twice.
 #[test]
 fn nodes_that_are_named_are_asked() {
     let mut round = round();
@@ -149,7 +148,6 @@ fn nodes_that_are_named_are_asked() {
     assert_eq!(picture.nodes[1].silent, "not asked yet");
 }
 
-/// Turns red when one ill is shown as another, or as health.
 #[test]
 fn every_ill_has_its_name() {
     let ill = |change: fn(&mut PartitionStatus)| {
@@ -167,7 +165,7 @@ fn every_ill_has_its_name() {
     assert_eq!(ill(|one| one.lag.extend([(3, 101)])), Health::Lagging);
 }
 
-/// Turns red when cells move, or when something overdue or beyond the last cell is in the wrong one.
+/// Fails if cells are shifted, or if overdue or distant triggers land in the wrong cell.
 #[test]
 fn the_forecast_begins_now() {
     let picture = round().picture(None);

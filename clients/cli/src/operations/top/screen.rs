@@ -1,4 +1,4 @@
-//! The terminal: keys in, frames out, and whatever happens, left as it was found.
+//! The terminal of the live view: reads keys, draws frames, and restores the terminal on every exit.
 
 use std::time::Duration;
 
@@ -13,11 +13,12 @@ use super::round::Round;
 use super::view::{Event, Key, View};
 use crate::common::failure::Failure;
 
-/// Exit codes of processes that were ended by a signal, as shells say them.
+/// The exit codes that shells use for SIGINT and SIGTERM.
 const INTERRUPTED: u8 = 130;
 const TERMINATED: u8 = 143;
 
-/// The terminal in raw mode on its other screen. Dropping this restores it; so does a panic, before it is told.
+/// The terminal in raw mode, on its alternate screen. A drop restores it, and so does a panic before its message is
+/// printed.
 struct Screen(DefaultTerminal);
 
 impl Screen {
@@ -34,7 +35,7 @@ impl Drop for Screen {
     }
 }
 
-/// Shows the view until somebody leaves.
+/// Shows the view until the user quits.
 pub async fn run(mut poll: Poll, interval: Duration) -> Result<u8, Failure> {
     let mut interrupted = signal(SignalKind::interrupt())?;
     let mut terminated = signal(SignalKind::terminate())?;
@@ -44,7 +45,7 @@ pub async fn run(mut poll: Poll, interval: Duration) -> Result<u8, Failure> {
     let mut keys = EventStream::new();
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    // A round that is under way goes on while keys are pressed.
+    // Polling has its own task, so that keys work during a round.
     let (ask, mut asked) = tokio::sync::mpsc::channel::<()>(1);
     let (tell, mut answers) = tokio::sync::mpsc::channel::<Round>(1);
     let asking = tokio::spawn(async move {
@@ -60,13 +61,13 @@ pub async fn run(mut poll: Poll, interval: Duration) -> Result<u8, Failure> {
             break 0;
         }
         tokio::select! {
-            // When the last round is not over yet, there is no need for another one.
+            // Skip the tick if a round is already waiting to start.
             _ = ticks.tick(), if !view.paused => drop(ask.try_send(())),
             Some(round) = answers.recv() => view.on(Event::Answered(Box::new(round))),
             input = keys.next() => match input {
                 Some(Ok(input)) => if let Some(key) = key(&input) { view.on(Event::Key(key)) },
                 Some(Err(error)) => return Err(error.into()),
-                // The terminal is gone.
+                // The terminal was closed.
                 None => break 0,
             },
             code = ended(&mut interrupted, &mut terminated) => break code,
@@ -83,7 +84,7 @@ async fn ended(interrupted: &mut Signal, terminated: &mut Signal) -> u8 {
     }
 }
 
-/// The key of an input, when it is one the view knows.
+/// Converts a terminal event to a key, if the view handles it.
 fn key(input: &Input) -> Option<Key> {
     let Input::Key(KeyEvent { code, modifiers, kind, .. }) = input else { return None };
     if *kind == KeyEventKind::Release {
@@ -105,7 +106,7 @@ fn key(input: &Input) -> Option<Key> {
 mod tests {
     use super::*;
 
-    /// Turns red when Ctrl-C is taken for the letter, or a key counts again when it is let go.
+    /// Fails if Ctrl-C is read as the letter c, or if a key release counts as a press.
     #[test]
     fn keys_are_understood() {
         let press = |code, modifiers| Input::Key(KeyEvent::new(code, modifiers));

@@ -1,44 +1,36 @@
-//! The state of the live view: events in, a frame out. No terminal, no clock, no network.
+//! The state of the live view, changed by events. It uses no terminal, clock or network.
 
 use std::time::Duration;
 
 use super::round::{Partition, Picture, Round};
 
-/// Something happened.
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// The nodes were asked.
+    /// A polling round has finished.
     Answered(Box<Round>),
-    /// Somebody pressed a key.
     Key(Key),
 }
 
-/// A key, as far as the view knows it.
+/// A key that the view handles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key {
-    /// A letter or sign.
     Char(char),
-    /// Up a line.
     Up,
-    /// Down a line.
     Down,
-    /// Up ten lines.
+    /// Scrolls up ten lines.
     PageUp,
-    /// Down ten lines.
+    /// Scrolls down ten lines.
     PageDown,
-    /// Escape.
     Escape,
     /// Ctrl-C.
     Interrupt,
 }
 
-/// What the order of the partitions goes by.
+/// The sort order of the partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Sort {
-    /// Their numbers.
     #[default]
     Number,
-    /// The node that leads them.
     Leader,
     /// Most pending first.
     Pending,
@@ -50,38 +42,33 @@ pub enum Sort {
     Health,
 }
 
-/// How far the forecast looks.
+/// The period of the forecast.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Span {
-    /// An hour.
     #[default]
     Hour,
-    /// A day.
     Day,
 }
 
-/// Everything the screen shows.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// Time between two rounds.
+    /// The time between two rounds.
     pub interval: Duration,
-    /// The last round that anybody answered, put together.
+    /// The result of the last round in which any node responded.
     pub picture: Option<Picture>,
-    /// Why the last round had no answer; empty when it had one.
+    /// The error of the last round if no node responded; empty otherwise.
     pub silent: String,
-    /// Nothing is asked until the key is pressed again.
+    /// Whether polling is paused.
     pub paused: bool,
-    /// The keys are explained.
+    /// Whether the help is shown.
     pub help: bool,
-    /// Order of the partitions.
     pub sort: Sort,
-    /// The order the other way round.
+    /// Whether the sort order is reversed.
     pub reversed: bool,
-    /// How far the forecast looks.
     pub span: Span,
-    /// Lines of the partitions above the first one shown.
+    /// The number of partition rows that are scrolled out at the top.
     pub scrolled: usize,
-    /// When the picture was taken, since the view began.
+    /// The time of `picture`, since the start of the command.
     taken: Duration,
     over: bool,
 }
@@ -89,7 +76,7 @@ pub struct View {
 impl Sort {
     const ALL: [Sort; 6] = [Sort::Number, Sort::Leader, Sort::Pending, Sort::Overdue, Sort::Fired, Sort::Health];
 
-    /// As the footer names it.
+    /// Returns the name that the footer shows.
     pub fn name(self) -> &'static str {
         match self {
             Sort::Number => "number",
@@ -108,7 +95,6 @@ impl Sort {
 }
 
 impl View {
-    /// Nobody has answered yet.
     pub fn new(interval: Duration) -> Self {
         View {
             interval,
@@ -125,12 +111,12 @@ impl View {
         }
     }
 
-    /// Whether somebody wants to leave.
+    /// Returns whether the user has quit.
     pub fn is_over(&self) -> bool {
         self.over
     }
 
-    /// Takes in what happened.
+    /// Applies an event.
     pub fn on(&mut self, event: Event) {
         match event {
             Event::Answered(round) => self.take(&round),
@@ -157,7 +143,7 @@ impl View {
     fn press(&mut self, key: Key) {
         match key {
             Key::Interrupt | Key::Char('q') => self.over = true,
-            // Out of the help first, then out of the program.
+            // Escape closes the help first, and then quits.
             Key::Escape if self.help => self.help = false,
             Key::Escape => self.over = true,
             Key::Char('?' | 'h') => self.help = !self.help,
@@ -178,11 +164,11 @@ impl View {
         self.scrolled = self.scrolled.saturating_add_signed(by).min(last);
     }
 
-    /// The partitions in the order that was asked for.
+    /// Returns the partitions in the chosen order.
     pub fn partitions(&self) -> Vec<&Partition> {
         let mut partitions: Vec<&Partition> = self.picture.iter().flat_map(|picture| &picture.partitions).collect();
         let fired = |partition: &Partition| partition.fired_per_s.unwrap_or(0.0);
-        // They are in order of number before, and a sort keeps that among equals.
+        // The sort is stable, so ties stay in order of number.
         match self.sort {
             Sort::Number => {}
             Sort::Leader => partitions.sort_by_key(|partition| partition.leader),

@@ -1,4 +1,4 @@
-//! `bosingak series`: work that recurs.
+//! `bosingak series`: manages recurring work.
 
 mod options;
 mod show;
@@ -16,78 +16,78 @@ use crate::common::json;
 use crate::common::output::remark;
 use crate::common::table::clean;
 
-/// What can be done with series.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Lists the next dates of a rule or of a stored series. Stores nothing.
+    /// Lists the next occurrences of a rule or of a stored series. Stores nothing.
     Preview(Box<options::Preview>),
-    /// Creates or replaces a series. The same again changes nothing, and a pause stays.
+    /// Creates or replaces a series. Repeating the command changes nothing, and a paused series stays paused.
     Put(Box<options::Put>),
-    /// Shows a series, and the newest occurrences that did not run.
+    /// Shows a series, and its latest occurrences that did not run.
     Get {
-        /// Which.
+        /// The id of the series.
         id: String,
     },
     /// Lists series in order of partition and id.
     List {
-        /// At most this many; 0 is all.
+        /// The maximum number of results; 0 means no limit.
         #[arg(long, default_value_t = 1_000, value_name = "N")]
         limit: usize,
     },
-    /// Stops a series until it is resumed. Work that is scheduled goes on.
+    /// Pauses a series. Triggers that it has already scheduled still run.
     Pause {
-        /// Which.
+        /// The id of the series.
         id: String,
     },
-    /// Continues a series with its next occurrence from now.
+    /// Resumes a series at its next future occurrence.
     Resume {
-        /// Which.
+        /// The id of the series.
         id: String,
-        /// Continue where it was paused; its policy for missed occurrences decides which of them run.
+        /// Resumes from the time of the pause. The series' --missed policy decides which of the missed occurrences run.
         #[arg(long)]
         catch_up: bool,
     },
-    /// Leaves out one future occurrence.
+    /// Excludes one future occurrence.
     Exclude {
-        /// Which series.
+        /// The id of the series.
         id: String,
-        /// The occurrence as the preview shows it, such as 2027-02-16T00:00.
+        /// The occurrence as `series preview` shows it, such as 2027-02-16T00:00.
         local_time: String,
-        /// Take that back.
+        /// Removes the exclusion.
         #[arg(long)]
         undo: bool,
     },
-    /// Schedules the work of past occurrences now, oldest first.
+    /// Schedules the work of past occurrences now, the oldest first.
     Backfill {
-        /// Which series.
+        /// The id of the series.
         id: String,
-        /// Up to 16 characters of [a-z0-9-]. The same name again schedules only what is missing.
+        /// A name for this backfill: up to 16 characters of `[a-z0-9-]`. A retry with the same name schedules only the
+        /// missing occurrences.
         #[arg(long)]
         name: String,
-        /// Inclusive: a local time in the zone of the series, or RFC 3339.
+        /// The start of the period, inclusive: a local time in the zone of the series, or RFC 3339.
         #[arg(long, value_name = "TIME")]
         from: String,
-        /// Exclusive.
+        /// The end of the period, exclusive.
         #[arg(long, value_name = "TIME")]
         to: String,
     },
-    /// Runs the work of a series once, now, also while it is paused. Its schedule does not change.
+    /// Runs the work of a series once, now, even if it is paused. Its schedule does not change.
     ///
     /// The overlap policy applies. If it skips the run, the exit code is 4.
     #[command(after_help = "Example: bosingak series run-now nightly-settlement")]
     RunNow {
         /// The id of the series.
         id: String,
-        /// The same command with the same text gets the first response, and starts no second run.
+        /// Your id for this request. A retry with the same id returns the first response, and starts no second run.
         #[arg(long, value_name = "TEXT")]
         request_id: Option<String>,
     },
-    /// Removes a series. Work that is scheduled goes on, unless it is aborted.
+    /// Deletes a series. Triggers that it has already scheduled still run, unless you abort them.
     #[command(after_help = "Example: bosingak series delete nightly-settlement --abort-pending")]
     Delete {
-        /// Which.
+        /// The id of the series.
         id: String,
-        /// Also abort its work that has not ended, such as running jobs and pending retries.
+        /// Also aborts its triggers that have not ended, such as running jobs and pending retries.
         #[arg(long)]
         abort_pending: bool,
     },
@@ -175,7 +175,7 @@ fn tell_state(context: &mut Context, series: Option<Series>, replayed: bool) -> 
 async fn list(context: &mut Context, limit: usize) -> Result<(), Failure> {
     let (mut all, mut page_token) = (Vec::new(), String::new());
     loop {
-        // One more than the limit tells whether there are more.
+        // Ask for one more than the limit, to learn whether there are more.
         let page_size = (limit - all.len()).saturating_add(1).min(1_000) as u32;
         let page = context.client.send(ListSeriesRequest { page_size, page_token, ..Default::default() }).await?;
         all.extend(page.series);

@@ -1,4 +1,4 @@
-//! The flags of `bosingak series put` and `preview`, and the requests that they make.
+//! The options of `bosingak series put` and `series preview`, and their conversion to requests.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,25 +12,26 @@ use crate::common::failure::Failure;
 use crate::scheduling::trigger::list::label;
 use crate::scheduling::trigger::schedule::{Class, read};
 
-/// When a series runs.
+/// The recurrence rule of a series.
 #[derive(Args)]
 struct Rule {
-    /// Minute, hour, day, month and weekday, as in "30 9 * * MON-FRI".
+    /// A cron rule of minute, hour, day, month and weekday, as in "30 9 * * MON-FRI".
     #[arg(long, value_name = "RULE", requires = "zone")]
     cron: Option<String>,
     /// A fixed interval in whole seconds, as in 90s or 6h.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     every: Option<Duration>,
-    /// RFC 5545, as in "FREQ=WEEKLY;INTERVAL=2;BYDAY=WE".
+    /// An RFC 5545 recurrence rule, as in "FREQ=WEEKLY;INTERVAL=2;BYDAY=WE".
     #[arg(long, value_name = "RULE", requires_all = ["zone", "start"])]
     rrule: Option<String>,
-    /// The zone of the rule, as in Asia/Seoul.
+    /// The time zone of the rule, as in Asia/Seoul.
     #[arg(long, visible_alias = "time-zone")]
     zone: Option<String>,
-    /// Nothing runs before this local time, as in 2027-01-06T14:00. It is also the time of day of --rrule.
+    /// The earliest local time at which the series runs, as in 2027-01-06T14:00. It also sets the time of day of
+    /// --rrule.
     #[arg(long, value_name = "TIME")]
     start: Option<String>,
-    /// What happens to a time that a clock change skips or repeats.
+    /// The policy for a local time that a clock change skips or repeats.
     #[arg(long, value_enum, value_name = "POLICY", default_value_t = ClockChange::Compatible)]
     clock_change: ClockChange,
 }
@@ -49,7 +50,7 @@ enum ClockChange {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Missed {
-    /// Only the newest runs.
+    /// Only the latest runs.
     Latest,
     /// None runs.
     None,
@@ -59,77 +60,75 @@ enum Missed {
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Overlap {
-    /// It does not run.
+    /// The occurrence does not run.
     Skip,
-    /// It waits, and a newer one takes its place.
+    /// The occurrence waits, and a newer one replaces it.
     #[value(alias = "buffer_one")]
     BufferOne,
-    /// It runs as well.
+    /// The occurrence runs concurrently.
     Allow,
 }
 
-/// A rule or a stored series, and which of its dates.
 #[derive(Args)]
 #[command(group(ArgGroup::new("subject").required(true).args(["id", "cron", "every", "rrule"])))]
 pub struct Preview {
-    /// A stored series.
+    /// The id of a stored series.
     #[arg(conflicts_with_all = ["zone", "start", "clock_change"])]
     id: Option<String>,
     #[command(flatten)]
     rule: Rule,
-    /// From this time on instead of now: a local time in the zone of the rule, or RFC 3339.
+    /// Starts at this time instead of now: a local time in the zone of the rule, or RFC 3339.
     #[arg(long, value_name = "TIME")]
     from: Option<String>,
-    /// How many dates.
+    /// The number of occurrences to list.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     count: u32,
 }
 
-/// A whole series.
 #[derive(Args)]
 #[command(group(ArgGroup::new("subject").required(true).args(["cron", "every", "rrule"])))]
 pub struct Put {
-    /// 1 to 64 characters of [A-Za-z0-9._-].
+    /// The id of the series: 1 to 64 characters of `[A-Za-z0-9._-]`.
     id: String,
-    /// Name of the handler that its work is for.
+    /// The topic of the triggers that the series schedules.
     #[arg(long)]
     topic: String,
     #[command(flatten)]
     rule: Rule,
-    /// What happens to occurrences that are found more than 60 s late, as after an outage.
+    /// The policy for occurrences that are more than 60 s late, as after an outage.
     #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = Missed::Latest)]
     missed: Missed,
-    /// What happens to an occurrence while the work before it has not ended.
+    /// The policy for an occurrence that is due before the previous run has ended.
     #[arg(long, value_enum, value_name = "POLICY", ignore_case = true, default_value_t = Overlap::Skip)]
     overlap: Overlap,
-    /// What the executor gets, as text.
+    /// The payload for the executor, as text.
     #[arg(long, value_name = "TEXT", group = "what")]
     payload: Option<String>,
-    /// What the executor gets, from a file; - is standard input.
+    /// Reads the payload from a file; - is standard input.
     #[arg(long, value_name = "FILE", group = "what")]
     payload_file: Option<PathBuf>,
-    /// A label of the work, as in customer=42; may be given more than once.
+    /// A label for the triggers, as in customer=42. Can be repeated.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
-    /// Decides which executor gets the work.
+    /// The key that determines which executor gets the triggers.
     #[arg(long)]
     shard_key: Option<String>,
-    /// Class within the topic.
+    /// The priority within the topic.
     #[arg(long, value_enum)]
     priority: Option<Class>,
-    /// Attempts before the work is a dead letter; 1 means no retry.
+    /// The number of attempts before a trigger is dead-lettered; 1 means no retry.
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
-    /// Delay before the second attempt.
+    /// The delay before the second attempt.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     initial_backoff: Option<Duration>,
-    /// Upper bound of the delay.
+    /// The maximum delay between attempts.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
-    /// W3C trace context, which the executor gets with its work.
+    /// A W3C trace context, which is passed to the executor.
     #[arg(long, value_name = "TEXT")]
     traceparent: Option<String>,
-    /// Only if this is still its version.
+    /// Fails if the stored version differs from this one.
     #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "VERSION")]
     expected: u64,
 }

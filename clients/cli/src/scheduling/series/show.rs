@@ -1,4 +1,4 @@
-//! Series and their occurrences, for people.
+//! Formats series and their occurrences as text.
 
 use proto::series::v1::series::Rule;
 use proto::series::v1::{NotRunReason, Occurrence, PreviewSeriesResponse, Series, SeriesCounts, SeriesState};
@@ -8,7 +8,7 @@ use crate::common::output::{Output, remark};
 use crate::common::table::{Table, clean, cut};
 use crate::common::timestamp;
 
-/// Where a series stands, in one line.
+/// Describes the state of a series in one line.
 pub fn sentence(series: &Series) -> String {
     let status = series.status.clone().unwrap_or_default();
     let state = match (status.state(), &status.next) {
@@ -113,7 +113,7 @@ fn rule(series: &Series) -> String {
     match &series.rule {
         Some(Rule::Cron(text) | Rule::Rrule(text)) => text.clone(),
         Some(Rule::Every(every)) => {
-            // Exactly: the usual form keeps only the two largest units.
+            // `duration::show` keeps only the two largest units, but this must be exact.
             let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
             let (size, unit) = units.into_iter().find(|(size, _)| every.seconds % size == 0).unwrap_or((1, "s"));
             format!("every {}{unit}", every.seconds / size)
@@ -129,7 +129,7 @@ fn not_run(counts: SeriesCounts) -> String {
     all.filter(|(count, _)| *count > 0).map(|(count, why)| format!("{count} {why}")).collect::<Vec<_>>().join(", ")
 }
 
-/// The name of a value as the flags have it.
+/// Converts the name of a protocol value to its spelling on the command line.
 fn word(name: &str, prefix: &str) -> String {
     name.strip_prefix(prefix).unwrap_or(name).to_lowercase().replace('_', "-")
 }

@@ -1,4 +1,4 @@
-//! Commands about many triggers: each has its own result.
+//! Commands that take many triggers and report a result for each.
 
 use std::io::Read;
 
@@ -12,16 +12,16 @@ use crate::common::json;
 use crate::common::output::{Format, Output, remark};
 use crate::common::table::clean;
 
-/// Items of one call.
+/// The maximum number of items in one call.
 const BATCH: usize = 1_000;
 
-/// The triggers that a command is about.
+/// The triggers that a command applies to.
 #[derive(clap::Args)]
 pub struct Ids {
-    /// Ids; a single - reads them from standard input, one on each line.
+    /// The ids of the triggers. A single - reads them from standard input, one per line.
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
-    /// Only if this is still the generation; for a single id.
+    /// Fails if the trigger has another generation; 0 skips the check. Only for a single id.
     #[arg(long, default_value_t = 0, value_name = "GENERATION")]
     pub expected: u64,
 }
@@ -55,7 +55,7 @@ pub async fn cancel(context: &mut Context, options: Ids) -> Result<u8, Failure> 
         };
         let mut answers = context.client.batch_cancel(chunk.iter().map(item).collect()).await;
         if answers.as_ref().is_ok_and(|answers| answers.iter().all(is_too_old)) {
-            // That was the server's first answer, and it said the time: nothing was done.
+            // Nothing was done. The client has now learned the server's time from this first response, so try again.
             answers = context.client.batch_cancel(chunk.iter().map(item).collect()).await;
         }
         match answers {
@@ -82,40 +82,39 @@ fn lines() -> Result<Vec<String>, Failure> {
     Ok(input::file::decode(&bytes)?.lines().map(input::text::plain).filter(|id| !id.is_empty()).collect())
 }
 
-/// An answer, and the same for people.
+/// A response as JSON and as text.
 type Done = (Value, String);
 
-/// What became of each of many, in order.
+/// The result for each trigger, in input order.
 pub struct Results {
     rows: Vec<(String, Result<Done, Failure>)>,
-    /// How many succeeded.
+    /// The number of successes.
     pub done: usize,
 }
 
 impl Results {
-    /// None yet.
     pub fn new() -> Self {
         Results { rows: Vec::new(), done: 0 }
     }
 
-    /// One succeeded: its answer, and the same for people.
+    /// Records a success, with its response as JSON and as text.
     pub fn done(&mut self, id: &str, answer: Value, sentence: String) {
         self.done += 1;
         self.rows.push((id.to_owned(), Ok((answer, sentence))));
     }
 
-    /// One did not.
+    /// Records a failure.
     pub fn failed(&mut self, id: &str, error: Error) {
         self.rows.push((id.to_owned(), Err(Failure::from(error))));
     }
 
-    /// How many did not succeed.
+    /// Returns the number of failures.
     pub fn refused(&self) -> usize {
         self.rows.len() - self.done
     }
 
-    /// Prints all of them; the exit code. When nothing succeeded it is that of the failure, when some did it is
-    /// "in part".
+    /// Prints all results and returns the exit code: that of the first failure if nothing succeeded, and [`PARTIAL`] if
+    /// only some did.
     pub fn print(self, out: &mut Output) -> Result<u8, Failure> {
         let first = self.rows.iter().find_map(|(_, result)| result.as_ref().err()).map(Failure::code);
         let code = match first {
@@ -128,7 +127,7 @@ impl Results {
                 match result {
                     Ok((_, sentence)) => out.line(&sentence)?,
                     Err(failure) => {
-                        // In the order of the results, though it goes elsewhere.
+                        // Flush first, so that stdout and stderr appear in the order of the results.
                         out.flush()?;
                         failure.about(&clean(&id)).print(out.format, &mut std::io::stderr());
                     }

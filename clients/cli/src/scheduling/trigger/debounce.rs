@@ -1,4 +1,4 @@
-//! `bosingak trigger debounce`: many calls, one trigger.
+//! `bosingak trigger debounce`: merges many calls into one trigger.
 
 use std::time::Duration;
 
@@ -10,23 +10,22 @@ use crate::common::failure::Failure;
 use crate::common::table::clean;
 use crate::common::{duration, timestamp};
 
-/// One call.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Calls with the same id are merged.
+    /// The debounce id. Calls with the same id are merged.
     id: String,
-    /// Name of the handler it is for.
+    /// The topic, which selects the handler.
     #[arg(long)]
     topic: String,
-    /// It fires when no further call has come for this long: 100ms to 1h.
+    /// The trigger fires when there has been no further call for this long: 100ms to 1h.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     quiet: Duration,
-    /// It fires this long after the first call at the latest: up to 24h. Default: 10 times --quiet.
+    /// The trigger fires at most this long after the first call: up to 24h (default: 10 times --quiet).
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     max_wait: Option<Duration>,
     #[command(flatten)]
     content: Content,
-    /// The same command again gets the first answer, and does not count as a call.
+    /// Your id for this request. A retry with the same id returns the first response, and does not count as a call.
     #[arg(long, value_name = "TEXT")]
     request_id: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! `bosingak trigger explain`: why a trigger waits, and what helps.
+//! `bosingak trigger explain`: shows why a trigger is waiting, and suggests commands.
 
 use proto::v1::{GetRequest, GetTopicRequest, ListBacklogRequest, TopicBacklog, TopicLimits, Trigger, TriggerState};
 
@@ -13,7 +13,7 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
     let trigger = client.get(GetRequest { id, ..Default::default() }).await?;
     let (topic, partition) = (trigger.topic.clone(), trigger.receipt.as_ref().map(|receipt| receipt.partition));
     let mut backlog = client.send(ListBacklogRequest { topic: topic.clone(), partition, ..Default::default() }).await?;
-    // The server's own topics cannot be read, and have no limits.
+    // Internal topics cannot be read, and have no limits.
     let limits =
         client.get_topic(GetTopicRequest { name: topic, ..Default::default() }).await.ok().and_then(|it| it.limits);
     let now = backlog.as_of.unwrap_or_default();
@@ -67,7 +67,7 @@ fn is_parked_round(trigger: &Trigger) -> bool {
     trigger.id.starts_with("bosingak.debounce.") && seconds(trigger.due) - seconds(trigger.created) > 365 * 86_400
 }
 
-/// What keeps a trigger of this topic from being handed out, now or when it is due.
+/// Returns the reasons why a trigger of this topic is not dispatched, now or when it becomes due.
 fn obstacles(backlog: &TopicBacklog, limits: &TopicLimits, is_due: bool) -> Vec<Finding> {
     let TopicBacklog { namespace, topic, waiting, outstanding, .. } = backlog;
     let update = |option: &str| format!("bosingak -n {namespace} topic update {topic} {option} N");

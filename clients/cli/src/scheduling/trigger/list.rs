@@ -1,4 +1,4 @@
-//! `bosingak trigger list`.
+//! `bosingak trigger list`, and the filter that other commands share.
 
 use proto::v1::{ListRequest, Trigger, TriggerFilter, TriggerState};
 
@@ -9,58 +9,57 @@ use crate::common::table::{Table, cut};
 use crate::common::{json, timestamp, when};
 use crate::scheduling::trigger::{payload_of, state};
 
-/// Triggers of one call.
+/// The maximum number of triggers in one call.
 const PAGE: u32 = 1_000;
 
-/// Which triggers.
+/// A filter for triggers.
 #[derive(clap::Args, Debug, Default)]
 pub struct Filter {
-    /// Only of this topic.
+    /// Only triggers of this topic.
     #[arg(long)]
     pub topic: Option<String>,
-    /// Only in this state; may be given more than once.
+    /// Only triggers in this state. Can be repeated.
     #[arg(long = "state", value_enum, ignore_case = true)]
     pub states: Vec<State>,
-    /// Only with this label, as in customer=42; may be given more than once.
+    /// Only triggers with this label, as in customer=42. Can be repeated.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     pub labels: Vec<(String, String)>,
-    /// Only due at or after this day or time (Korean unless it names a zone).
+    /// Only triggers due at or after this date or time. The default time zone is Asia/Seoul.
     #[arg(long, value_name = "TIME")]
     pub due_from: Option<String>,
-    /// Only due before this day or time (Korean unless it names a zone).
+    /// Only triggers due before this date or time. The default time zone is Asia/Seoul.
     #[arg(long, value_name = "TIME")]
     pub due_to: Option<String>,
 }
 
-/// Options of `list`.
 #[derive(clap::Args, Debug)]
 pub struct Options {
     #[command(flatten)]
     filter: Filter,
-    /// At most this many; 0 is all.
+    /// The maximum number of results; 0 means no limit.
     #[arg(long, default_value_t = 1_000, value_name = "N")]
     limit: u32,
-    /// Continue after an earlier list, with the token it gave.
+    /// Continues an earlier list from the token that it printed.
     #[arg(long, default_value = "", hide_default_value = true, value_name = "TOKEN")]
     page_token: String,
-    /// Ids only.
+    /// Prints only the ids.
     #[arg(short, long)]
     quiet: bool,
 }
 
-/// States by their names.
+/// The states of a trigger, as the command line names them.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 pub enum State {
-    /// Waits for its due time.
+    /// Waiting for its due time.
     Scheduled,
     /// Released for delivery.
     Fired,
-    /// Done.
+    /// Handled successfully.
     Completed,
-    /// Given up.
+    /// Failed permanently, or skipped.
     #[value(name = "dead-lettered", alias = "dead_lettered", alias = "dead")]
     DeadLettered,
-    /// Never to be done.
+    /// Cancelled before it fired.
     Cancelled,
     /// Stopped after it fired.
     Aborted,
@@ -79,7 +78,7 @@ impl From<State> for TriggerState {
     }
 }
 
-/// `KEY=VALUE`.
+/// Parses `KEY=VALUE`.
 pub fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
@@ -88,7 +87,6 @@ pub fn label(text: &str) -> Result<(String, String), String> {
 }
 
 impl Filter {
-    /// As the protocol says it.
     pub fn to_proto(&self) -> Result<TriggerFilter, Failure> {
         let moment =
             |flag: &str, text: &Option<String>| text.as_ref().map(|text| when::resolved(flag, text)).transpose();
@@ -121,7 +119,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
         triggers.extend(page.triggers);
         request.page_token = page.next_page_token;
         let full = options.limit > 0 && have >= options.limit;
-        // Lines of a long list need not wait for its end.
+        // Stream the lines of a long list, without waiting for its end.
         if context.out.format == Format::Jsonl && !options.quiet {
             for trigger in triggers.drain(..) {
                 context.out.event(&json::value(&trigger)?)?;
@@ -149,7 +147,6 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     Ok(0)
 }
 
-/// Triggers for people.
 fn table(triggers: &[Trigger]) -> Table {
     let mut table = Table::new(&["ID", "TOPIC", "STATE", "DUE", "IN", "FAILED", "PAYLOAD"]);
     for trigger in triggers {

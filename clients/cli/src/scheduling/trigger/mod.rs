@@ -1,4 +1,4 @@
-//! `bosingak trigger`: the pieces of work themselves.
+//! `bosingak trigger`: schedules, inspects and controls triggers.
 
 mod abort;
 mod batch;
@@ -21,26 +21,25 @@ use crate::common::when::WhenOptions;
 
 pub use batch::Results;
 
-/// What can be done with triggers.
 #[derive(Subcommand)]
 pub enum Verb {
     /// Schedules one trigger, or many from a file.
     Schedule(Box<schedule::Options>),
-    /// Merges calls with the same id into one trigger, which fires when they have stopped.
+    /// Merges calls with the same id into one trigger, which fires when the calls have stopped.
     Debounce(Box<debounce::Options>),
-    /// Changes up to 32 triggers with the same tag: all or none.
+    /// Changes up to 32 triggers atomically. Their ids must have the same {tag}.
     Transact(transact::Options),
-    /// Shows one trigger.
+    /// Shows a trigger.
     #[command(visible_alias = "describe")]
     Get {
-        /// Which.
+        /// The id of the trigger.
         id: String,
     },
-    /// Lists triggers in order of partition, topic, priority, due.
+    /// Lists triggers in order of partition, topic, priority and due time.
     List(list::Options),
-    /// Says why a trigger waits, and what helps.
+    /// Explains why a trigger is waiting, and suggests what to do.
     Explain {
-        /// Which.
+        /// The id of the trigger.
         id: String,
     },
     /// Cancels triggers that have not fired.
@@ -57,27 +56,27 @@ pub enum Verb {
     RetryNow {
         /// The id of the trigger.
         id: String,
-        /// Only if this is still its generation.
+        /// Fails if the trigger has another generation; 0 skips the check.
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
     },
-    /// Moves a trigger that has not fired.
+    /// Changes the due time of a trigger that has not fired.
     Reschedule {
-        /// Which.
+        /// The id of the trigger.
         id: String,
         #[command(flatten)]
         when: WhenOptions,
-        /// Only if this is still its generation.
+        /// Fails if the trigger has another generation; 0 skips the check.
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
     },
-    /// Follows one trigger, or all that match.
+    /// Prints each change of one trigger, or of all triggers that match a filter.
     Watch(watch::Options),
     /// Fires a scheduled trigger now.
     RunNow {
-        /// Which.
+        /// The id of the trigger.
         id: String,
-        /// Only if this is still its generation.
+        /// Fails if the trigger has another generation; 0 skips the check.
         #[arg(long, default_value_t = 0, value_name = "GENERATION")]
         expected: u64,
     },
@@ -147,7 +146,6 @@ async fn get(context: &mut Context, id: String) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Name of a state as people say it.
 pub fn state(trigger: &Trigger) -> String {
     state_name(trigger.state()).to_owned()
 }
@@ -157,7 +155,7 @@ pub fn state_name(state: TriggerState) -> &'static str {
     state.as_str_name().trim_start_matches("TRIGGER_STATE_")
 }
 
-/// A payload on one line: its text when it is text, else how long it is.
+/// Formats a payload on one line: its text if it is UTF-8, and its size otherwise.
 pub fn payload(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => clean(text),
@@ -165,10 +163,10 @@ pub fn payload(bytes: &[u8]) -> String {
     }
 }
 
-/// What stands for a payload that the server could not open.
+/// The placeholder for a payload that the server could not decrypt.
 pub const UNREADABLE: &str = "(sealed, and the key is missing)";
 
-/// The payload of a trigger on one line, or why it has none.
+/// Formats the payload of a trigger on one line, or returns [`UNREADABLE`].
 fn payload_of(trigger: &Trigger) -> String {
     if trigger.unreadable { UNREADABLE.to_owned() } else { payload(&trigger.payload) }
 }

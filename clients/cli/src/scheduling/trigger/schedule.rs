@@ -1,4 +1,4 @@
-//! `bosingak trigger schedule`: one trigger by flags, or many by lines of JSON.
+//! `bosingak trigger schedule`: schedules one trigger from options, or many from lines of JSON.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -22,92 +22,93 @@ use crate::scheduling::trigger::batch::Results;
 use crate::scheduling::trigger::list::label;
 use crate::scheduling::trigger::state_name;
 
-/// Items of one call.
+/// The maximum number of items in one call.
 const BATCH: usize = 1_000;
 
-/// One trigger by flags, or many from a file.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Name of the handler it is for.
+    /// The topic, which selects the handler.
     #[arg(long, required_unless_present = "batch")]
     topic: Option<String>,
-    /// Idempotency key: the same again changes nothing. Made when left out.
+    /// The id of the trigger (default: a generated one). It is the idempotency key: repeating a request changes
+    /// nothing.
     #[arg(long)]
     id: Option<String>,
     #[command(flatten)]
     when: WhenOptions,
     #[command(flatten)]
     content: Content,
-    /// What happens when a trigger has the id already. With --batch: for lines that do not say it.
+    /// The rule for an id that is already in use. With --batch, the default for lines without a rule.
     #[arg(long, value_enum, value_name = "RULE")]
     if_exists: Option<Rule>,
-    /// With --if-exists replace or restart: the same command again gets the first answer, and undoes no later replacement.
+    /// Your id for this request, with --if-exists replace or restart. A retry with the same id returns the first
+    /// response, and does not undo a later replacement.
     #[arg(long, value_name = "TEXT", requires = "if_exists")]
     request_id: Option<String>,
-    /// Many at once: a file with a request in JSON on each line; - is standard input. Beside the fields of the
-    /// protocol, a line may have `at` and `in` as on the command line and `payloadText`.
+    /// Schedules many triggers from a file with one JSON request per line; - is standard input. Besides the fields of
+    /// the protocol, a line may have `payloadText`, and `at` or `in` as on the command line.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "id", "what", "when", "labels", "shard_key",
         "priority", "max_attempts", "initial_backoff", "max_backoff", "skip_when_later_than", "local_policy",
         "traceparent", "request_id"])]
     batch: Option<PathBuf>,
 }
 
-/// What a trigger has beside its topic, id and due time.
+/// The fields of a trigger other than its topic, id and due time.
 #[derive(clap::Args)]
 pub(super) struct Content {
-    /// What the executor gets, as text.
+    /// The payload for the executor, as text.
     #[arg(long, value_name = "TEXT", group = "what")]
     payload: Option<String>,
-    /// What the executor gets, from a file; - is standard input.
+    /// Reads the payload from a file; - is standard input.
     #[arg(long, value_name = "FILE", group = "what")]
     payload_file: Option<PathBuf>,
-    /// A label, as in customer=42; may be given more than once.
+    /// A label, as in customer=42. Can be repeated.
     #[arg(short = 'l', long = "label", value_name = "KEY=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
-    /// Decides which executor gets it; the id otherwise.
+    /// The key that determines which executor gets the trigger (default: the id).
     #[arg(long)]
     shard_key: Option<String>,
-    /// Class within the topic.
+    /// The priority within the topic.
     #[arg(long, value_enum)]
     priority: Option<Class>,
-    /// Attempts before it is a dead letter; 1 means no retry.
+    /// The number of attempts before the trigger is dead-lettered; 1 means no retry.
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
-    /// Delay before the second attempt.
+    /// The delay before the second attempt.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     initial_backoff: Option<Duration>,
-    /// Upper bound of the delay.
+    /// The maximum delay between attempts.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
-    /// Dead-letter it instead when it would be later than this.
+    /// Dead-letters the trigger instead of delivering it if it is later than this.
     #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
     skip_when_later_than: Option<Duration>,
-    /// W3C trace context, which the executor gets with every attempt.
+    /// A W3C trace context, which is passed to the executor with every attempt.
     #[arg(long, value_name = "TEXT")]
     traceparent: Option<String>,
 }
 
-/// What happens when a trigger has the id already.
+/// The rule for an id that is already in use.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Rule {
-    /// The default: the same content changes nothing, other content is refused.
+    /// The default: identical content changes nothing, and different content is rejected.
     Same,
-    /// Leave that trigger as it is.
+    /// Keeps the existing trigger.
     Keep,
-    /// Replace it, unless it has fired or ended.
+    /// Replaces the existing trigger, unless it has fired or ended.
     Replace,
-    /// Like replace, and start a new trigger if the old one has ended or is a dead letter.
+    /// Like replace, but also starts a new trigger if the old one has ended or is a dead letter.
     Restart,
 }
 
-/// Class within a topic.
+/// The priority within a topic.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 pub enum Class {
-    /// First.
+    /// Dispatched first.
     High,
     /// The default.
     Normal,
-    /// Last.
+    /// Dispatched last.
     Low,
 }
 
@@ -152,7 +153,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
 }
 
 impl Content {
-    /// A request with this content and nothing else.
+    /// Returns a request in which only these fields are set.
     pub fn request(self) -> Result<ScheduleRequest, Failure> {
         let payload = match (self.payload, &self.payload_file) {
             (Some(text), _) => Bytes::from(text),
@@ -182,7 +183,7 @@ impl Content {
     }
 }
 
-/// The answer for people.
+/// Describes a response in one line.
 pub(super) fn sentence(answer: &ScheduleResponse, if_exists: IfExists) -> String {
     let outcome = answer.receipt.as_ref().map_or(Outcome::Scheduled, Receipt::outcome);
     let (id, generation) = (clean(&answer.id), answer.generation);
@@ -225,7 +226,7 @@ async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Resul
     let text = input::file::decode(&text)
         .map_err(|error| Failure::usage("--batch", error.to_string(), "one request in JSON on each line"))?;
     let mut items = Vec::new();
-    // All lines are read before the first is sent: a typo in the last should not schedule the others.
+    // Parse all lines before sending any, so that a typo in the last line schedules nothing.
     for (number, line) in text.lines().enumerate().filter(|(_, line)| !input::text::plain(line).is_empty()) {
         items.push(item(line).map_err(|failure| {
             let message = format!("line {}: {}", number + 1, failure.message());
@@ -240,7 +241,7 @@ async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Resul
         let answers = match context.client.batch_schedule(chunk.to_vec()).await {
             Ok(answers) => answers,
             Err(error) => {
-                // Their ids are on their lines or made here, so that the same file may be sent again.
+                // Every item has an id, given or generated. Report it, so that the caller can retry safely.
                 chunk.iter().for_each(|item| results.failed(&item.id, error.clone()));
                 continue;
             }
@@ -261,7 +262,7 @@ async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Resul
     results.print(&mut context.out)
 }
 
-/// Takes `at` or `in` out of a request in JSON, which say the due time as the command line does.
+/// Removes `at` or `in` from a JSON request, and parses it as the command line does.
 pub(super) fn take_when(object: &mut Map<String, Value>) -> Result<Option<When>, Failure> {
     let when = match (take_text(object, "at")?, take_text(object, "in")?) {
         (Some(_), Some(_)) => return Err(Failure::error("at and in exclude each other")),
@@ -280,7 +281,7 @@ fn take_text(object: &mut Map<String, Value>, key: &str) -> Result<Option<String
     }
 }
 
-/// One line of a batch.
+/// Parses one line of a batch.
 fn item(line: &str) -> Result<ScheduleRequest, Failure> {
     let wrong = |message: String| Failure::error(message);
     let mut object = protojson::object(line).map_err(|error| wrong(error.to_string()))?;
@@ -304,8 +305,7 @@ fn item(line: &str) -> Result<ScheduleRequest, Failure> {
     Ok(request)
 }
 
-/// A file, or standard input.
-/// The bytes of a file, or of standard input.
+/// Reads a file, or standard input for `-`.
 pub fn read(file: &Path, flag: &str) -> Result<Bytes, Failure> {
     let read = if file == Path::new("-") {
         let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-//! `bosingak trigger transact`: the changes in a file, all or none.
+//! `bosingak trigger transact`: applies the operations in a file atomically.
 
 use std::path::PathBuf;
 
@@ -17,16 +17,16 @@ use crate::common::{json, text_file, timestamp};
 const EXAMPLE: &str =
     r#"{"cancel":{"id":"a-{t}"}} or {"schedule":{"id":"b-{t}","topic":"orders","in":"5m"}} on each line"#;
 
-/// Which changes.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Operations in JSON, one on each line: schedule, cancel, reschedule or runNow, as in {"cancel":{"id":"a-{t}"}}. They may have
-    /// `at` and `in` as on the command line. A list of them, or the body of the HTTP call, works too. - is standard input.
+    /// A file with one JSON operation per line: schedule, cancel, reschedule or runNow, as in
+    /// {"cancel":{"id":"a-{t}"}}. They may have `at` or `in` as on the command line. A JSON array of operations, or the
+    /// body of the HTTP call, works too. - is standard input.
     file: PathBuf,
-    /// The same command again gets the first answer, and changes nothing.
+    /// Your id for this request. A retry with the same id returns the first response, and changes nothing.
     #[arg(long, value_name = "TEXT")]
     request_id: Option<String>,
-    /// W3C trace context for the triggers that are scheduled.
+    /// A W3C trace context for the triggers that are scheduled.
     #[arg(long, value_name = "TEXT")]
     traceparent: Option<String>,
 }
@@ -73,7 +73,7 @@ fn told(operation: &Operation, answer: &Answer) -> String {
     }
 }
 
-/// The request that a file says.
+/// Parses the content of the file.
 fn request(text: &str) -> Result<TransactRequest, String> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<Value>().collect::<Result<Vec<_>, _>>();
     let mut values = values.map_err(|error| error.to_string())?;

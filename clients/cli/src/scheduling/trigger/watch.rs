@@ -1,4 +1,4 @@
-//! `bosingak trigger watch`.
+//! `bosingak trigger watch`: prints the changes of triggers as they happen.
 
 use proto::v1::{WatchEventKind, WatchRequest, WatchResponse};
 
@@ -10,20 +10,19 @@ use crate::common::{json, timestamp};
 use crate::scheduling::trigger::list::Filter;
 use crate::scheduling::trigger::{payload_of, state};
 
-/// What to follow, from where, for how long.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Only this trigger; all that match otherwise.
+    /// The id of one trigger (default: all triggers that match the filter).
     id: Option<String>,
     #[command(flatten)]
     filter: Filter,
-    /// Continue after this event, with the cursor it gave.
+    /// Continues an earlier watch from the cursor that it printed.
     #[arg(long, default_value = "", hide_default_value = true)]
     cursor: String,
-    /// End after this many events; 0 goes on until interrupted.
+    /// Stops after this many events; 0 means no limit.
     #[arg(long, default_value_t = 0, value_name = "N")]
     count: u64,
-    /// End once everything that matched at the start has been shown.
+    /// Stops after showing all triggers that matched at the start.
     #[arg(long)]
     until_synced: bool,
 }
@@ -39,7 +38,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     loop {
         let event = tokio::select! {
             event = watch.next() => event?,
-            // A watch that is interrupted has done what it was asked.
+            // Ctrl-C is the normal way to end a watch.
             _ = tokio::signal::ctrl_c() => break,
         };
         show(context, &event)?;
@@ -57,7 +56,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
 
 fn show(context: &mut Context, event: &WatchResponse) -> Result<(), Failure> {
     if context.out.format != Format::Table {
-        // One document cannot be closed while it goes on: a line for each event in both forms of JSON.
+        // A stream cannot be one JSON document, so both JSON formats print one line per event.
         return context.out.event(&json::value(event)?);
     }
     let kind = event.kind().as_str_name().trim_start_matches("WATCH_EVENT_KIND_").to_lowercase();

@@ -130,7 +130,7 @@ impl PaymentService for Fake {
     }
 
     async fn reconcile(&self, request: Request<ReconcileRequest>) -> Answer<ReconcileResponse> {
-        // As of one moment the books are wrong.
+        // At this one time, the ledger does not add up.
         let wrong = request.into_inner().as_of == moment(1_802_530_800);
         let total = Balance { captured_won: 9_000, delivered_won: 4_500, refunded_won: 4_500, ..Balance::default() };
         let days = vec![DayBalance { date: "2027-02-14".into(), change: Some(total) }];
@@ -229,7 +229,7 @@ impl GiftService for Fake {
 
     async fn redeem_gift(&self, request: Request<RedeemGiftRequest>) -> Answer<RedeemGiftResponse> {
         let given = request.into_inner();
-        // Codes of digits are taken from who knows the secret of a terminal.
+        // Numeric codes are accepted only with a terminal's secret.
         let proven = (given.terminal.as_str(), given.terminal_secret.as_str()) == ("till-1", SECRET);
         if !proven || given.code != "digits" {
             refused(&given.code)?;

@@ -1,4 +1,4 @@
-//! A server in this process that knows one of everything, on a port of its own.
+//! An in-process gRPC server with fixed responses, on a free port.
 
 mod gifts;
 mod notifications;
@@ -42,7 +42,7 @@ use tonic::transport::Server;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tonic_types::{ErrorDetails, StatusExt};
 
-/// Starts one within its own runtime; where it listens.
+/// Starts the server in its own runtime, and returns its address.
 pub fn start() -> (SocketAddr, tokio::runtime::Runtime) {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
@@ -130,7 +130,7 @@ fn topic(name: &str) -> Option<Topic> {
     })
 }
 
-/// Ids that begin with the name of a reason are refused with it.
+/// Rejects special ids, such as "missing" and "fired", each with its own error.
 fn refused(id: &str) -> Result<(), Status> {
     let (code, reason) = match id {
         "missing" => (Code::NotFound, "NOT_FOUND"),
@@ -287,7 +287,7 @@ impl SchedulerService for Fake {
         ok(GetResponse { trigger: Some(trigger(&id)) })
     }
 
-    /// Five in all, two pages.
+    /// Lists five triggers in pages.
     async fn list(&self, request: Request<ListRequest>) -> Answer<ListResponse> {
         let request = request.into_inner();
         let from: u32 = request.page_token.parse().unwrap_or(0);
@@ -392,7 +392,7 @@ impl DeadLetterService for Fake {
 
 #[tonic::async_trait]
 impl ExecutorService for Fake {
-    /// Greets, delivers one trigger, and accepts what is reported.
+    /// Sends the greeting, delivers one trigger, and accepts every report.
     async fn work(&self, request: Request<Streaming<WorkRequest>>) -> Answer<Answers<WorkResponse>> {
         let mut requests = request.into_inner();
         let (answers, stream) = mpsc::unbounded_channel();

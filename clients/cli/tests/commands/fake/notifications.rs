@@ -1,4 +1,4 @@
-//! What was told about gifts: one piece of news, which could not be told.
+//! One notification about a gift, which could not be delivered.
 
 use proto::gift::v1::Channel;
 use proto::notification::v1::notification_service_server::NotificationService;

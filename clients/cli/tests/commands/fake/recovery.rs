@@ -1,4 +1,4 @@
-//! A cluster of three that skips any entry.
+//! A three-node cluster that accepts every request to skip an entry.
 
 use proto::admin::v1::recovery_service_server::RecoveryService;
 use proto::admin::v1::*;

@@ -1,4 +1,4 @@
-//! One series. A put is answered with what it said.
+//! One series. A put returns the series that it was given.
 
 use proto::series::v1::series_service_server::SeriesService;
 use proto::series::v1::*;

@@ -6,7 +6,7 @@ use tonic::Request;
 
 use super::{Answer, Fake, moment, ok, refused};
 
-/// What terminals are given to prove who they are.
+/// The secret of every terminal.
 pub const SECRET: &str = "0123456789abcdef0123456789abcdef";
 
 fn shop(id: &str) -> Option<Shop> {

@@ -1,4 +1,4 @@
-//! A paused namespace, bulk changes, and an alert that nobody delivers.
+//! A paused namespace, bulk changes, and an alert that is never delivered.
 
 use proto::admin::v1::alert_service_server::AlertService;
 use proto::admin::v1::{TestAlertRequest, TestAlertResponse};
