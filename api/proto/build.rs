@@ -1,5 +1,6 @@
 //! Compiles the .proto files without protoc (protox is pure Rust), and writes down the calls they declare.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
@@ -57,7 +58,7 @@ fn find(directory: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
 /// The source of `calls::CALLS`, an implementation of `calls::Request` for each, and a macro that lists them.
 fn calls(pool: &DescriptorPool) -> Anything<String> {
     let (mut table, mut requests) = (String::new(), String::new());
-    let (mut led, mut anywhere) = (String::new(), String::new());
+    let mut services: BTreeMap<String, (String, String)> = BTreeMap::new();
     let mut count = 0;
     for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
         let Some(call) = option(&method, "bosingak.call.v1.call") else { continue };
@@ -80,7 +81,8 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
             None if is(&call, "settings") => "Place::Settings".to_owned(),
             None => "Place::Anywhere".to_owned(),
         };
-        let list = if place == "Place::Anywhere" { &mut anywhere } else { &mut led };
+        let (led, anywhere) = services.entry(method.parent_service().name().to_owned()).or_default();
+        let list = if place == "Place::Anywhere" { anywhere } else { led };
         write!(list, "$crate::{message}, ")?;
         let has = |name: &str| request.get_field_by_name(name).is_some();
         let namespace = if has("namespace") { "Some(&mut self.namespace)" } else { "None" };
@@ -131,10 +133,17 @@ fn calls(pool: &DescriptorPool) -> Anything<String> {
         )?;
         count += 1;
     }
+    let mut rules = String::new();
+    for (service, (led, anywhere)) in services {
+        writeln!(
+            rules,
+            "    ([$($each:tt)+], {service}, $with:expr) => {{ $($each)+! {{ $with; [{led}] [{anywhere}] }} }};"
+        )?;
+    }
     Ok(format!(
         "/// Every call that is declared.\npub const CALLS: &[Call] = &[\n{table}];\n\n{requests}\n\
-         /// Hands the requests of all declared calls to a macro: those that the leader of a partition answers, then those that any node does.\n\
-         #[macro_export]\nmacro_rules! declared_calls {{\n    ($each:ident) => {{\n        $each! {{ [{led}] [{anywhere}] }}\n    }};\n}}\n"
+         /// Passes the declared requests of a service to a macro: those that a leader answers, then the others.\n\
+         #[macro_export]\nmacro_rules! declared_calls {{\n{rules}}}\n"
     ))
 }
 

@@ -5,9 +5,7 @@ use std::time::Duration;
 use crate::cluster::report::{Missing, Report, Survey};
 use crate::cluster::{add_command, partition_list, replace_commands};
 use crate::node::Node;
-
-/// How long a node, or a replica on one that answers, may be silent. Nodes ask each other more than once a second.
-pub const SILENT_MAX: Duration = Duration::from_secs(3);
+use crate::node::SILENT_MAX;
 
 /// What is said of a canary that is overdue.
 pub fn canary(partition: u32, age: Duration) -> String {

@@ -16,11 +16,12 @@ use bytes::Bytes;
 use scheduler::command::{Kind, RetryPolicy, Schedule, SetTopic, TopicSettings, When};
 use scheduler::dispatcher::{Done, HeldLease, Hello, Outcome, OutcomeResult, SessionId, SessionStatus, Verdict};
 use scheduler::lane::Class;
-use scheduler::record::{self, Topic};
+use scheduler::record;
 use scheduler::reply::Refusal;
 use scheduler::time::{Delay, Timestamp};
 use tokio::sync::{oneshot, watch};
 
+pub use crate::canary_topic::{NAMESPACE, TOPIC, is_own};
 use crate::clock::Clock;
 use crate::dispatch::{self, Event, Handle, Outbound};
 use crate::feed::Feed;
@@ -28,10 +29,6 @@ use crate::leader_clock::LeaderClock;
 use crate::proposer::{Proposer, refusal};
 use crate::routing;
 
-/// Namespace of the canaries.
-pub const NAMESPACE: &str = crate::validate::RESERVED_NAMESPACE;
-/// Topic of the canaries.
-pub const TOPIC: &str = "bosingak.canary";
 /// Executor of the canaries.
 pub const EXECUTOR: &str = "bosingak.canary";
 
@@ -45,11 +42,6 @@ const SETTINGS_VERSION: u64 = 1;
 const PAUSE: Duration = Duration::from_millis(200);
 /// What a canary may take beyond three intervals.
 const SLACK: Duration = Duration::from_secs(5);
-
-/// Whether a topic is the canaries'.
-pub fn is_own(topic: &Topic) -> bool {
-    topic.namespace == NAMESPACE && topic.name == TOPIC
-}
 
 /// Whether a session of a dispatcher is the server's own: the canaries', or that of internal triggers.
 pub fn is_session(session: &SessionStatus) -> bool {
@@ -238,7 +230,7 @@ impl Term<'_> {
 
     fn decided(&self, result: &OutcomeResult) {
         if let (Verdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt) {
-            self.canary.came_through(crate::dispatch::lateness(self.clock.now(), receipt.due));
+            self.canary.came_through(crate::lateness::lateness(self.clock.now(), receipt.due));
         }
     }
 }

@@ -6,7 +6,9 @@ use tls::folder::{Folder, KEYS, OPERATOR, TLS_FILES};
 
 use crate::clock::{Clock, machine_time};
 use crate::config::{Config, MemberAddress, Origin, Values};
-use crate::node::{Listeners, Node, Server};
+use crate::node::Node;
+use crate::start::Listeners;
+use crate::start::Server;
 use crate::vault::Vault;
 
 /// What `bosingakd dev` was asked for.

@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use scheduler::reply::Refusal;
 
-use crate::quota::Exceeded;
-use crate::sealing::NoKey;
-
 /// What a domain found wrong with a field of a request, before anything was proposed.
 pub(crate) fn invalid(refusal: domain::Refusal) -> Error {
     Error::invalid(refusal.field, format!("expected {}", refusal.expected))
@@ -246,4 +243,65 @@ impl Error {
 fn describe(violations: &[Violation]) -> String {
     let texts: Vec<String> = violations.iter().map(|one| format!("{}: {}", one.field, one.description)).collect();
     texts.join("; ")
+}
+
+/// Why there is no room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Exceeded {
+    /// Too many triggers are pending.
+    #[error("{used} of {limit} triggers are pending")]
+    Pending {
+        /// `pending_max`.
+        limit: u64,
+        /// How many are.
+        used: u64,
+    },
+    /// Too many are pending if the calls that are under way create all of theirs.
+    #[error("{used} of {limit} triggers are pending or being scheduled")]
+    Undecided {
+        /// `pending_max`.
+        limit: u64,
+        /// How many would be.
+        used: u64,
+    },
+    /// Triggers are scheduled too fast.
+    #[error("{used} of {limit} schedules per second are used")]
+    Rate {
+        /// `schedules_per_second`.
+        limit: u64,
+        /// Of this second, with the excess of earlier ones.
+        used: u64,
+        /// When there is room again.
+        retry_after: Duration,
+    },
+}
+
+/// Why a node does not have the key of a namespace.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoKey {
+    /// It has no keys at all.
+    #[error("payload.key_directory is not set")]
+    NoDirectory,
+    /// There is no file.
+    #[error("{0}.key is missing in payload.key_directory")]
+    Missing(String),
+    /// The file holds something else.
+    #[error("{0}.key in payload.key_directory does not hold 64 hexadecimal digits")]
+    Malformed(String),
+    /// The file may be fine.
+    #[error("{0}.key in payload.key_directory cannot be read: {1}")]
+    Unreadable(String, std::io::ErrorKind),
+    /// The file holds another key.
+    #[error("{0}.key in payload.key_directory is not the key that the namespace is sealed with")]
+    Different(String),
+}
+
+/// Returns the error for a business record that does not exist.
+pub(crate) fn not_found(partition: u32, what: &str) -> Error {
+    Error::Domain { partition, refusal: domain::Refusal::not_found(what) }
+}
+
+/// A reply that the command cannot have.
+pub(crate) fn unexpected(command: &str, reply: scheduler::reply::Reply) -> Error {
+    Error::Internal(format!("{command} was answered with {reply:?}"))
 }

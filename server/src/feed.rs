@@ -13,7 +13,7 @@ use scheduler::time::Timestamp;
 use scheduler::wheel::Wheel;
 use tokio::sync::{mpsc, watch};
 
-use crate::canary;
+use crate::canary_topic;
 use crate::changes::{Change, Changed, Changes, Hold};
 use crate::machine::Rows;
 use crate::namespaces::Namespaces;
@@ -187,7 +187,7 @@ impl Feed {
     /// Triggers due later than the watermark, all lanes together, canaries left out.
     pub fn pending(&self) -> u64 {
         let inner = self.lock();
-        let own = inner.topics.iter().find(|topic| canary::is_own(topic)).map(|topic| topic.id);
+        let own = inner.topics.iter().find(|topic| canary_topic::is_own(topic)).map(|topic| topic.id);
         let lanes = inner.dues.wheel().pending_by_lane();
         let own: u64 = lanes.iter().filter(|(lane, _)| Some(lane.topic()) == own).map(|(_, count)| count).sum();
         inner.dues.wheel().pending().saturating_sub(own)
@@ -196,7 +196,7 @@ impl Feed {
     /// How many triggers are due in each of the 24 hours from `now` on, canaries left out. Cheap: from the wheel's counts.
     pub fn due_by_hour(&self, now: Timestamp) -> [u64; 24] {
         let inner = self.lock();
-        let own = inner.topics.iter().find(|topic| canary::is_own(topic)).map(|topic| topic.id);
+        let own = inner.topics.iter().find(|topic| canary_topic::is_own(topic)).map(|topic| topic.id);
         inner.dues.wheel().by_hour(now, |lane| Some(lane.topic()) != own)
     }
 

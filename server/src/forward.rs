@@ -16,6 +16,16 @@ use crate::error::Error;
 use crate::keys::{Credential, Keys};
 use crate::machine::Adapter;
 use crate::secure::Tls;
+use bytes::Buf;
+use bytes::BufMut;
+use bytes::Bytes;
+use http::uri::PathAndQuery;
+use tonic::Response;
+use tonic::codec::Codec;
+use tonic::codec::DecodeBuf;
+use tonic::codec::Decoder;
+use tonic::codec::EncodeBuf;
+use tonic::codec::Encoder;
 
 /// Metadata that says a call was passed on already; its receiver answers itself.
 const MARKER: &str = "bosingak-forwarded";
@@ -144,6 +154,55 @@ fn parse_timeout(text: &str) -> Option<Duration> {
         "n" => Duration::from_nanos(number),
         _ => return None,
     })
+}
+
+/// Has the leader answer.
+pub(crate) async fn pass_on(channel: Passage, path: &'static str, request: Request<Bytes>) -> Result<Bytes, Error> {
+    let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+    let unavailable = |error: Box<dyn std::error::Error + Send + Sync>| Status::unavailable(error.to_string());
+    let answer = async {
+        leader.ready().await.map_err(|error| unavailable(error.into()))?;
+        leader.unary(request, PathAndQuery::from_static(path), AsBytes).await
+    };
+    answer.await.map(Response::into_inner).map_err(failed)
+}
+
+/// Messages as they are sent.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct AsBytes;
+
+impl Codec for AsBytes {
+    type Encode = Bytes;
+    type Decode = Bytes;
+    type Encoder = AsBytes;
+    type Decoder = AsBytes;
+
+    fn encoder(&mut self) -> AsBytes {
+        AsBytes
+    }
+
+    fn decoder(&mut self) -> AsBytes {
+        AsBytes
+    }
+}
+
+impl Encoder for AsBytes {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn encode(&mut self, message: Bytes, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        buffer.put(message);
+        Ok(())
+    }
+}
+
+impl Decoder for AsBytes {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
 }
 
 #[cfg(test)]

@@ -32,3 +32,11 @@ pub(crate) fn decompress(compressed: &[u8], bytes_max: usize) -> Result<Vec<u8>,
     MultiGzDecoder::new(compressed).take(bytes_max as u64 + 1).read_to_end(&mut output)?;
     if output.len() > bytes_max { Err(Error::TooLarge(bytes_max)) } else { Ok(output) }
 }
+
+/// Lets a generated service accept gzip. The size limit applies before and after decompression.
+#[macro_export]
+macro_rules! with_gzip {
+    ($service:expr, $bytes_max:expr) => {
+        $service.accept_compressed(tonic::codec::CompressionEncoding::Gzip).max_decoding_message_size($bytes_max)
+    };
+}

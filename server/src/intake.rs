@@ -115,7 +115,9 @@ impl<'a> Intake<'a> {
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
     ) -> Result<Admission, Error> {
         let Some(settings) = &self.settings else { return Ok(Admission::default()) };
-        let asked = quota::Asked { node: self.node, partition: self.partition, namespace: self.namespace, settings };
+        let Intake { node, partition, namespace, .. } = *self;
+        let (quotas, clock, partitions) = (node.quotas(), node.clock(), node.partitions());
+        let asked = quota::Asked { quotas, clock, partitions, partition, namespace, settings };
         // The future is large, and most namespaces have no quota.
         Box::pin(asked.admit(&count_new)).await
     }

@@ -3,6 +3,7 @@
 use scheduler::dispatcher::Delivery;
 use scheduler::lane::Class;
 use scheduler::time::Timestamp;
+use std::time::Duration;
 
 /// Upper bounds of the buckets, inclusive, in milliseconds: steps of a tenth to a fifth, up to ten minutes. One more
 /// bucket holds what was later than that.
@@ -44,6 +45,11 @@ pub fn is_first(delivery: &Delivery) -> bool {
 
 fn bucket(late_ms: u64) -> usize {
     BOUNDS_MS.partition_point(|bound| u64::from(*bound) < late_ms)
+}
+
+/// The lateness that is measured at a moment: how long after its due time.
+pub fn lateness(now: Timestamp, due: Timestamp) -> Duration {
+    Duration::from_millis(now.since(due).as_millis())
 }
 
 #[cfg(test)]

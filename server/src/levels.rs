@@ -9,9 +9,9 @@ use bytes::Bytes;
 use scheduler::machine::FEATURE_LEVEL;
 use scheduler::upgrade::{LEVEL_FIRST, level_to_write};
 
+use crate::cluster::protocol;
 use crate::machine::Adapter;
 use crate::partition::Partition;
-use crate::peers;
 
 /// How often the other nodes are asked.
 const ASK_EVERY: Duration = Duration::from_secs(2);
@@ -49,28 +49,6 @@ impl Levels {
     }
 }
 
-/// The feature level all members of a partition know, as its leader found in its term. What was found in another term says nothing:
-/// members may have been added since.
-#[derive(Debug, Default)]
-pub struct CommonLevel(Mutex<(u64, u32)>);
-
-impl CommonLevel {
-    /// The leader of a term has found this.
-    pub fn set(&self, term: u64, level: u32) {
-        *self.lock() = (term, level);
-    }
-
-    /// At which level the leader of a term may write; the first until it has asked.
-    pub fn in_term(&self, term: u64) -> u32 {
-        let (of, level) = *self.lock();
-        if of == term { level.max(LEVEL_FIRST) } else { LEVEL_FIRST }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, (u64, u32)> {
-        self.0.lock().expect("the level's lock is never held over a panic")
-    }
-}
-
 /// Asks the other nodes for as long as this one runs, and tells the partitions what all their members know.
 pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Partition>) {
     let me = node.id();
@@ -83,7 +61,7 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
         let asked = members.into_iter().map(|member| {
             let (node, levels) = (&node, &levels);
             async move {
-                let answer = node.call(member, Bytes::from_static(&[peers::ASK_LEVEL]), ANSWER_WITHIN).await;
+                let answer = node.call(member, Bytes::from_static(&[protocol::ASK_LEVEL]), ANSWER_WITHIN).await;
                 let level = match answer {
                     Ok(answer) => answer.as_ref().try_into().ok().map(u32::from_be_bytes),
                     // A build from before there were levels to ask for.
@@ -118,15 +96,6 @@ pub async fn ask(node: raft::Node<Adapter>, levels: Levels, partitions: Vec<Part
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Red when a new leader writes at what was found before its term, or before it has asked.
-    #[test]
-    fn a_level_counts_in_the_term_it_was_found_in() {
-        let common = CommonLevel::default();
-        assert_eq!(common.in_term(3), LEVEL_FIRST);
-        common.set(3, 2);
-        assert_eq!((common.in_term(3), common.in_term(4)), (2, LEVEL_FIRST));
-    }
 
     /// Red when a member that has not said anything is taken to know what this build knows.
     #[test]

@@ -8,8 +8,10 @@ use clap::{Parser, Subcommand};
 use server::clock::Clock;
 use server::config::{self, Config, Origin, Values};
 use server::dev::{Cluster, Options};
-use server::node::{Addresses, Listeners, Server};
 use server::signals::Signals;
+use server::start::Addresses;
+use server::start::Listeners;
+use server::start::Server;
 use server::{logs, preflight};
 
 #[global_allocator]

@@ -10,8 +10,8 @@ use scheduler::dispatcher::{Delivery, LateCause, Noted, OutcomeResult, Verdict};
 use scheduler::reply::Outcome;
 use scheduler::time::Timestamp;
 
-use crate::dispatch::lateness;
 use crate::lateness::is_first;
+use crate::lateness::lateness;
 
 /// How long after its due time a trigger was handed out (`stage="dispatched"`) or its completion durable
 /// (`stage="acked"`). First attempts only.

@@ -1,4 +1,4 @@
-//! One running node: everything composed.
+//! The state of one node, which its tasks and all request handlers share.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
@@ -7,88 +7,37 @@ use std::time::Duration;
 use scheduler::time::Timestamp;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
+use crate::call::Call;
 use crate::clock::Clock;
 use crate::cluster::clocks::{Clocks, Verdict};
-use crate::cluster::pins::{self, Pins};
-use crate::config::{Config, MemberAddress};
+use crate::cluster::drained::Drained;
+use crate::cluster::pins::Pins;
+use crate::cluster::reports::Reports;
+use crate::config::Config;
 use crate::disk::DiskGuard;
 use crate::error::Error;
 use crate::feed::Feed;
+use crate::forward;
 use crate::forward::Forwarder;
-use crate::gift::{Directory, Setting};
 use crate::keys::Keys;
 use crate::late::LateTriggers;
-use crate::levels::{self, Levels};
+use crate::levels::Levels;
 use crate::local_time::Zones;
 use crate::machine::Adapter;
 use crate::partition::Partition;
-use crate::peers::Drained;
 use crate::ports::{PeerTransport, Ports};
-use crate::quota::{self, Quotas};
+use crate::quota::Quotas;
 use crate::recount::Recounter;
 use crate::reserved_topics::ReservedTopics;
+use crate::routing;
 use crate::sealing::Keyring;
 use crate::secure::Tls;
 use crate::vault::Vault;
-use crate::warnings::{self, Reports};
-use crate::{admin, alarms, grpc, peers, remote, routing, services};
+use prost::Message;
 
-/// How often figures that nobody pushes are collected.
-const FIGURES_EVERY: Duration = Duration::from_secs(2);
-
-/// The ports of a node, bound before anything else so that port 0 becomes a number that others can be told.
-pub struct Listeners {
-    /// For clients and executors.
-    pub client: TcpListener,
-    /// For the other nodes.
-    pub peers: TcpListener,
-    /// For metrics and health.
-    pub admin: TcpListener,
-}
-
-/// Where a node listens.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Addresses {
-    /// For clients and executors.
-    pub client: SocketAddr,
-    /// For the other nodes.
-    pub peers: SocketAddr,
-    /// For metrics and health.
-    pub admin: SocketAddr,
-}
-
-impl Listeners {
-    /// Binds the ports of a configuration.
-    ///
-    /// # Errors
-    ///
-    /// A port is taken or an address is not ours; the message names the option.
-    pub async fn bind(config: &Config) -> anyhow::Result<Listeners> {
-        let bind = async |key: &str, address: SocketAddr| {
-            TcpListener::bind(address).await.map_err(|error| anyhow::anyhow!("{key} = {address}: {error}"))
-        };
-        Ok(Listeners {
-            client: bind("listen.client", config.listen_client).await?,
-            peers: bind("listen.peers", config.listen_peers).await?,
-            admin: bind("listen.admin", config.listen_admin).await?,
-        })
-    }
-
-    /// Where they are bound.
-    ///
-    /// # Errors
-    ///
-    /// The system does not say.
-    pub fn addresses(&self) -> std::io::Result<Addresses> {
-        Ok(Addresses {
-            client: self.client.local_addr()?,
-            peers: self.peers.local_addr()?,
-            admin: self.admin.local_addr()?,
-        })
-    }
-}
+/// How long a node, or a replica on one that answers, may be silent. Nodes ask each other more than once a second.
+pub const SILENT_MAX: Duration = Duration::from_secs(3);
 
 /// What every service shares; cheap to clone.
 #[derive(Clone)]
@@ -119,7 +68,7 @@ struct Shared {
     disk: DiskGuard,
     late: LateTriggers,
     levels: Levels,
-    gifts: Option<Setting>,
+    gift_vault: Option<Vault>,
     drained: Drained,
     pins: Pins,
     clocks: Clocks,
@@ -131,6 +80,78 @@ struct Shared {
 }
 
 impl Node {
+    /// Opens the data directory, and starts Raft on the peer port.
+    pub(crate) async fn open(
+        config: Config,
+        me: raft::Member,
+        listener: TcpListener,
+        clock: Clock,
+    ) -> anyhow::Result<Node> {
+        let (tls, reports) = (Tls::open(&config)?, Reports::default());
+        let ports = Ports::new(&config)?;
+        let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
+        let zones = Zones::open(config.time_zone_database.as_deref())?;
+        let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
+        let recounter = Recounter::start()?;
+        let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
+        let raft = raft::Node::open(raft_config(&config, me.clone(), transport), listener, {
+            let feeds = feeds.clone();
+            move |partition| Adapter::new(feeds[partition as usize].clone())
+        })
+        .await?;
+        let disk = DiskGuard::new(config.free_space_min_bytes);
+        disk.measure(&config.data);
+        raft.set_full(disk.check().is_err());
+        let late = LateTriggers::default();
+        let partitions: Vec<Partition> = raft
+            .groups()
+            .iter()
+            .zip(feeds)
+            .map(|(group, feed)| {
+                let (disk, late, clock) = (disk.clone(), late.clone(), clock.clone());
+                Partition::new(me.node, group.clone(), feed, &config, disk, late, clock, keyring.clone())
+            })
+            .collect();
+        let drained = Drained::default();
+        let is_drained = crate::cluster::drained::is_marked(&config.data);
+        if is_drained {
+            tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to take it back", me.node);
+        }
+        drained.set(me.node, is_drained);
+        raft.set_draining(is_drained);
+        let keys = Keys::open(config.api_keys_file.as_deref())?;
+        let may_create = crate::preflight::may_create_gift_key(&config);
+        let gift_vault = config.gift_key_file.as_deref().map(|file| Vault::open(file, may_create)).transpose()?;
+        Ok(Node(Arc::new(Shared {
+            zones,
+            forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
+            tls,
+            ports,
+            reports,
+            quotas,
+            reserved_topics: ReservedTopics::default(),
+            keys,
+            drained,
+            pins: Pins::open(&config.data, config.partitions),
+            clocks: Clocks::default(),
+            leaving: CancellationToken::new(),
+            stopping: CancellationToken::new(),
+            companions: OnceLock::new(),
+            config,
+            clock,
+            raft,
+            partitions,
+            disk,
+            late,
+            levels: Levels::default(),
+            gift_vault,
+        })))
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakNode {
+        WeakNode(Arc::downgrade(&self.0))
+    }
+
     /// Its configuration.
     pub fn config(&self) -> &Config {
         &self.0.config
@@ -232,9 +253,34 @@ impl Node {
         &self.0.partitions[usize::from(slot) % self.0.partitions.len()]
     }
 
-    /// What gifts need; `None` when this node was not told.
-    pub fn gifts(&self) -> Option<&Setting> {
-        self.0.gifts.as_ref()
+    /// Returns the key that encrypts codes and links. Fails if `gift.key_file` is not set.
+    pub fn gift_vault(&self) -> Result<&Vault, Error> {
+        self.0.gift_vault.as_ref().ok_or(Error::NotConfigured { what: "gift.key_file" })
+    }
+
+    /// Forwards a request to the leader of a partition, and returns the response. Returns `None` if this node leads.
+    pub(crate) async fn forward_to_leader<R: proto::calls::Request>(
+        &self,
+        partition: &Partition,
+        message: &R,
+        call: Call,
+    ) -> Result<Option<R::Response>, Error> {
+        if partition.proposer().is_leading() {
+            return Ok(None);
+        }
+        let error = partition.not_leader();
+        let Some(leader) = call.pass_on_to(&error) else { return Err(error) };
+        let channel = self.forwarder().channel(&leader)?;
+        let request = call.passed_on(message.encode_to_vec().into());
+        // Passing on is rare and its future is kilobytes: those who are answered here do not carry it.
+        let answer = Box::pin(forward::pass_on(channel, R::CALL.path, request)).await.map_err(|error| match error {
+            Error::Passed(status) if status.code() == tonic::Code::Unimplemented => {
+                Error::UpgradeUnfinished { partition: partition.number() }
+            }
+            error => error,
+        })?;
+        let unreadable = |error| Error::Internal(format!("the leader's answer to {}: {error}", R::CALL.name));
+        R::Response::decode(answer).map(Some).map_err(unreadable)
     }
 
     /// A partition by its number.
@@ -268,6 +314,17 @@ impl Node {
     /// Ends when the node is about to stop.
     pub async fn stopping(&self) {
         self.0.stopping.cancelled().await;
+    }
+
+    /// Marks the start of a shutdown, so that load balancers send calls elsewhere.
+    pub fn begin_leaving(&self) {
+        self.0.leaving.cancel();
+    }
+
+    /// Rejects new commands, and ends all streams.
+    pub fn begin_stopping(&self) {
+        self.partitions().iter().for_each(|partition| partition.proposer().stop());
+        self.0.stopping.cancel();
     }
 
     /// Whether a shutdown has begun.
@@ -321,229 +378,7 @@ impl Node {
     /// Members that have not answered lately, by number.
     pub fn unreachable(&self) -> Vec<u64> {
         let silences = self.0.raft.silences().into_iter();
-        silences.filter(|(_, silence)| *silence > alarms::SILENT_MAX).map(|(node, _)| node).collect()
-    }
-}
-
-/// A node that serves.
-pub struct Server {
-    node: Node,
-    addresses: Addresses,
-    /// The ports, and what ends them.
-    serving: (TaskTracker, CancellationToken),
-    /// Everything that answers calls, and what ends it; after the ports.
-    working: (TaskTracker, CancellationToken),
-}
-
-impl Server {
-    /// Opens the data directory and serves.
-    ///
-    /// Returns when the ports answer; [`Node::is_ready`] says when every partition has a leader.
-    ///
-    /// # Errors
-    ///
-    /// The data directory is another's or damaged, a port does not work, or the founding members cannot be reached.
-    pub async fn start(config: Config, listeners: Listeners, clock: Clock) -> anyhow::Result<Server> {
-        let metrics = crate::metrics::install(&config.cluster, config.node).map_err(anyhow::Error::msg)?;
-        let addresses = listeners.addresses()?;
-        let me = raft::Member {
-            node: config.node,
-            endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
-            peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
-        };
-        let (tls, reports) = (Tls::open(&config)?, Reports::default());
-        let ports = Ports::new(&config)?;
-        let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
-        let zones = Zones::open(config.time_zone_database.as_deref())?;
-        let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
-        let recounter = Recounter::start()?;
-        let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
-        let raft = raft::Node::open(raft_config(&config, me.clone(), transport), listeners.peers, {
-            let feeds = feeds.clone();
-            move |partition| Adapter::new(feeds[partition as usize].clone())
-        })
-        .await?;
-        let disk = DiskGuard::new(config.free_space_min_bytes);
-        disk.measure(&config.data);
-        raft.set_full(disk.check().is_err());
-        let late = LateTriggers::default();
-        let partitions: Vec<Partition> = raft
-            .groups()
-            .iter()
-            .zip(feeds)
-            .map(|(group, feed)| {
-                let (disk, late, clock) = (disk.clone(), late.clone(), clock.clone());
-                Partition::new(me.node, group.clone(), feed, &config, disk, late, clock, keyring.clone())
-            })
-            .collect();
-        let drained = Drained::default();
-        let is_drained = crate::cluster::drain::is_marked(&config.data);
-        if is_drained {
-            tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to take it back", me.node);
-        }
-        drained.set(me.node, is_drained);
-        raft.set_draining(is_drained);
-        let answerer = peers::Answerer::new(
-            me.node,
-            clock.clone(),
-            partitions.clone(),
-            drained.clone(),
-            reports.clone(),
-            quotas.clone(),
-        );
-        raft.set_call_handler(answerer.clone());
-        let keys = Keys::open(config.api_keys_file.as_deref())?;
-        let gifts = match &config.gift_key_file {
-            Some(key_file) => Some(Setting {
-                vault: Vault::open(key_file, crate::preflight::may_create_gift_key(&config))?,
-                link_base: config.gift_link_base.clone(),
-                directory: Directory::open(config.gift_kakao_directory.as_deref())?,
-            }),
-            None => None,
-        };
-        let node = Node(Arc::new(Shared {
-            zones,
-            forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
-            tls,
-            ports,
-            reports,
-            quotas,
-            reserved_topics: ReservedTopics::default(),
-            keys,
-            drained,
-            pins: Pins::open(&config.data, config.partitions),
-            clocks: Clocks::default(),
-            leaving: CancellationToken::new(),
-            stopping: CancellationToken::new(),
-            companions: OnceLock::new(),
-            config,
-            clock,
-            raft,
-            partitions,
-            disk,
-            late,
-            levels: Levels::default(),
-            gifts,
-        }));
-
-        answerer.attach(WeakNode(Arc::downgrade(&node.0)));
-
-        let serving = (TaskTracker::new(), CancellationToken::new());
-        let working = (TaskTracker::new(), CancellationToken::new());
-        let until_closing = |task: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
-            let closing = working.1.clone();
-            working.0.spawn(async move {
-                tokio::select! {
-                    () = task => {}
-                    () = closing.cancelled() => {}
-                }
-            });
-        };
-        let services = services::Services::new(node.clone());
-        for partition in node.partitions() {
-            until_closing(Box::pin(partition.clone().run()));
-            until_closing(Box::pin(crate::zone_moves::run(services.clone(), partition.clone())));
-            until_closing(Box::pin(remote::run(services.clone(), partition.clone())));
-            until_closing(Box::pin(crate::series::run(node.clone(), partition.clone())));
-            until_closing(Box::pin(crate::users::run(services.clone(), partition.clone())));
-            until_closing(Box::pin(crate::gift::delete_ended(services.clone(), partition.clone())));
-        }
-        until_closing(Box::pin(peers::ask(node.clone())));
-        until_closing(Box::pin(pins::run(node.clone())));
-        let (raft, levels) = (node.raft().clone(), node.levels().clone());
-        until_closing(Box::pin(levels::ask(raft, levels, node.partitions().to_vec())));
-        until_closing(Box::pin(node.tls().clone().keep_reading()));
-        until_closing(Box::pin(warnings::exchange(node.clone())));
-        until_closing(Box::pin(quota::report(node.clone())));
-        until_closing(Box::pin(keyring.keep_reading()));
-        until_closing(Box::pin(figures(node.clone())));
-        until_closing(Box::pin(guard_disk(node.clone())));
-        until_closing(Box::pin(crate::settings::reconcile(node.clone())));
-        until_closing(Box::pin(crate::alerts::run(services.clone())));
-        serving.0.spawn(grpc::serve(services, listeners.client, metrics.clone(), serving.1.clone()));
-        serving.0.spawn(admin::serve(node.clone(), listeners.admin, metrics, serving.1.clone()));
-
-        let server = Server { node: node.clone(), addresses, serving, working };
-        if !node.config().join {
-            server.found(me).await?;
-        }
-        Ok(server)
-    }
-
-    /// Founds the cluster, unless the data directory was founded before.
-    async fn found(&self, me: raft::Member) -> anyhow::Result<()> {
-        let member = |one: &MemberAddress| raft::Member {
-            node: one.node,
-            endpoint: one.endpoint.clone(),
-            peer_endpoint: one.peer_endpoint.clone(),
-        };
-        let config = self.node.config();
-        let members = match config.members.is_empty() {
-            true => vec![me],
-            false => config.members.iter().map(member).collect(),
-        };
-        Ok(self.node.raft().init(&members).await?)
-    }
-
-    /// What the services share.
-    pub fn node(&self) -> &Node {
-        &self.node
-    }
-
-    /// Where it listens.
-    pub fn addresses(&self) -> &Addresses {
-        &self.addresses
-    }
-
-    /// Waits until the node cannot go on; says why. The process must end then: a log that could not be synced has
-    /// promised what it may not keep.
-    pub async fn fatal(&self) -> String {
-        let mut fatal = self.node.raft().fatal();
-        loop {
-            let reason = fatal.borrow_and_update().clone();
-            if let Some(reason) = reason {
-                return reason;
-            }
-            if fatal.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
-    }
-
-    /// Stops: hands leadership over, refuses new commands, finishes calls, closes the log. Takes at most
-    /// `shutdown.grace` for the hand-over, and again for the calls.
-    pub async fn shutdown(self) {
-        let grace = self.node.config().shutdown_grace;
-        self.node.0.leaving.cancel();
-        tracing::info!("stops: hands leadership over");
-        let alone = self.node.raft().members().len() <= 1;
-        if !alone && !grace.is_zero() {
-            match tokio::time::timeout(grace, self.node.raft().drain()).await {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "leadership could not be handed over"),
-                Err(_) => tracing::warn!("leadership was not handed over in time"),
-            }
-        }
-        self.stop().await;
-    }
-
-    /// Stops without handing leadership over.
-    pub async fn stop(self) {
-        let grace = self.node.config().shutdown_grace;
-        for partition in self.node.partitions() {
-            partition.proposer().stop();
-        }
-        self.node.0.stopping.cancel();
-        // Streams end by themselves now; calls under way are answered.
-        for (what, (tasks, closing)) in [("calls", &self.serving), ("tasks", &self.working)] {
-            tasks.close();
-            closing.cancel();
-            if tokio::time::timeout(grace, tasks.wait()).await.is_err() {
-                tracing::info!("{what} were still under way");
-            }
-        }
-        self.node.raft().shutdown().await;
-        tracing::info!("stopped");
+        silences.filter(|(_, silence)| *silence > SILENT_MAX).map(|(node, _)| node).collect()
     }
 }
 
@@ -585,38 +420,5 @@ fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport) 
             ..Default::default()
         },
         ..raft::Config::new(config.cluster.clone(), member, config.data.clone())
-    }
-}
-
-/// Looks at the disk now and then; waits for nothing else, so that writes are refused and taken again in time. Others lead meanwhile.
-async fn guard_disk(node: Node) {
-    let mut turn = tokio::time::interval(FIGURES_EVERY);
-    turn.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        turn.tick().await;
-        node.disk().measure(&node.config().data);
-        node.raft().set_full(node.disk().check().is_err());
-    }
-}
-
-/// Collects figures that nobody pushes.
-async fn figures(node: Node) {
-    use crate::metrics as m;
-    let mut turn = tokio::time::interval(FIGURES_EVERY);
-    turn.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        turn.tick().await;
-        m::of_process(node.disk().free_bytes(), node.zones().version());
-        for status in node.raft().status() {
-            let partition = status.partition;
-            m::of_partition(m::HAS_LEADER, partition, f64::from(u8::from(status.led)));
-        }
-        for partition in node.partitions() {
-            let number = partition.number();
-            m::of_partition(m::PENDING, number, partition.feed().pending() as f64);
-            m::of_partition(m::CLOCK_HELD, number, f64::from(u8::from(partition.clock_hold().is_some())));
-            // There from the start, so that the first burst is an increase.
-            m::targets(number, (0, 0));
-        }
     }
 }

@@ -1,45 +1,31 @@
 //! One partition on this node: its group, its queue, what it applied, and its terms of leadership.
 
+pub mod commands;
+mod reads;
+mod term;
+pub mod triggers;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use proto::v1;
-use scheduler::forecast::{Grid, Part};
-use scheduler::lane::{LaneId, Position, TopicId};
-use scheduler::machine::FEATURE_LEVEL;
-use scheduler::read::{self, TriggerView};
-use scheduler::record::Topic;
-use scheduler::reply::Outcome;
-use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
-use crate::canary::{self, Canary};
+use crate::canary::Canary;
 use crate::clock::Clock;
+use crate::common_level::CommonLevel;
 use crate::config::Config;
-use crate::convert;
 use crate::disk::DiskGuard;
 use crate::dispatch;
 use crate::error::Error;
 use crate::feed::Feed;
-use crate::internal;
 use crate::late::LateTriggers;
 use crate::leader_clock::LeaderClock;
-use crate::levels::CommonLevel;
-use crate::machine::{Adapter, Rows};
-use crate::proposer::{Proposer, Term};
+use crate::machine::Adapter;
+use crate::proposer::Proposer;
 use crate::sealing::Keyring;
 use leader::time_rules::Sample;
-
-/// How long sessions of a lost term wait to be told who leads.
-const LEADER_KNOWN_WITHIN: Duration = Duration::from_millis(500);
-
-/// How long a leader that cannot go on waits for its term to end before it tries again to end it.
-const TERM_ENDS_WITHIN: Duration = Duration::from_secs(1);
-
-/// How long a term waits at its start for clocks that agree.
-const AGREE_WITHIN: Duration = Duration::from_secs(1);
 
 /// One partition on this node; cheap to clone.
 #[derive(Clone)]
@@ -309,300 +295,8 @@ impl Partition {
         if self.leads() { self.present() } else { self.0.clock.wall().max(self.present()) }
     }
 
-    /// Reads rows after a barrier, so that everything acknowledged before is seen.
-    ///
-    /// # Errors
-    ///
-    /// This node does not lead, or no majority can be reached, or the rows cannot be read.
-    pub async fn read<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
-        self.barrier().await?;
-        self.read_local(read)
-    }
-
-    /// As [`read`](Self::read), for a few rows whose keys are known; see [`find_local`](Self::find_local).
-    ///
-    /// # Errors
-    ///
-    /// As `read`.
-    pub async fn find<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
-        self.barrier().await?;
-        self.find_local(read)
-    }
-
-    /// Waits until everything that was acknowledged before can be read here. Fails unless this node leads.
-    pub(crate) async fn barrier(&self) -> Result<(), Error> {
-        self.0.group.read_barrier().await.map(|_| ()).map_err(|error| read_error(self.0.number, error))
-    }
-
-    /// Reads rows as applied here, all of them as they were at one moment. Rows that cannot be read halt the replica.
-    ///
-    /// # Errors
-    ///
-    /// The partition is not open here, or the rows cannot be read.
-    pub fn read_local<T>(&self, read: impl FnOnce(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
-        let rows = self.snapshot()?;
-        // Rows may come from disk; meanwhile somebody else runs the tasks of this thread.
-        self.readable(blocking(|| read(&Rows(&rows))))
-    }
-
-    /// As [`read_local`](Self::read_local), for a few rows whose keys are known. Most are in memory, and reading them costs less than having
-    /// somebody else run the tasks of this thread: only if one is not, that is done, and all are read again.
-    ///
-    /// # Errors
-    ///
-    /// As `read_local`.
-    pub fn find_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
-        let rows = self.snapshot()?;
-        let in_memory = rows.in_memory();
-        let found = read(&Rows(&in_memory));
-        self.readable(if in_memory.missed() { blocking(|| read(&Rows(&rows))) } else { found })
-    }
-
-    fn snapshot(&self) -> Result<raft::Snapshot, Error> {
-        Ok(self.0.group.store().ok_or_else(|| self.not_open())?.snapshot())
-    }
-
-    fn readable<T>(&self, found: Result<T, StoreError>) -> Result<T, Error> {
-        found.map_err(|error| {
-            // Whoever asks again is to reach a replica whose rows can be read.
-            let (group, reason) = (self.0.group.clone(), error.to_string());
-            tokio::spawn(async move { group.halt(&reason).await });
-            Error::Internal(error.to_string())
-        })
-    }
-
-    /// Triggers as clients see them, `delivered` with what the dispatcher knows; without one, nothing is handed out.
-    pub async fn shown(&self, views: Vec<TriggerView>) -> Vec<v1::Trigger> {
-        let may_be_held = |view: &TriggerView| matches!(view.state, Outcome::Fired | Outcome::Retrying);
-        let rows: Vec<_> =
-            views.iter().filter(|view| may_be_held(view)).map(|view| (view.lane, view.position)).collect();
-        let fired: Vec<bool> = views.iter().map(may_be_held).collect();
-        let mut held = self.held(rows).await.into_iter();
-        let triggers = views.into_iter().map(|view| convert::trigger(self, view));
-        triggers
-            .zip(fired)
-            .map(|(trigger, fired)| v1::Trigger { delivered: fired && held.next().unwrap_or(false), ..trigger })
-            .collect()
-    }
-
-    async fn held(&self, rows: Vec<(LaneId, Position)>) -> Vec<bool> {
-        let Some(dispatcher) = self.dispatcher().filter(|_| !rows.is_empty()) else { return Vec::new() };
-        let (reply, held) = oneshot::channel();
-        match dispatcher.tell(self.0.number, dispatch::Event::Holds { rows, reply }).await {
-            Ok(()) => held.await.unwrap_or_default(),
-            // The term is over: nobody is sure to hold anything.
-            Err(_) => Vec::new(),
-        }
-    }
-
-    /// This partition's share of a forecast, the topics by their numbers here, and the rows it was taken from.
-    ///
-    /// # Errors
-    ///
-    /// The partition is not open here.
-    pub async fn forecast(
-        &self,
-        grid: Grid,
-        topic: Option<TopicId>,
-    ) -> Result<(Part, Arc<Vec<Topic>>, raft::Snapshot), Error> {
-        self.with_wheel(|wheel| wheel.forecast(grid, topic)).await
-    }
-
-    /// Reads the wheel, and returns the topics and rows of the same point of the log.
-    pub(crate) async fn with_wheel<T>(
-        &self,
-        read: impl Fn(&scheduler::wheel::Wheel) -> T,
-    ) -> Result<(T, Arc<Vec<Topic>>, raft::Snapshot), Error> {
-        let mut progress = self.0.feed.progress();
-        loop {
-            progress.mark_unchanged();
-            let store = self.0.group.store().ok_or_else(|| self.not_open())?;
-            if let Some(found) = self.0.feed.with_wheel(&store, &read) {
-                return Ok(found);
-            }
-            // Entries are being applied; their publication is close.
-            let _ = tokio::time::timeout(Duration::from_millis(50), progress.changed()).await;
-        }
-    }
-
-    fn not_open(&self) -> Error {
-        Error::NoQuorum { partition: self.0.number, reason: "it is not open on this node".into() }
-    }
-
-    /// Takes part for as long as the node runs: leads whenever elected.
-    pub async fn run(self) {
-        let mut leadership = self.0.group.leadership();
-        loop {
-            let now = leadership.borrow_and_update().clone();
-            crate::metrics::leader_changed();
-            if now.we_lead {
-                tracing::info!(partition = self.0.number, term = now.term, "leads");
-                self.0.proposer.lead();
-                self.0.leadership.send_replace(now.clone());
-                let ended = async {
-                    // A change that keeps term and leader is no end of the term.
-                    while leadership.changed().await.is_ok() {
-                        let new = leadership.borrow_and_update();
-                        if !new.we_lead || new.term != now.term {
-                            return;
-                        }
-                    }
-                };
-                let mut running = None;
-                tokio::select! {
-                    () = self.lead(now.term, &mut running) => {}
-                    () = ended => {}
-                }
-                self.0.dispatcher.send_replace(None);
-                *self.leader_clock_slot() = None;
-                self.0.proposer.follow(self.leader_endpoint());
-                self.0.caught_up.send_replace(false);
-                self.0.leadership.send_replace(raft::Leadership::default());
-                if let Some(running) = running {
-                    tokio::spawn(self.clone().part(running));
-                }
-                tracing::info!(partition = self.0.number, term = now.term, "leads no more");
-            } else {
-                self.0.proposer.follow(self.elsewhere(&now));
-                self.0.leadership.send_replace(now);
-                if leadership.changed().await.is_err() {
-                    return;
-                }
-            }
-        }
-    }
-
-    /// Ends the sessions of a term that is over. They are told who leads now, which takes an election to know; until then
-    /// they stay open and get nothing, since deliveries need the term.
-    async fn part(self, running: dispatch::Running) {
-        let mut leadership = self.0.group.leadership();
-        let known = leadership.wait_for(|now| is_led(self.0.node, now));
-        let _ = tokio::time::timeout(LEADER_KNOWN_WITHIN, known).await;
-        running.stop(self.leader_endpoint());
-    }
-
-    /// One term, until dropped.
-    async fn lead(&self, term: u64, running: &mut Option<dispatch::Running>) {
-        // What earlier terms left must be applied first: the first stamp has to be at or after the newest one in the log.
-        let first_index = loop {
-            match self.0.group.read_barrier().await {
-                Ok(index) => break index + 1,
-                Err(error) => {
-                    tracing::debug!(partition = self.0.number, term, %error, "waits to have applied earlier terms");
-                    tokio::time::sleep(Duration::from_millis(10)).await;
-                }
-            }
-        };
-        self.0.caught_up.send_replace(true);
-        let status = match self.read_local(|rows| read::status(rows)) {
-            Ok(status) => status,
-            Err(error) => {
-                tracing::error!(partition = self.0.number, term, %error, "cannot lead");
-                return self.give_up(term).await;
-            }
-        };
-        let voters = voters(&self.0.group);
-        let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), status.watermark(), voters));
-        for (node, sample) in self.samples().iter() {
-            clock.sample(*node, *sample);
-        }
-        *self.leader_clock_slot() = Some(clock.clone());
-        self.agree(&clock).await;
-        let replicas = self.0.group.status().replicas;
-        if !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node) {
-            // There is nobody to ask what their build knows.
-            self.0.common_level.set(term, FEATURE_LEVEL);
-        }
-        let propose = self.0.proposer.run(Term {
-            term,
-            group: &self.0.group,
-            feed: &self.0.feed,
-            clock: &clock,
-            level: &self.0.common_level,
-        });
-        let dispatch = async {
-            let context = dispatch::Context {
-                partition: self.0.number,
-                term: scheduler::dispatcher::Term {
-                    epoch: status.epoch,
-                    term,
-                    first_index,
-                    watermark: status.watermark(),
-                },
-                group: self.0.group.clone(),
-                feed: self.0.feed.clone(),
-                clock: clock.clone(),
-                proposer: self.0.proposer.clone(),
-                late_bound: self.0.late_bound,
-                late: self.0.late.clone(),
-                keyring: self.0.keyring.clone(),
-            };
-            match dispatch::Running::start(context) {
-                Ok(started) => {
-                    self.0.dispatcher.send_replace(Some(started.handle()));
-                    running.insert(started).ended().await;
-                    self.0.dispatcher.send_replace(None);
-                }
-                Err(error) => tracing::error!(partition = self.0.number, %error, "no thread for the dispatcher"),
-            }
-            // A second one in this term would count its tokens from the start again.
-            self.give_up(term).await
-        };
-        let canary = canary::Term {
-            partition: (self.0.number, self.0.partitions),
-            canary: &self.0.canary,
-            proposer: &self.0.proposer,
-            feed: &self.0.feed,
-            clock: &clock,
-            dispatcher: self.0.dispatcher.subscribe(),
-        };
-        let internal = internal::run(self.0.number, &self.0.feed, self.0.dispatcher.subscribe());
-        tokio::join!(propose, dispatch, canary.run(), internal);
-    }
-
-    /// Somebody else shall lead, or this node in a new term; until dropped.
-    async fn give_up(&self, term: u64) {
-        loop {
-            if !self.resign().await
-                && let Err(error) = self.0.group.end_term(term).await
-            {
-                tracing::warn!(partition = self.0.number, term, %error, "cannot end the term");
-            }
-            tokio::time::sleep(TERM_ENDS_WITHIN).await;
-        }
-    }
-
-    /// Waits a moment for clocks that agree, so that a term does not begin at the time at which the last one ended.
-    async fn agree(&self, clock: &LeaderClock) {
-        let give_up = tokio::time::Instant::now() + AGREE_WITHIN;
-        let mut now = clock.now();
-        while clock.hold().is_some() && tokio::time::Instant::now() < give_up {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-            now = clock.now();
-        }
-        let fresh = self.0.feed.watermark() == Timestamp::MIN;
-        if clock.hold().is_some() && fresh {
-            // Nothing is pending that a wrong clock could fire, and a time near 1970 is of no use to anybody.
-            now = clock.accept();
-            tracing::warn!(partition = self.0.number, %now, "begins at this node's clock; no majority of clocks agreed");
-        }
-        self.0.proposer.set_hold(clock.hold());
-        tracing::debug!(partition = self.0.number, %now, "time of the term begins");
-    }
-
     fn samples(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, Sample>> {
         self.0.samples.lock().expect("never held over a panic")
-    }
-
-    /// Hands leadership to any other voter that takes it; whether one did.
-    pub async fn resign(&self) -> bool {
-        let status = self.0.group.status();
-        for replica in status.replicas.iter().filter(|replica| replica.voter && replica.node != self.0.node) {
-            if self.0.group.transfer(replica.node).await.is_ok() {
-                return true;
-            }
-        }
-        false
     }
 
     fn leader_clock(&self) -> Option<Arc<LeaderClock>> {
@@ -614,28 +308,8 @@ impl Partition {
     }
 }
 
-/// Runs what may wait for the disk. On a runtime of a single thread, as tests have, everybody waits with it.
-fn blocking<T>(work: impl FnOnce() -> T) -> T {
-    use tokio::runtime::{Handle, RuntimeFlavor};
-    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
-        _ => work(),
-    }
-}
-
 fn is_led(node: u64, leadership: &raft::Leadership) -> bool {
     leadership.we_lead || leadership.leader.as_ref().is_some_and(|leader| leader.node != node)
-}
-
-/// How a read failed, for a client.
-pub fn read_error(partition: u32, error: raft::ReadError) -> Error {
-    use raft::ReadError;
-    match error {
-        ReadError::NotLeader { leader } => Error::NotLeader { partition, leader: leader.map(|leader| leader.endpoint) },
-        ReadError::NoQuorum => Error::NoQuorum { partition, reason: "no majority of replicas can be reached".into() },
-        ReadError::Unavailable { reason } => Error::NoQuorum { partition, reason },
-        ReadError::ShuttingDown => Error::ShuttingDown,
-    }
 }
 
 fn voters(group: &raft::Group<Adapter>) -> Vec<u64> {

@@ -9,10 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 
+use crate::call::Call;
+use crate::cluster::protocol::ASK_APPLIED;
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::peers::ASK_APPLIED;
-use crate::services::Call;
 
 /// How long a read waits for leaders and replicas together.
 const WAIT_MAX: Duration = Duration::from_secs(1);

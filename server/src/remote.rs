@@ -16,12 +16,24 @@ use scheduler::read;
 use scheduler::store::Read;
 use scheduler::time::Delay;
 
+use crate::call::Call;
 use crate::calls::{At, Lead};
 use crate::error::Error;
+use crate::fences::Fences;
+use crate::gauges::Page;
+use crate::internal;
+use crate::node::Node;
 use crate::partition::Partition;
-use crate::scrape::Page;
-use crate::services::{Call, Services};
-use crate::{business, internal};
+use crate::partition::commands;
+
+/// Runs the steps that other partitions send.
+#[derive(Clone)]
+pub(crate) struct StepHandler {
+    pub(crate) node: Node,
+    pub(crate) fences: Arc<Fences>,
+}
+
+crate::handler!(StepHandler: StepService);
 
 /// Steps that are not answered yet, by `partition`.
 const BACKLOG: &str = "bosingak_remote_steps";
@@ -31,19 +43,19 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Carries the steps of a partition whenever this node leads it, until dropped.
-pub(crate) async fn run(services: Services, partition: Partition) {
-    let work = |namespace, id, payload| carry(services.clone(), namespace, id, payload);
+pub(crate) async fn run(handler: StepHandler, partition: Partition) {
+    let work = |namespace, id, payload| carry(handler.clone(), namespace, id, payload);
     internal::execute(partition.number(), partition.feed(), partition.dispatchers(), REMOTE, work).await;
 }
 
-async fn carry(services: Services, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> Done {
+async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> Done {
     let Some(step) = Step::of(&trigger_id, &payload) else { return Done::Fail { error: "it is no step".to_owned() } };
     let request =
         RunStepRequest { namespace: namespace.to_string(), record: step.record().to_owned(), trigger_id, payload };
     let (call, mut error) = (Call::within(ATTEMPT), "the other partition does not answer".to_owned());
     let answered = async {
         loop {
-            match services.ask(request.clone(), call).await {
+            match handler.ask(request.clone(), call).await {
                 Ok(answer) => return answer.reply,
                 Err(failed) => error = failed.to_string(),
             }
@@ -54,12 +66,12 @@ async fn carry(services: Services, namespace: Arc<str>, trigger_id: String, payl
         return Done::Retry { error: crate::validate::kept(error), after: Delay::from_millis(0) };
     };
     match Reply::decode(reply).and_then(|reply| step.result(reply)) {
-        Ok(result) => Done::Success { business: business::encode(result) },
+        Ok(result) => Done::Success { business: commands::encode(result) },
         Err(error) => Done::Fail { error: error.to_string() },
     }
 }
 
-impl Lead<RunStepRequest> for Services {
+impl Lead<RunStepRequest> for StepHandler {
     async fn lead(&self, at: At<'_>, message: RunStepRequest) -> Result<RunStepResponse, Error> {
         // The command is made here and not sent: bytes of a caller that no replica understands would halt the partition.
         let step = Step::of(&message.trigger_id, &message.payload).filter(|step| step.record() == message.record);
@@ -68,7 +80,7 @@ impl Lead<RunStepRequest> for Services {
             return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
         }
         let _open = self.fences.pass(at.partition.number()).await;
-        let reply = self.business(at.partition, at.namespace, step.command()).await?;
+        let reply = at.partition.commit(at.namespace, step.command()).await?;
         Ok(RunStepResponse { reply: reply.encode_to_vec().into() })
     }
 }

@@ -7,11 +7,10 @@ use scheduler::read;
 use scheduler::record::Namespace;
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
-use crate::convert;
+use crate::cluster::protocol;
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::peers;
 use crate::proposer::Awaited;
 
 /// How often a change is offered again to a partition that has not applied it.
@@ -71,7 +70,7 @@ impl Change {
     async fn offer(&self, node: &Node, partition: &Partition) {
         let mut change = self.clone();
         if let Change::Topic(SetTopic { settings: Some(settings), .. }) = &mut change {
-            *settings = convert::share_of(settings, partition.number(), node.config().partitions);
+            *settings = crate::shares::share_of(settings, partition.number(), node.config().partitions);
         }
         if partition.leads() {
             if let Ok(awaited) = change.propose(partition) {
@@ -81,8 +80,8 @@ impl Change {
         }
         let Some(leader) = partition.group().leadership().borrow().leader.clone() else { return };
         let request = match &change {
-            Change::Topic(command) => peers::set_topic(partition.number(), command),
-            Change::Namespace(command) => peers::set_namespace(partition.number(), command),
+            Change::Topic(command) => protocol::set_topic(partition.number(), command),
+            Change::Namespace(command) => protocol::set_namespace(partition.number(), command),
         };
         if let Err(error) = node.raft().call(leader.node, request, OFFER_EVERY * 5).await {
             tracing::debug!(partition = partition.number(), %error, "the leader did not take new settings");

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::node::{Node, Server};
+use crate::start::Server;
 
 /// The signal handlers of the process.
 pub struct Signals {
@@ -41,19 +41,7 @@ impl Signals {
             if self.had_terminal && !io::stderr().is_terminal() {
                 return;
             }
-            for node in servers.iter().map(|server| server.node().clone()) {
-                tokio::task::spawn_blocking(move || reload(&node));
-            }
+            servers.iter().for_each(Server::reload);
         }
     }
-}
-
-/// Reads each file that can change at run time. A wrong file is logged, and its previous content stays in use.
-fn reload(node: &Node) {
-    node.tls().reload();
-    node.keys().reload();
-    if let Some(Err(error)) = node.gifts().map(|gifts| gifts.directory.reload()) {
-        tracing::error!(%error, "the Kakao directory is rejected; the previous one stays in use");
-    }
-    tracing::info!("SIGHUP: the reload has finished; changed options need a restart");
 }

@@ -3,12 +3,13 @@
 use proto::admin::v1::{SkipEntryRequest, SkipEntryResponse};
 use raft::ChangeError;
 
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::error::Error;
 use crate::hex;
-use crate::services::{Call, Services};
+use crate::services::admin::AdminHandler;
 
-impl Anywhere<SkipEntryRequest> for Services {
+impl Anywhere<SkipEntryRequest> for AdminHandler {
     async fn anywhere(&self, _: &str, message: SkipEntryRequest, _: Call) -> Result<SkipEntryResponse, Error> {
         let partition = self.node.partition(message.partition)?.number();
         let digest = hex::decode_exactly(&input::text::plain(&message.digest)).map(u32::from_be_bytes);

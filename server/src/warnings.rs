@@ -3,99 +3,24 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
 use sha2::{Digest, Sha256};
 
+use crate::cluster::protocol::ASK_REPORT;
 use crate::cluster::report::{Missing, Survey};
+use crate::cluster::reports::Difference;
+use crate::cluster::reports::Other;
+use crate::cluster::reports::Report;
 use crate::config::Config;
 use crate::node::Node;
-use crate::peers::ASK_REPORT;
 use crate::preflight::{is_client_port_exposed, is_exposed};
 
 const ASK_EVERY: Duration = Duration::from_secs(2);
-/// How long files may differ: they are copied to one node after the other.
-const DIFFERENCE_MAX: Duration = Duration::from_secs(60);
-
-/// What a node tells the others.
-#[derive(Clone, PartialEq, Eq, Message)]
-pub struct Report {
-    /// A hash of the keys file; empty if it has none that can be read.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub keys: Bytes,
-    /// A hash of the gift key in use; empty without one.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub gift_key: Bytes,
-    /// Its own warnings.
-    #[prost(string, repeated, tag = "3")]
-    pub warnings: Vec<String>,
-    /// The version of its zone data.
-    #[prost(string, tag = "50")]
-    pub zone_data: String,
-}
-
-/// The last reports of this node and the others. Clones share them.
-#[derive(Clone, Default)]
-pub struct Reports(Arc<Mutex<Known>>);
-
-#[derive(Default)]
-struct Known {
-    own: Option<Report>,
-    others: BTreeMap<u64, Other>,
-    /// Reports so far that named other zone data than ours.
-    zone_differences: u64,
-}
-
-#[derive(Default)]
-struct Other {
-    warnings: Vec<String>,
-    keys: Difference,
-    gift_key: Difference,
-    zone_data: String,
-}
-
-/// Since when a hash differs from ours, on the monotonic clock.
-#[derive(Default)]
-struct Difference(Option<Duration>);
-
-impl Difference {
-    fn note(&mut self, differs: bool, now: Duration) {
-        self.0 = differs.then(|| self.0.unwrap_or(now));
-    }
-
-    fn lasts(&self, now: Duration) -> bool {
-        self.0.is_some_and(|since| now.saturating_sub(since) >= DIFFERENCE_MAX)
-    }
-}
-
-impl Reports {
-    /// The report of this node, for another.
-    pub(crate) fn answer(&self) -> Result<Bytes, String> {
-        Ok(self.lock().own.as_ref().ok_or("this node is starting")?.encode_to_vec().into())
-    }
-
-    fn note(&self, node: u64, theirs: Report, ours: &Report, now: Duration) {
-        let mut known = self.lock();
-        known.zone_differences += u64::from(theirs.zone_data != ours.zone_data);
-        let other = known.others.entry(node).or_default();
-        other.keys.note(theirs.keys != ours.keys, now);
-        // A node without a gift key seals nothing.
-        let both_seal = !theirs.gift_key.is_empty() && !ours.gift_key.is_empty();
-        other.gift_key.note(both_seal && theirs.gift_key != ours.gift_key, now);
-        other.warnings = theirs.warnings;
-        other.zone_data = theirs.zone_data;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// The warnings of all nodes. One that several nodes have is listed once.
-pub fn of(node: &Node) -> Vec<String> {
+pub fn of(node: &Node, of_series: Vec<String>) -> Vec<String> {
     let mut by_node = BTreeMap::from([(node.raft().id(), local(node))]);
     by_node.extend(node.reports().lock().others.iter().map(|(id, other)| (*id, other.warnings.clone())));
     let mut by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
@@ -104,7 +29,7 @@ pub fn of(node: &Node) -> Vec<String> {
     }
     let mut all = differences(node, |other| &other.keys, "api.keys_file", "copy one file to all nodes");
     all.extend(zone_difference(node));
-    all.extend(crate::series::warnings(node));
+    all.extend(of_series);
     for (text, ids) in by_text {
         all.push(format!("{} {}: {text}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", ")));
     }
@@ -193,7 +118,7 @@ pub(crate) async fn exchange(node: Node) {
 fn report(node: &Node) -> Report {
     Report {
         keys: node.config().api_keys_file.as_deref().and_then(keys_hash).unwrap_or_default(),
-        gift_key: node.gifts().map(|gifts| gifts.vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
+        gift_key: node.gift_vault().map(|vault| vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
         warnings: local(node),
         zone_data: node.zones().version().to_owned(),
     }
@@ -213,7 +138,7 @@ fn keys_hash(path: &Path) -> Option<Bytes> {
 fn local(node: &Node) -> Vec<String> {
     let mut warnings = of_config(node.config());
     warnings.extend(node.tls().warnings());
-    warnings.extend(crate::sealing::warnings(node));
+    warnings.extend(payload_key_warnings(node));
     // Linux adds this to the path of a running program whose file was replaced.
     if std::env::current_exe().is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {
         warnings.push("bosingakd was replaced on disk; restart the node to run the new build".into());
@@ -242,4 +167,18 @@ pub fn of_config(config: &Config) -> Vec<String> {
         }
     }
     warnings
+}
+
+/// What is wrong with this node's keys of sealed namespaces.
+fn payload_key_warnings(node: &Node) -> Vec<String> {
+    let Some(first) = node.partitions().first() else { return Vec::new() };
+    let all = first.feed().namespaces().all();
+    let sealed = all.iter().filter(|(_, settings)| !settings.key_hash.is_empty());
+    let warning = |namespace: &str, hash: &[u8]| match first.keyring().key_with_hash(namespace, hash) {
+        Ok(_) => first.keyring().exposed_file(namespace).map(|path| {
+            format!("other users can read the key of namespace {namespace}; run `chmod o= {}`", path.display())
+        }),
+        Err(why) => Some(format!("new payloads of the sealed namespace {namespace} are refused: {why}")),
+    };
+    sealed.filter_map(|(namespace, settings)| warning(namespace, &settings.key_hash)).collect()
 }

@@ -13,8 +13,8 @@ use scheduler::upgrade::LEVEL_CORRECTED;
 
 use crate::error::Error;
 use crate::local_time::Zones;
+use crate::node::Node;
 use crate::partition::Partition;
-use crate::services::Services;
 use crate::validate::RESERVED;
 
 /// Rows of one read, and so the most commands that wait for an answer.
@@ -26,15 +26,15 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const NAMED_MAX: u64 = 100;
 
 /// Makes a pass in each term that this node leads, until it has made one while all nodes had the same zone data.
-pub(crate) async fn run(services: Services, partition: Partition) {
+pub(crate) async fn run(node: Node, partition: Partition) {
     let (mut terms, mut settled) = (partition.dispatchers(), None);
     loop {
         let leads = terms.borrow_and_update().is_some();
         // Only leaders resolve local times, so older data has no effect for as long as this term lasts.
-        let agreement = crate::warnings::zone_agreement(&services.node);
+        let agreement = crate::warnings::zone_agreement(&node);
         if leads && (agreement.is_none() || agreement != settled) {
             tokio::select! {
-                () = until_passed(&services, &partition) => settled = agreement,
+                () = until_passed(&node, &partition) => settled = agreement,
                 Ok(()) = terms.changed() => continue,
             }
         }
@@ -44,9 +44,9 @@ pub(crate) async fn run(services: Services, partition: Partition) {
     }
 }
 
-async fn until_passed(services: &Services, partition: &Partition) {
+async fn until_passed(node: &Node, partition: &Partition) {
     let number = partition.number();
-    let mut pass = Pass { services, partition, zones: services.node.zones(), moved: 0, unresolved: 0 };
+    let mut pass = Pass { node, partition, zones: node.zones(), moved: 0, unresolved: 0 };
     loop {
         if partition.writes_at() >= LEVEL_CORRECTED {
             match pass.all().await {
@@ -70,7 +70,7 @@ async fn until_passed(services: &Services, partition: &Partition) {
 
 /// One look at everything that waits in a partition. What has moved has the new version, so a pass can be repeated.
 struct Pass<'a> {
-    services: &'a Services,
+    node: &'a Node,
     partition: &'a Partition,
     zones: &'a Zones,
     moved: u64,
@@ -86,9 +86,9 @@ impl Pass<'_> {
     }
 
     async fn series(&mut self) -> Result<(), Error> {
-        let (services, partition, mut from) = (self.services, self.partition, None::<Vec<u8>>);
+        let (node, partition, mut from) = (self.node, self.partition, None::<Vec<u8>>);
         // A series stores no version, so nothing else keeps older data from moving it back.
-        if crate::warnings::zone_versions(&services.node).keys().any(|other| is_newer(other, self.zones.version())) {
+        if crate::warnings::zone_versions(node).keys().any(|other| is_newer(other, self.zones.version())) {
             return Ok(());
         }
         loop {
@@ -98,7 +98,7 @@ impl Pass<'_> {
             let mut awaited = Vec::new();
             for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
                 awaited.push(async move {
-                    match services.recalculate_series(partition, &namespace, &series.id).await {
+                    match crate::series::recalculate(node, partition, &namespace, &series.id).await {
                         // It was deleted meanwhile, or its zone is not known here, which its timer reports.
                         Err(Error::Domain { .. } | Error::Invalid(_)) => Ok(0),
                         moved => moved.map(u64::from),
@@ -141,7 +141,7 @@ impl Pass<'_> {
     }
 
     async fn gifts(&mut self) -> Result<(), Error> {
-        let (services, partition, mut from) = (self.services, self.partition, None::<Vec<u8>>);
+        let (partition, mut from) = (self.partition, None::<Vec<u8>>);
         loop {
             let (page, next) = partition.read_local(|rows| gift::local_gifts(rows, from.as_deref(), PAGE_ROWS))?;
             let mut awaited = Vec::new();
@@ -149,7 +149,7 @@ impl Pass<'_> {
                 if let Some((to, local)) = self.changed(&namespace, &id, send_at, local) {
                     let command = Move { gift: id, from: send_at, to, local: Some(local) };
                     awaited.push(async move {
-                        match services.own::<Moves>(partition, &namespace, command).await {
+                        match partition.commit_as::<Moves>(&namespace, command).await {
                             // Such as a gift that was withdrawn meanwhile.
                             Err(Error::Domain { .. }) => Ok(0),
                             answer => answer.map(|answered| u64::from(answered.answer)),

@@ -9,11 +9,12 @@ use proto::{admin, v1};
 use scheduler::time::Timestamp;
 use server::clock::Clock;
 use server::config::{Config, MemberAddress};
-use server::node::{Listeners, Server};
 use tonic::transport::Channel;
 
 use crate::support::{channel, schedule, until, within};
 use crate::world::{World, on, wish};
+use server::start::Listeners;
+use server::start::Server;
 
 const VANCOUVER: &str = "America/Vancouver";
 const MORNING: &str = "2027-01-15T09:00";

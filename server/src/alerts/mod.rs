@@ -1,7 +1,7 @@
 //! Alerts for operators: errors, panics, alarms and dead letters become triggers of the topic `operator.alert`.
 
 mod logged;
-mod send;
+pub(crate) mod send;
 mod throttle;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use scheduler::record::{ALERT_TOPIC, Topic};
 
 pub use logged::{LoggedErrors, report_panics};
-pub(crate) use send::run;
 use throttle::Throttle;
 
 /// Of the whole process, as logs and panics are.

@@ -9,11 +9,22 @@ use scheduler::record::ALERT_TOPIC;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{raise, raised};
+use crate::call::Call;
 use crate::calls::Anywhere;
+use crate::calls::Lead;
 use crate::error::Error;
 use crate::node::Node;
-use crate::services::{Call, Services};
+use crate::services::triggers::TriggerHandler;
 use crate::{alarms, convert};
+
+/// Schedules alerts.
+#[derive(Clone)]
+pub(crate) struct AlertHandler {
+    pub(crate) node: Node,
+    pub(crate) triggers: TriggerHandler,
+}
+
+crate::handler!(AlertHandler: AlertService);
 
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// A shorter alarm is an election or a restart.
@@ -25,25 +36,27 @@ const TRIES: usize = 8;
 const ATTEMPTS: u32 = 100;
 
 /// Runs for as long as the node does, if `alerts.namespace` is set.
-pub(crate) async fn run(services: Services) {
-    let Some(namespace) = &services.node.config().alerts_namespace else { return };
+pub(crate) async fn run(handler: AlertHandler) {
+    let Some(namespace) = &handler.node.config().alerts_namespace else { return };
     let send = async {
         loop {
-            let next = raised().next(services.node.clock().mono());
+            let next = raised().next(handler.node.clock().mono());
             match next {
-                Some(text) => schedule(&services, namespace, &text).await,
+                Some(text) => schedule(&handler, namespace, &text).await,
                 None => sleep(LOOK_EVERY).await,
             }
         }
     };
-    tokio::join!(send, watch_alarms(&services.node));
+    tokio::join!(send, watch_alarms(&handler.node));
 }
 
-async fn schedule(services: &Services, namespace: &str, text: &str) {
+async fn schedule(handler: &AlertHandler, namespace: &str, text: &str) {
     loop {
-        let request = request(&services.node, namespace, text);
+        let request = request(&handler.node, namespace, text);
         for _ in 0..TRIES {
-            if let Ok(Ok(_)) = timeout(CALL_WITHIN, services.ask(request.clone(), Call::within(CALL_WITHIN))).await {
+            if let Ok(Ok(_)) =
+                timeout(CALL_WITHIN, handler.triggers.ask(request.clone(), Call::within(CALL_WITHIN))).await
+            {
                 return;
             }
             sleep(LOOK_EVERY).await;
@@ -88,11 +101,11 @@ fn request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
     }
 }
 
-impl Anywhere<TestAlertRequest> for Services {
+impl Anywhere<TestAlertRequest> for AlertHandler {
     async fn anywhere(&self, _: &str, _: TestAlertRequest, call: Call) -> Result<TestAlertResponse, Error> {
         let namespace =
             self.node.config().alerts_namespace.clone().ok_or(Error::NotConfigured { what: "alerts.namespace" })?;
-        let scheduled = self.ask(request(&self.node, &namespace, "this is a test alert"), call).await?;
+        let scheduled = self.triggers.ask(request(&self.node, &namespace, "this is a test alert"), call).await?;
         Ok(TestAlertResponse { namespace, id: scheduled.id })
     }
 }

@@ -16,13 +16,26 @@ use tonic::Status;
 
 pub(crate) use undeclared::audited_method;
 
+use crate::call::Call;
+use crate::calls::Lead;
+use crate::customers::Customers;
 use crate::error::Error;
 use crate::keys::Caller;
-use crate::services::{Call, Services};
+use crate::node::Node;
+use std::sync::Arc;
 
 /// Operators must be able to act while partition 0 is down.
 const WRITE_WITHIN: Duration = Duration::from_secs(1);
 const OK: &str = "OK";
+
+/// Writes and lists audit entries.
+#[derive(Clone)]
+pub(crate) struct AuditLog {
+    pub node: Node,
+    pub customers: Arc<dyn Customers>,
+}
+
+crate::handler!(AuditLog: AuditService);
 
 /// Whether a declared call gets an entry on this node.
 pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: Call) -> bool {
@@ -42,7 +55,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
     is_wanted && !declared.roles.contains(&"reader")
 }
 
-impl Services {
+impl AuditLog {
     /// Carries a declared call out between its entry and its outcome.
     pub(crate) async fn audited(
         &self,

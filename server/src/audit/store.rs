@@ -5,13 +5,13 @@ use proto::admin::v1;
 use scheduler::time::Timestamp;
 
 use crate::answers::Room;
+use crate::audit::AuditLog;
 use crate::calls::{At, Lead};
 use crate::convert::{moment, moment_of};
 use crate::error::Error;
-use crate::services::Services;
 use crate::validate::Violations;
 
-impl Lead<v1::WriteAuditRequest> for Services {
+impl Lead<v1::WriteAuditRequest> for AuditLog {
     async fn lead(&self, at: At<'_>, message: v1::WriteAuditRequest) -> Result<v1::WriteAuditResponse, Error> {
         let v1::AuditEntry { time, number, key_id, address, node, method, subject, reason, operator, outcome } =
             message.entry.unwrap_or_default();
@@ -20,12 +20,12 @@ impl Lead<v1::WriteAuditRequest> for Services {
         let entry =
             v.finish(Entry { time, number, key_id, address, node, method, subject, reason, operator, outcome })?;
         let command = audit::Write { entry, retention_ms: self.audit_retention_ms() };
-        let written = self.own_despite_disk::<Audit>(at.partition, at.namespace, command).await?;
+        let written = at.partition.commit_despite_disk::<Audit>(at.namespace, command).await?;
         Ok(v1::WriteAuditResponse { entry: Some(shown(written.answer)) })
     }
 }
 
-impl Lead<v1::ListAuditRequest> for Services {
+impl Lead<v1::ListAuditRequest> for AuditLog {
     async fn lead(&self, at: At<'_>, message: v1::ListAuditRequest) -> Result<v1::ListAuditResponse, Error> {
         let mut v = Violations::new();
         let mut room = Room::of(v.page_size("page_size", message.page_size));
@@ -51,7 +51,7 @@ impl Lead<v1::ListAuditRequest> for Services {
     }
 }
 
-impl Services {
+impl AuditLog {
     fn audit_retention_ms(&self) -> u64 {
         self.node.config().audit_retention.as_millis() as u64
     }

@@ -5,20 +5,20 @@ use input::text::cut;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Value};
 
+use crate::audit::AuditLog;
 use crate::keys::or_default;
-use crate::services::Services;
 
 const TEXT_CHARS_MAX: usize = 256;
 const SUBJECT_CHARS_MAX: usize = 1_024;
 
 /// An entry with subject, reason and operator. `None`: the request cannot be read.
-pub(super) fn of(services: &Services, kind: &str, request: Bytes) -> Option<AuditEntry> {
+pub(super) fn of(log: &AuditLog, kind: &str, request: Bytes) -> Option<AuditEntry> {
     let request = DynamicMessage::decode(protojson::describe(kind).ok()?, request).ok()?;
     let text = |name: &str| Some(cut(request.get_field_by_name(name)?.as_str()?, TEXT_CHARS_MAX).to_owned());
     let mut parts = Vec::new();
     describe(&request, "", &mut parts);
     if let Some(user) = text("user").or_else(|| text("login")) {
-        let id = services.user_id_here(or_default(&text("namespace").unwrap_or_default()), &user);
+        let id = log.customers.user_id_here(or_default(&text("namespace").unwrap_or_default()), &user);
         parts.extend(id.map(|id| format!("user={id}")));
     }
     Some(AuditEntry {

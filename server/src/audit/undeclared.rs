@@ -12,10 +12,10 @@ use protojson::prost_reflect::MethodDescriptor;
 use tonic::Status;
 
 use super::{OK, WRITE_WITHIN, outcome_of};
+use crate::audit::AuditLog;
 use crate::error::Error;
 use crate::gzip;
 use crate::keys::{Caller, Role};
-use crate::services::Services;
 
 /// The flag and the length in front of a gRPC message.
 const PREFIX_BYTES: usize = 5;
@@ -39,7 +39,7 @@ fn message_in(body: &Bytes, bytes_max: usize) -> Bytes {
     if is_compressed { gzip::decompress(&message, bytes_max).unwrap_or_default().into() } else { message }
 }
 
-impl Services {
+impl AuditLog {
     /// Answers a request between its entry and its outcome.
     pub(crate) async fn audited_request<F: Future<Output = Result<Response, Infallible>>>(
         &self,

@@ -5,14 +5,17 @@ use domain::sale;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::DynamicMessage;
 
+use crate::audit::AuditLog;
+use crate::call::Call;
 use crate::keys::or_default;
-use crate::services::{Call, Services};
 
-impl Services {
+impl AuditLog {
     /// Adds the voucher that a request names by its code to the entry's subject. `kind` is the request's full name.
     pub(crate) async fn name_voucher(&self, entry: &mut AuditEntry, kind: &str, request: Bytes, call: Call) {
         let Some((namespace, code)) = code_of(kind, request) else { return };
-        let (Ok(read), Ok(hash)) = (crate::codes::read(&code), self.voucher_hash(&namespace, &code)) else { return };
+        let (Ok(read), Ok(hash)) = (crate::codes::read(&code), self.customers.voucher_hash(&namespace, &code)) else {
+            return;
+        };
         let partition = self.node.partition_of_slot(read.slot);
         let find = || partition.find_local(|rows| sale::voucher(rows, &namespace, &hash)).ok().flatten();
         let mut found = find();

@@ -57,7 +57,7 @@ impl Manifest {
     pub fn of(node: &Node, checkpoints: &[Checkpoint]) -> anyhow::Result<Manifest> {
         let mut manifest = Manifest {
             cluster: node.config().cluster.clone(),
-            gift_key_fingerprint: node.gifts().map(|gifts| fingerprint(&gifts.vault)),
+            gift_key_fingerprint: node.gift_vault().ok().map(fingerprint),
             ..Manifest::default()
         };
         for checkpoint in checkpoints {

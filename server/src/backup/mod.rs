@@ -5,26 +5,24 @@ mod fence;
 pub(crate) mod manifest;
 mod stream;
 
+use domain::Business;
 use domain::recovery::{self, Command, Recovery};
-use domain::{Business, Own};
 use proto::admin::v1::{RecordBackupRequest, RecordBackupResponse};
-use scheduler::command::Kind;
 use scheduler::time::Timestamp;
-
-pub(crate) use fence::Fences;
 
 use crate::calls::{At, Lead};
 use crate::convert::moment_of;
 use crate::error::Error;
+use crate::gauges::Page;
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::scrape::Page;
-use crate::services::Services;
+use crate::partition::commands::wrapped;
+use crate::services::admin::AdminHandler;
 use crate::validate::{DEFAULT_NAMESPACE, Violations};
 
 const AGE: &str = "bosingak_backup_age_seconds";
 
-impl Lead<RecordBackupRequest> for Services {
+impl Lead<RecordBackupRequest> for AdminHandler {
     async fn lead(&self, at: At<'_>, message: RecordBackupRequest) -> Result<RecordBackupResponse, Error> {
         let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
         let mut v = Violations::new();
@@ -42,12 +40,6 @@ async fn commit(partition: &Partition, command: Command) -> Result<(), Error> {
     }
     let awaited = partition.proposer().propose_internal(wrapped::<Recovery>(DEFAULT_NAMESPACE, &command))?;
     awaited.answer().await?.accepted(partition.number()).map(drop)
-}
-
-/// The command of a business, as an entry carries it.
-pub(crate) fn wrapped<B: Business>(namespace: &str, command: &B::Command) -> Kind {
-    let body = crate::business::encode(domain::Kind::Own(Own::of::<B>(command)));
-    Kind::Business(scheduler::command::Business { namespace: namespace.to_owned(), body })
 }
 
 /// Writes the age of the newest backup.

@@ -16,10 +16,11 @@ use tonic::{Request, Response, Status};
 
 use super::cut::{self, failed};
 use super::manifest::{self, Manifest};
+use crate::calls::Answers;
 use crate::convert::moment;
 use crate::error::Error;
 use crate::hex;
-use crate::services::{Answers, Services};
+use crate::services::admin::AdminHandler;
 
 const CHUNK_BYTES: usize = 1 << 20;
 /// Checkpoints keep old files on the disk, so a caller that stops reading is dropped.
@@ -28,18 +29,18 @@ const STALL_MAX: Duration = Duration::from_secs(300);
 type Parts = mpsc::Sender<Result<BackupResponse, Status>>;
 
 #[tonic::async_trait]
-impl RecoveryService for Services {
+impl RecoveryService for AdminHandler {
     async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<Answers<BackupResponse>>, Status> {
         if let Some(partition) = self.node.partitions().iter().find(|partition| !partition.has_leader()) {
             let reason = "this node knows no leader of it".into();
             return Err(Error::NoQuorum { partition: partition.number(), reason }.into());
         }
-        let (services, (parts, stream)) = (self.clone(), mpsc::channel(2));
+        let (handler, (parts, stream)) = (self.clone(), mpsc::channel(2));
         // A task of its own releases the held steps even if the caller leaves.
         tokio::spawn(async move {
             let result = tokio::select! {
-                result = send_all(&services, &parts) => result,
-                () = services.node.stopping() => Err(Error::ShuttingDown),
+                result = send_all(&handler, &parts) => result,
+                () = handler.node.stopping() => Err(Error::ShuttingDown),
             };
             if let Err(error) = result {
                 tracing::warn!(%error, "a backup was not finished");
@@ -52,8 +53,8 @@ impl RecoveryService for Services {
     }
 }
 
-async fn send_all(services: &Services, parts: &Parts) -> Result<(), Error> {
-    let (node, checkpoints) = (services.node.clone(), cut::take(services).await?);
+async fn send_all(handler: &AdminHandler, parts: &Parts) -> Result<(), Error> {
+    let (node, checkpoints) = (handler.node.clone(), cut::take(handler).await?);
     let describe = move || Manifest::of(&node, &checkpoints).map(|manifest| (manifest, checkpoints));
     let (mut manifest, checkpoints) = tokio::task::spawn_blocking(describe).await.map_err(failed)?.map_err(failed)?;
     for (partition, checkpoint) in (0..).zip(checkpoints) {

@@ -12,16 +12,17 @@ use tokio::sync::oneshot;
 use super::plan::{Action, Plan, Verdict};
 use super::token::Token;
 use super::total::{self, Tally};
+use crate::bulk::BulkHandler;
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::dispatch::Event;
 use crate::error::Error;
 use crate::partition::Partition;
-use crate::services::{Call, Services};
 
 /// How often a dispatcher is asked whether it has stopped.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-impl Anywhere<v1::ApplyBulkRequest> for Services {
+impl Anywhere<v1::ApplyBulkRequest> for BulkHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -50,7 +51,7 @@ impl Anywhere<v1::ApplyBulkRequest> for Services {
     }
 }
 
-impl Services {
+impl BulkHandler {
     async fn apply_page(
         &self,
         plan: &Plan,
@@ -66,10 +67,10 @@ impl Services {
             at.tally = Some(Tally::default());
         }
         let partition = self.node.partition(at.partition)?;
-        if let Some(answer) = self.elsewhere(partition, message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
             return Ok(answer);
         }
-        let _slot = self.bulk.take()?;
+        let _slot = self.slots.take()?;
         let mark = at.marks[at.partition as usize].clone();
         // Without the count of the preview there is no total.
         let mut tally = at.tally.filter(|_| mark.counted.is_some());
@@ -161,7 +162,7 @@ impl Services {
             let is_stopped = |view: &TriggerView| {
                 standing.status.lanes.iter().any(|lane| lane.lane == view.lane && lane.cause == Some(Cause::Paused))
             };
-            if self.knows_leases(&standing) && views.iter().all(is_stopped) {
+            if crate::work::list::knows_leases(&self.node, &standing) && views.iter().all(is_stopped) {
                 break;
             }
             tokio::time::sleep(ASK_EVERY).await;

@@ -15,6 +15,16 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::error::Error;
+use crate::node::Node;
+
+/// Answers the calls about bulk changes.
+#[derive(Clone)]
+pub(crate) struct BulkHandler {
+    pub(crate) node: Node,
+    pub(crate) slots: Slots,
+}
+
+crate::handler!(BulkHandler: BulkService);
 
 /// Pages that a node works on at once.
 const PAGES_MAX: usize = 4;

@@ -5,15 +5,16 @@ use scheduler::read::{self, ListQuery};
 
 use super::plan::{Plan, Verdict};
 use super::token::{Mark, Token};
+use crate::bulk::BulkHandler;
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::convert;
 use crate::error::Error;
-use crate::services::{Call, Services};
 
 /// Triggers that a preview shows.
 const SAMPLES: usize = 20;
 
-impl Anywhere<v1::PreviewBulkRequest> for Services {
+impl Anywhere<v1::PreviewBulkRequest> for BulkHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -37,7 +38,7 @@ impl Anywhere<v1::PreviewBulkRequest> for Services {
     }
 }
 
-impl Services {
+impl BulkHandler {
     async fn preview_page(
         &self,
         plan: &Plan,
@@ -46,10 +47,10 @@ impl Services {
     ) -> Result<v1::PreviewBulkResponse, Error> {
         let mut at = Token::read("page_token", &message.page_token, plan)?;
         let partition = self.node.partition(at.partition)?;
-        if let Some(answer) = self.elsewhere(partition, message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
             return Ok(answer);
         }
-        let _slot = self.bulk.take()?;
+        let _slot = self.slots.take()?;
         let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
         let (status, page) =
             partition.read(|rows| Ok((read::status(rows)?, read::list(rows, &query, at.cursor())?))).await?;

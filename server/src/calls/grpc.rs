@@ -5,33 +5,33 @@ use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::extract::Request as HttpRequest;
-use bytes::{Buf, BufMut, Bytes};
+use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::uri::PathAndQuery;
-use tonic::codec::{Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::CompressionEncoding;
 use tonic::{Request, Response, Status};
 use tower::Service;
 
-use super::{SERVED, Served};
-use crate::error::Error;
-use crate::forward::{self, ANSWER_BYTES_MAX, Passage};
+use crate::address::address_of;
+use crate::calls::Served;
+use crate::forward::AsBytes;
+use crate::gateway::Gateway;
 use crate::gzip;
 use crate::keys::Caller;
-use crate::services::Services;
+use std::sync::Arc;
 
 /// A route for each declared call.
-pub(crate) fn router(services: &Services) -> Router {
-    let size = services.node.config().message_bytes_max;
-    SERVED.iter().fold(Router::new(), |router, served| {
-        router.route_service(served.call.path, Endpoint { services: services.clone(), served, size })
+pub(crate) fn router(gateway: &Arc<Gateway>) -> Router {
+    let size = gateway.node.config().message_bytes_max;
+    gateway.calls.iter().fold(Router::new(), |router, served| {
+        router.route_service(served.call.path, Endpoint { gateway: gateway.clone(), served: served.clone(), size })
     })
 }
 
 /// Where a declared call is answered.
 #[derive(Clone)]
 struct Endpoint {
-    services: Services,
-    served: &'static Served,
+    gateway: Arc<Gateway>,
+    served: Arc<Served>,
     size: usize,
 }
 
@@ -72,62 +72,12 @@ impl Service<Request<Bytes>> for Unary {
     }
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let Unary(Endpoint { services, served, .. }) = self;
-        let (services, served) = (services.clone(), *served);
+        let Endpoint { gateway, served, .. } = self.0.clone();
         Box::pin(async move {
             let caller = Caller::of(request.extensions());
-            let address = services.address_of(request.extensions(), request.metadata().as_ref());
-            let answer = async |message, call| served.answer(&services, &caller, address, message, call).await;
-            services.answer(served.call.name, request, answer).await
+            let address = address_of(&gateway.node, request.extensions(), request.metadata().as_ref());
+            let answer = async |message, call| gateway.answer(&served, &caller, address, message, call).await;
+            crate::calls::answer(&gateway.node, served.call.name, request, answer).await
         })
-    }
-}
-
-/// Has the leader answer.
-pub(super) async fn pass_on(channel: Passage, path: &'static str, request: Request<Bytes>) -> Result<Bytes, Error> {
-    let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-    let failed = |error: Box<dyn std::error::Error + Send + Sync>| Status::unavailable(error.to_string());
-    let answer = async {
-        leader.ready().await.map_err(|error| failed(error.into()))?;
-        leader.unary(request, PathAndQuery::from_static(path), AsBytes).await
-    };
-    answer.await.map(Response::into_inner).map_err(forward::failed)
-}
-
-/// Messages as they are sent.
-#[derive(Clone, Copy, Debug)]
-struct AsBytes;
-
-impl Codec for AsBytes {
-    type Encode = Bytes;
-    type Decode = Bytes;
-    type Encoder = AsBytes;
-    type Decoder = AsBytes;
-
-    fn encoder(&mut self) -> AsBytes {
-        AsBytes
-    }
-
-    fn decoder(&mut self) -> AsBytes {
-        AsBytes
-    }
-}
-
-impl Encoder for AsBytes {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn encode(&mut self, message: Bytes, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        buffer.put(message);
-        Ok(())
-    }
-}
-
-impl Decoder for AsBytes {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
     }
 }

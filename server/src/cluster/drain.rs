@@ -1,31 +1,7 @@
-//! The durable mark of a drained node, and the check that a node can be stopped.
-
-use std::fs::{self, File};
-use std::io;
-use std::path::Path;
+//! The check that a node can be stopped.
 
 use super::partition_list;
 use super::report::{Missing, Survey};
-
-/// The mark in the data directory. It is empty, so that it needs no block of a full disk.
-const FILE: &str = "DRAINED";
-
-/// Returns whether the node of this data directory is drained.
-pub(crate) fn is_marked(dir: &Path) -> bool {
-    dir.join(FILE).exists()
-}
-
-/// Sets or removes the mark durably. Blocks.
-pub(crate) fn mark(dir: &Path, drained: bool) -> io::Result<()> {
-    if drained {
-        File::create(dir.join(FILE))?.sync_all()?;
-    } else if let Err(error) = fs::remove_file(dir.join(FILE))
-        && error.kind() != io::ErrorKind::NotFound
-    {
-        return Err(error);
-    }
-    File::open(dir)?.sync_all()
-}
 
 /// Returns the reason why `node` must not be drained and stopped now. `voters` has the voters of each partition.
 pub(crate) fn objection(node: u64, voters: &[(u32, Vec<u64>)], survey: &Survey) -> Option<String> {
@@ -83,14 +59,5 @@ mod tests {
         assert!(objection_with(Ok(report(true, true))).unwrap().starts_with("all other nodes are drained"));
         let alone = Survey::from([(1, Ok(report(true, false)))]);
         assert!(objection(1, &[(0, vec![1])], &alone).unwrap().ends_with("too few other voters"));
-    }
-
-    #[test]
-    fn the_mark_can_be_set_and_removed_twice() {
-        let dir = tempfile::tempdir().unwrap();
-        for drained in [false, true, true, false, false] {
-            mark(dir.path(), drained).unwrap();
-            assert_eq!(is_marked(dir.path()), drained);
-        }
     }
 }

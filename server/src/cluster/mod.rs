@@ -8,8 +8,11 @@
 
 pub(crate) mod clocks;
 pub(crate) mod drain;
+pub(crate) mod drained;
 pub(crate) mod pins;
+pub(crate) mod protocol;
 pub(crate) mod report;
+pub mod reports;
 
 use crate::error::Error;
 

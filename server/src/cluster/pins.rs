@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::node::Node;
-use crate::peers::TELL_PINS;
+use crate::cluster::protocol::TELL_PINS;
+use crate::machine::Adapter;
 
 /// The file in the data directory. It has the same text as the message between nodes: see [`encode`].
 const FILE: &str = "PINS";
@@ -65,6 +65,52 @@ impl Pins {
         lock(&self.0.known).get(&partition).map(|pin| pin.node).filter(|node| *node != 0)
     }
 
+    /// Pins a partition, or unpins it with `None`. This node must have led it in `term`.
+    pub(crate) async fn change(&self, raft: &raft::Node<Adapter>, partition: u32, term: u64, to: Option<u64>) {
+        self.set(partition, term, to);
+        self.apply(raft);
+        self.save_and_send(raft).await;
+    }
+
+    /// Takes the pins that another node sent. The next round of [`run`](Self::run) saves them.
+    pub(crate) fn receive(&self, raft: &raft::Node<Adapter>, text: &[u8]) -> Result<(), String> {
+        self.merge(text)?;
+        self.apply(raft);
+        Ok(())
+    }
+
+    /// Keeps the balancer, the file and the other nodes up to date until dropped.
+    pub(crate) async fn run(self, raft: raft::Node<Adapter>) {
+        loop {
+            self.apply(&raft);
+            self.save_and_send(&raft).await;
+            tokio::time::sleep(SEND_EVERY).await;
+        }
+    }
+
+    fn apply(&self, raft: &raft::Node<Adapter>) {
+        for (partition, pin) in lock(&self.0.known).iter() {
+            raft.set_pinned(*partition, Some(pin.node).filter(|node| *node != 0));
+        }
+    }
+
+    async fn save_and_send(&self, raft: &raft::Node<Adapter>) {
+        let pins = self.clone();
+        let text = pins.text();
+        if text.is_empty() {
+            return;
+        }
+        let message = Bytes::from([[TELL_PINS].as_slice(), text.as_bytes()].concat());
+        let members = raft.members();
+        let others = members.iter().filter(|member| member.node != raft.id());
+        // A node that misses this message gets the next one.
+        let sent = futures::future::join_all(others.map(|member| raft.call(member.node, message.clone(), SEND_WITHIN)));
+        let (saved, _) = tokio::join!(tokio::task::spawn_blocking(move || pins.save()), sent);
+        if let Ok(Err(error)) = saved {
+            tracing::warn!(%error, "cannot write {FILE} in the data directory; this will be retried");
+        }
+    }
+
     fn set(&self, partition: u32, term: u64, node: Option<u64>) {
         let mut known = lock(&self.0.known);
         let pin = known.entry(partition).or_default();
@@ -99,52 +145,6 @@ impl Pins {
             *saved = text;
         }
         Ok(())
-    }
-}
-
-/// Pins a partition, or unpins it with `None`. This node must have led it in `term`.
-pub(crate) async fn change(node: &Node, partition: u32, term: u64, to: Option<u64>) {
-    node.pins().set(partition, term, to);
-    apply(node);
-    save_and_send(node).await;
-}
-
-/// Takes the pins that another node sent. The next round of [`run`] saves them.
-pub(crate) fn receive(node: &Node, text: &[u8]) -> Result<(), String> {
-    node.pins().merge(text)?;
-    apply(node);
-    Ok(())
-}
-
-/// Keeps the balancer, the file and the other nodes up to date until dropped.
-pub(crate) async fn run(node: Node) {
-    loop {
-        apply(&node);
-        save_and_send(&node).await;
-        tokio::time::sleep(SEND_EVERY).await;
-    }
-}
-
-fn apply(node: &Node) {
-    for (partition, pin) in lock(&node.pins().0.known).iter() {
-        node.raft().set_pinned(*partition, Some(pin.node).filter(|node| *node != 0));
-    }
-}
-
-async fn save_and_send(node: &Node) {
-    let pins = node.pins().clone();
-    let text = pins.text();
-    if text.is_empty() {
-        return;
-    }
-    let message = Bytes::from([[TELL_PINS].as_slice(), text.as_bytes()].concat());
-    let (raft, members) = (node.raft(), node.raft().members());
-    let others = members.iter().filter(|member| member.node != raft.id());
-    // A node that misses this message gets the next one.
-    let sent = futures::future::join_all(others.map(|member| raft.call(member.node, message.clone(), SEND_WITHIN)));
-    let (saved, _) = tokio::join!(tokio::task::spawn_blocking(move || pins.save()), sent);
-    if let Ok(Err(error)) = saved {
-        tracing::warn!(%error, "cannot write {FILE} in the data directory; this will be retried");
     }
 }
 

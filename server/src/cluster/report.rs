@@ -9,9 +9,9 @@ use proto::admin::v1;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 
 use crate::alarms;
+use crate::call::Call;
+use crate::cluster::protocol::{ASK_HEALTH, UNKNOWN_QUESTION};
 use crate::node::Node;
-use crate::peers::{ASK_HEALTH, UNKNOWN_QUESTION};
-use crate::services::Call;
 
 /// How long a survey for a status waits for a node.
 pub(crate) const QUICK: Duration = Duration::from_millis(500);

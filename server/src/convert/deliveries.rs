@@ -164,9 +164,10 @@ fn outcome_result(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {
         Verdict::AlreadyDecided => (v1::OutcomeVerdict::AlreadyDecided, None),
         Verdict::Superseded => (v1::OutcomeVerdict::Superseded, None),
         Verdict::NotFound => (v1::OutcomeVerdict::NotFound, None),
-        Verdict::Refused(refusal) => {
-            (v1::OutcomeVerdict::Error, Some(crate::business::refused(Error::Refused { partition, refusal })))
-        }
+        Verdict::Refused(refusal) => (
+            v1::OutcomeVerdict::Error,
+            Some(crate::partition::commands::refused(Error::Refused { partition, refusal })),
+        ),
     };
     v1::OutcomeResult {
         sequence: result.sequence,

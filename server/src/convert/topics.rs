@@ -31,6 +31,6 @@ pub fn topic(namespace: String, name: String, settings: &TopicSettings, version:
         counts: None,
         pause: None,
         target: None,
-        max_concurrency_in_force: super::concurrency_in_force(settings, partitions),
+        max_concurrency_in_force: crate::shares::concurrency_in_force(settings, partitions),
     }
 }

@@ -8,6 +8,8 @@ use scheduler::reply::{Outcome, Receipt, Reply};
 
 use super::scalars::{delay, moment, token};
 use crate::error::Error;
+use domain::notification::Channel;
+use proto::gift::v1 as gift;
 
 /// A receipt.
 pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
@@ -116,5 +118,17 @@ fn outcome(outcome: Outcome) -> v1::Outcome {
         Outcome::DeadLettered => v1::Outcome::DeadLettered,
         Outcome::Retrying => v1::Outcome::Retrying,
         Outcome::Aborted => v1::Outcome::Aborted,
+    }
+}
+
+/// A channel as the domain numbers it; one that is not known is none.
+pub fn channel_of(number: i32) -> Channel {
+    match gift::Channel::try_from(number).unwrap_or(gift::Channel::Unspecified) {
+        gift::Channel::Unspecified => Channel::Unspecified,
+        gift::Channel::Kakao => Channel::Kakao,
+        gift::Channel::Sms => Channel::Sms,
+        gift::Channel::Email => Channel::Email,
+        gift::Channel::Push => Channel::Push,
+        gift::Channel::Operator => Channel::Operator,
     }
 }

@@ -120,12 +120,12 @@ fn topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
     let before = record::default_settings();
     let settings = told(convert::topic_settings(&before, &request.limits.unwrap_or_default()))?;
     for partition in 0..PARTITIONS {
-        let share = convert::share_of(&settings, partition, PARTITIONS);
+        let share = crate::shares::share_of(&settings, partition, PARTITIONS);
         let command =
             SetTopic { namespace: namespace.clone(), topic: request.name.clone(), version: 1, settings: Some(share) };
         applied(Kind::SetTopic(command));
     }
-    let settings = Some(convert::share_of(&settings, 0, PARTITIONS));
+    let settings = Some(crate::shares::share_of(&settings, 0, PARTITIONS));
     Some(Kind::SetTopic(SetTopic { namespace, topic: request.name, version: 1, settings }))
 }
 

@@ -102,18 +102,6 @@ pub(crate) fn shown_channel(channel: Channel) -> v1::Channel {
     }
 }
 
-/// A channel as the domain numbers it; one that is not known is none.
-pub(crate) fn channel_of(number: i32) -> Channel {
-    match v1::Channel::try_from(number).unwrap_or(v1::Channel::Unspecified) {
-        v1::Channel::Unspecified => Channel::Unspecified,
-        v1::Channel::Kakao => Channel::Kakao,
-        v1::Channel::Sms => Channel::Sms,
-        v1::Channel::Email => Channel::Email,
-        v1::Channel::Push => Channel::Push,
-        v1::Channel::Operator => Channel::Operator,
-    }
-}
-
 /// Proof of what the log decided.
 pub(crate) fn receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
     let decided = Some(moment(Timestamp::from_millis(reply.time)));

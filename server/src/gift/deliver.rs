@@ -10,12 +10,13 @@ use scheduler::time::Timestamp;
 use super::manage::check_id;
 use super::receive::{DRAWS_MAX, is_collision};
 use super::{calendar, convert, link, people, restored};
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
 use crate::convert::moment;
 use crate::error::Error;
+use crate::error::not_found;
+use crate::gift::GiftHandler;
 use crate::partition::Partition;
-use crate::product::not_found;
-use crate::services::{Call, Services};
 use crate::status;
 
 /// Rejections that are taken note of in one call.
@@ -29,13 +30,13 @@ fn sent_at(gift: &Gift, watermark: Timestamp) -> Timestamp {
     watermark.max(Timestamp::from_millis(gift.send_at))
 }
 
-impl Lead<v1::BeginSendRequest> for Services {
+impl Lead<v1::BeginSendRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::BeginSendRequest) -> Result<v1::BeginSendResponse, Error> {
         self.turn(at.partition, at.namespace, message, None).await
     }
 }
 
-impl Services {
+impl GiftHandler {
     /// `known` is the gift as it is here, if somebody has read it already.
     async fn turn(
         &self,
@@ -66,7 +67,7 @@ impl Services {
             .rejected
             .iter()
             .map(|one| Attempt {
-                channel: convert::channel_of(one.channel).into(),
+                channel: crate::convert::channel_of(one.channel).into(),
                 error: one.error.clone(),
                 account: one.account,
                 ..Attempt::default()
@@ -84,7 +85,7 @@ impl Services {
                 remind_at: moments.remind_at.clone(),
                 turn: message.turn,
             });
-            match self.business(partition, namespace, command).await {
+            match partition.commit(namespace, command).await {
                 Err(error) if is_collision(&error) && draws < DRAWS_MAX => {}
                 answer => {
                     let reply = answer?;
@@ -156,7 +157,7 @@ impl Services {
 }
 
 /// Each as if it had been asked for alone. Those of one partition are decided together.
-impl Anywhere<v1::BatchBeginSendRequest> for Services {
+impl Anywhere<v1::BatchBeginSendRequest> for GiftHandler {
     async fn anywhere(
         &self,
         _: &str,
@@ -170,7 +171,7 @@ impl Anywhere<v1::BatchBeginSendRequest> for Services {
         let known = self.gifts_here(&message.items);
         let turns = message.items.into_iter().zip(known).map(async |(item, known)| {
             let (namespace, partition) = self.place(&item.namespace, &item.gift_id)?;
-            match self.elsewhere(partition, &item, call).await? {
+            match self.node.forward_to_leader(partition, &item, call).await? {
                 Some(answer) => Ok(answer),
                 None => self.turn(partition, &namespace, item, known).await,
             }
@@ -183,7 +184,7 @@ impl Anywhere<v1::BatchBeginSendRequest> for Services {
     }
 }
 
-impl Lead<v1::GetLinkRequest> for Services {
+impl Lead<v1::GetLinkRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetLinkRequest) -> Result<v1::GetLinkResponse, Error> {
         self.gifts()?;
         check_id(&message.gift_id)?;

@@ -7,17 +7,18 @@ use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::person::Person;
-use crate::business::require_level;
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::error::Error;
-use crate::pages::{Page, next_page};
-use crate::services::{Call, Services};
+use crate::gift::GiftHandler;
+use crate::pagination::{Page, next_page};
+use crate::partition::commands::require_level;
 use crate::validate::Violations;
 
 /// Recipients have no index, so a step reads this many of all gifts.
 const GIFTS_PER_STEP: usize = 1_000;
 
-impl Anywhere<v1::EraseGiftDataRequest> for Services {
+impl Anywhere<v1::EraseGiftDataRequest> for GiftHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -54,7 +55,7 @@ impl Anywhere<v1::EraseGiftDataRequest> for Services {
     }
 }
 
-impl Anywhere<v1::EraseGiftDataStepRequest> for Services {
+impl Anywhere<v1::EraseGiftDataStepRequest> for GiftHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -62,7 +63,7 @@ impl Anywhere<v1::EraseGiftDataStepRequest> for Services {
         call: Call,
     ) -> Result<v1::EraseGiftDataStepResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let person = self.person(&message.request.unwrap_or_default())?;
@@ -78,7 +79,7 @@ impl Anywhere<v1::EraseGiftDataStepRequest> for Services {
         let gifts: Vec<_> = unmarked.map(|gift| GiftVersion { id: gift.id, version: gift.version }).collect();
         if !gifts.is_empty() {
             let command = PrivacyCommand { kind: Some(PrivacyKind::Erase(Erase { recipient, gifts })) };
-            if !self.own::<Privacy>(partition, namespace, command).await?.answer {
+            if !partition.commit_as::<Privacy>(namespace, command).await?.answer {
                 return Ok(v1::EraseGiftDataStepResponse { next: Some(message.after), ..Default::default() });
             }
         }
@@ -86,9 +87,9 @@ impl Anywhere<v1::EraseGiftDataStepRequest> for Services {
     }
 }
 
-impl Services {
+impl GiftHandler {
     fn person(&self, request: &v1::EraseGiftDataRequest) -> Result<Person, Error> {
-        Person::read(request, self.node.gifts().map(|setting| &setting.directory))
+        Person::read(request, self.setting.as_ref().map(|setting| &setting.directory))
     }
 }
 

@@ -62,7 +62,7 @@ pub(crate) fn read(vault: &Vault, namespace: &str, text: &str) -> Result<Token, 
         let slot = u16::from_be_bytes(*slot);
         (drawn.len() == DRAWN_BYTES && slot < SLOTS).then_some(slot)
     });
-    let slot = slot.ok_or_else(|| crate::product::not_found(0, "link"))?;
+    let slot = slot.ok_or_else(|| crate::error::not_found(0, "link"))?;
     Ok(Token { slot, hash: hash(vault, namespace, text) })
 }
 

@@ -4,13 +4,15 @@ use domain::gift::{self, Gift};
 use proto::gift::v1;
 
 use super::convert;
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::convert::moment_of;
 use crate::error::Error;
-use crate::services::{Call, Services};
+use crate::gift::GiftHandler;
+use crate::pagination;
 use crate::validate::Violations;
 
-impl Anywhere<v1::ListGiftsRequest> for Services {
+impl Anywhere<v1::ListGiftsRequest> for GiftHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -27,7 +29,7 @@ impl Anywhere<v1::ListGiftsRequest> for Services {
     }
 }
 
-impl Anywhere<v1::SearchGiftsRequest> for Services {
+impl Anywhere<v1::SearchGiftsRequest> for GiftHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -45,8 +47,13 @@ impl Anywhere<v1::SearchGiftsRequest> for Services {
         let period = from.unwrap_or(0)..to.unwrap_or(u64::MAX);
         let matches =
             |gift: &Gift| period.contains(&gift.send_at) && (shop.is_empty() || input::text::line(&gift.shop) == shop);
-        let (gifts, next_page_token) = self
-            .filtered_page(None, call, message.page_size, &message.page_token, |rows, after, most| {
+        let (gifts, next_page_token) = pagination::filtered_page(
+            &self.node,
+            None,
+            call,
+            message.page_size,
+            &message.page_token,
+            |rows, after, most| {
                 let found = match sender.as_str() {
                     "" => gift::list(rows, namespace, after, most)?,
                     sender => gift::list_of_sender(rows, namespace, sender, after.parse().unwrap_or_default(), most)?,
@@ -56,8 +63,9 @@ impl Anywhere<v1::SearchGiftsRequest> for Services {
                     .into_iter()
                     .map(|gift| (place(&gift), Some(gift).filter(matches).map(convert::shown)))
                     .collect())
-            })
-            .await?;
+            },
+        )
+        .await?;
         Ok(v1::SearchGiftsResponse { gifts, next_page_token })
     }
 }

@@ -8,16 +8,18 @@ use proto::gift::v1;
 use super::receive::drawn;
 use super::reserve::gift_id;
 use super::{convert, people};
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
 use crate::convert::local_time;
 use crate::error::Error;
+use crate::error::not_found;
+use crate::gift::GiftHandler;
+use crate::pagination;
 use crate::partition::Partition;
-use crate::product::not_found;
-use crate::services::{Call, Services};
 use crate::validate::Violations;
 use crate::vault::Vault;
 
-impl Lead<v1::GetGiftRequest> for Services {
+impl Lead<v1::GetGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetGiftRequest) -> Result<v1::GetGiftResponse, Error> {
         check_id(&message.gift_id)?;
         let found = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
@@ -26,7 +28,7 @@ impl Lead<v1::GetGiftRequest> for Services {
     }
 }
 
-impl Lead<v1::EditGiftRequest> for Services {
+impl Lead<v1::EditGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
         loop {
             match self.edit_gift_once(at, message.clone()).await {
@@ -38,7 +40,7 @@ impl Lead<v1::EditGiftRequest> for Services {
     }
 }
 
-impl Services {
+impl GiftHandler {
     /// What the request leaves out is taken from the gift as it is read here. The change counts only for that version, or it could undo another.
     async fn edit_gift_once(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
         let setting = self.gifts()?;
@@ -73,7 +75,7 @@ impl Services {
             sender: message.sender_id,
             checksum,
         });
-        let reply = self.business(at.partition, at.namespace, command).await?;
+        let reply = at.partition.commit(at.namespace, command).await?;
         let receipt = Some(convert::receipt(at.partition.number(), &reply));
         Ok(v1::EditGiftResponse { gift: reply.gift.map(convert::shown), receipt })
     }
@@ -95,7 +97,7 @@ fn same_local_time(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
     (gift.state() == gift::State::Reserved).then_some(v1::SendTime { when: Some(v1::send_time::When::Local(local)) })
 }
 
-impl Lead<v1::CancelGiftRequest> for Services {
+impl Lead<v1::CancelGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::CancelGiftRequest) -> Result<v1::CancelGiftResponse, Error> {
         check_id(&message.gift_id)?;
         let mut v = Violations::new();
@@ -107,7 +109,7 @@ impl Lead<v1::CancelGiftRequest> for Services {
             expected_version: message.expected_version,
             sender: message.sender_id,
         });
-        let reply = self.business(at.partition, at.namespace, command).await?;
+        let reply = at.partition.commit(at.namespace, command).await?;
         Ok(v1::CancelGiftResponse {
             receipt: Some(convert::receipt(at.partition.number(), &reply)),
             replayed: reply.replayed,
@@ -116,15 +118,15 @@ impl Lead<v1::CancelGiftRequest> for Services {
     }
 }
 
-impl Anywhere<v1::ListAttentionRequest> for Services {
+impl Anywhere<v1::ListAttentionRequest> for GiftHandler {
     async fn anywhere(
         &self,
         namespace: &str,
         message: v1::ListAttentionRequest,
         call: Call,
     ) -> Result<v1::ListAttentionResponse, Error> {
-        let (gifts, next_page_token) = self
-            .page(call, message.page_size, &message.page_token, |rows, after, most| {
+        let (gifts, next_page_token) =
+            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = gift::list_attention(rows, namespace, after, most)?.into_iter();
                 Ok(found.map(|gift| (gift.id.clone(), convert::shown(gift))).collect())
             })
@@ -133,7 +135,7 @@ impl Anywhere<v1::ListAttentionRequest> for Services {
     }
 }
 
-impl Lead<v1::ResolveGiftRequest> for Services {
+impl Lead<v1::ResolveGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::ResolveGiftRequest) -> Result<v1::ResolveGiftResponse, Error> {
         check_id(&message.gift_id)?;
         let mut v = Violations::new();
@@ -147,12 +149,12 @@ impl Lead<v1::ResolveGiftRequest> for Services {
             provider_id: String::new(),
             by,
         });
-        let reply = self.business(at.partition, at.namespace, command).await?;
+        let reply = at.partition.commit(at.namespace, command).await?;
         Ok(v1::ResolveGiftResponse { gift: reply.gift.map(convert::shown) })
     }
 }
 
-impl Services {
+impl GiftHandler {
     /// The namespace and partition of a gift.
     pub(crate) fn place(&self, namespace: &str, gift: &str) -> Result<(String, &Partition), Error> {
         let mut v = Violations::new();

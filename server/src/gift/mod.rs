@@ -15,9 +15,10 @@ mod restored;
 mod results;
 mod retention;
 mod summary;
+mod terminal;
 mod watch;
 
-pub(crate) use summary::{figures, refused};
+pub(crate) use summary::figures;
 
 use futures::Stream;
 use proto::gift::v1;
@@ -32,10 +33,31 @@ pub(crate) use reserve::gift_id;
 pub(crate) use results::done;
 pub(crate) use retention::run as delete_ended;
 
+use crate::calls::Answers;
 use crate::error::Error;
 use crate::keys::Caller;
-use crate::services::{Answers, Services};
+use crate::node::Node;
+use crate::partition::Partition;
+use crate::product::ProductHandler;
 use crate::vault::Vault;
+use std::sync::Arc;
+
+/// Answers the calls about gifts.
+#[derive(Clone)]
+pub(crate) struct GiftHandler {
+    pub(crate) node: Node,
+    /// `None` without `gift.key_file`.
+    pub(crate) setting: Option<Arc<Setting>>,
+    pub(crate) products: ProductHandler,
+}
+
+crate::handler! {
+    GiftHandler: GiftService, GiftDeliveryService;
+
+    fn partition_of_link(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
+        Ok(self.node.partition_of_slot(link::token(self.node.gift_vault()?, namespace, token)?.slot))
+    }
+}
 
 /// What gifts need beside the cluster: its key, where links lead, who has which Kakao id.
 #[derive(Clone, Debug)]
@@ -49,7 +71,7 @@ pub struct Setting {
 }
 
 #[tonic::async_trait]
-impl GiftService for Services {
+impl GiftService for GiftHandler {
     async fn watch_gift(
         &self,
         request: Request<v1::WatchGiftRequest>,
@@ -67,13 +89,13 @@ fn answers<T: Send + 'static>(stream: impl Stream<Item = Result<T, Error>> + Sen
     Box::pin(stream.map(|item| item.map_err(Status::from)))
 }
 
-impl Services {
+impl GiftHandler {
     /// What gifts need.
     ///
     /// # Errors
     ///
     /// This node was not told.
     pub(crate) fn gifts(&self) -> Result<&Setting, Error> {
-        self.node.gifts().ok_or(Error::NotConfigured { what: "gift.key_file" })
+        self.setting.as_deref().ok_or(Error::NotConfigured { what: "gift.key_file" })
     }
 }

@@ -9,23 +9,24 @@ use proto::gift::v1;
 use scheduler::time::Timestamp;
 
 use super::link::{self, Token};
+use super::terminal;
 use super::{convert, people};
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
 use crate::convert::moment;
 use crate::error::Error;
+use crate::error::not_found;
+use crate::gift::GiftHandler;
 use crate::keys::{SHOP_CHARS_MAX, shop_of_call};
 use crate::partition::Partition;
-use crate::product::not_found;
 use crate::routing;
-use crate::services::{Call, Services};
-use crate::shop::terminal;
 use crate::validate::Violations;
 use crate::vault::Vault;
 
 /// How often a code or link is drawn when what was drawn is taken. Once is more than will ever happen.
 pub(super) const DRAWS_MAX: usize = 4;
 
-impl Lead<v1::OpenGiftRequest> for Services {
+impl Lead<v1::OpenGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::OpenGiftRequest) -> Result<v1::OpenGiftResponse, Error> {
         let At { partition, namespace, .. } = at;
         let vault = &self.gifts()?.vault;
@@ -48,7 +49,7 @@ impl Lead<v1::OpenGiftRequest> for Services {
     }
 }
 
-impl Lead<v1::AcceptGiftRequest> for Services {
+impl Lead<v1::AcceptGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::AcceptGiftRequest) -> Result<v1::AcceptGiftResponse, Error> {
         let At { partition, namespace, .. } = at;
         let vault = &self.gifts()?.vault;
@@ -59,7 +60,7 @@ impl Lead<v1::AcceptGiftRequest> for Services {
             State::Accepted => gift,
             _ => {
                 let command = Kind::Accept(gift::Accept { link: token.hash, request: Bytes::new() });
-                self.business(partition, namespace, command).await?.gift.unwrap_or_default()
+                partition.commit(namespace, command).await?.gift.unwrap_or_default()
             }
         };
         let (code, nonce) = (code_of(vault, namespace, &reply)?, nonce_of(vault, namespace, &reply));
@@ -67,7 +68,7 @@ impl Lead<v1::AcceptGiftRequest> for Services {
     }
 }
 
-impl Lead<v1::TransferGiftRequest> for Services {
+impl Lead<v1::TransferGiftRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::TransferGiftRequest) -> Result<v1::TransferGiftResponse, Error> {
         let At { partition, namespace, .. } = at;
         let setting = self.gifts()?;
@@ -90,7 +91,7 @@ impl Lead<v1::TransferGiftRequest> for Services {
                 to: Some(to.clone()),
                 draw: Some(drawn(vault, namespace, &gift)),
             });
-            match self.business(partition, namespace, command).await {
+            match partition.commit(namespace, command).await {
                 Err(error) if is_collision(&error) && draws < DRAWS_MAX => {}
                 answer => {
                     let gift = answer?.gift.unwrap_or_default();
@@ -102,7 +103,7 @@ impl Lead<v1::TransferGiftRequest> for Services {
 }
 
 /// Asks the leader of the shop, if a terminal takes the code, and the leader of the gift.
-impl Anywhere<v1::RedeemGiftRequest> for Services {
+impl Anywhere<v1::RedeemGiftRequest> for GiftHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -143,7 +144,7 @@ impl Anywhere<v1::RedeemGiftRequest> for Services {
     }
 }
 
-impl Services {
+impl GiftHandler {
     /// Redeems, whoever asks.
     pub(crate) async fn redeem_code(
         &self,
@@ -155,28 +156,18 @@ impl Services {
     ) -> Result<v1::RedeemGiftResponse, Error> {
         let vault = &self.gifts()?.vault;
         let partition = self.node.partition_of_slot(code.slot);
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let hash = link::code_hash(vault, namespace, &code.text);
         let (shop, terminal) = (message.shop, message.terminal);
         let command = Kind::Redeem(gift::Redeem { code: hash, request, shop, terminal });
-        let reply = self.business(partition, namespace, command).await?;
+        let reply = partition.commit(namespace, command).await?;
         Ok(v1::RedeemGiftResponse {
             receipt: Some(convert::receipt(partition.number(), &reply)),
             replayed: reply.replayed,
             gift: reply.gift.map(convert::shown_to_shop),
         })
-    }
-
-    /// The partition behind a link.
-    ///
-    /// # Errors
-    ///
-    /// There is no such link.
-    pub(crate) fn partition_of_link(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
-        let token = link::token(&self.gifts()?.vault, namespace, token)?;
-        Ok(self.node.partition_of_slot(token.slot))
     }
 
     /// The gift behind a link, when the nonce is of its holder.

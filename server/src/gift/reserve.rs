@@ -12,9 +12,9 @@ use sha2::{Digest, Sha256};
 use super::{convert, people};
 use crate::calls::{At, Lead};
 use crate::error::Error;
+use crate::gift::GiftHandler;
 use crate::intake::Intake;
 use crate::partition::Partition;
-use crate::services::Services;
 use crate::validate::Violations;
 
 /// The only one there are executors for.
@@ -22,7 +22,7 @@ const PROVIDER: &str = "toss";
 /// Kept between the end of the waiting and the end of the call, for the answer.
 const ANSWER_MARGIN: Duration = Duration::from_millis(300);
 
-impl Lead<v1::ReserveRequest> for Services {
+impl Lead<v1::ReserveRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, message: v1::ReserveRequest) -> Result<v1::ReserveResponse, Error> {
         let At { partition, namespace, call } = at;
         let setting = self.gifts()?;
@@ -48,7 +48,7 @@ impl Lead<v1::ReserveRequest> for Services {
             let found = partition.find_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
             found.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
         }
-        let product = self.product_for_gift(namespace, &message.product_id, call).await?;
+        let product = self.products.product_for_gift(namespace, &message.product_id, call).await?;
         let payment = payment::Ask {
             provider: PROVIDER.to_owned(),
             order_id: if asked.order_id.is_empty() { message.gift_id.clone() } else { asked.order_id },
@@ -89,19 +89,19 @@ impl Lead<v1::ReserveRequest> for Services {
     }
 }
 
-impl Services {
+impl GiftHandler {
     /// The log knows a repeat by the hash of the request as it was sent. One that is written another way is known by the gift that it asks for.
     async fn reserve_once(&self, at: At<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
         let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
         let _admission =
             intake.admit(|rows| Ok(gift::get(rows, at.namespace, &command.gift)?.is_none().into())).await?;
-        let answer = self.business(at.partition, at.namespace, Kind::Reserve(command.clone())).await;
+        let answer = at.partition.commit(at.namespace, Kind::Reserve(command.clone())).await;
         if matches!(&answer, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
             && let (Some(gift), Some(payment)) = read(at.partition, at.namespace, &command.gift)?
             && asks_for(&command, &gift, &payment)
         {
             command.fingerprint = gift.fingerprint;
-            return self.business(at.partition, at.namespace, Kind::Reserve(command)).await;
+            return at.partition.commit(at.namespace, Kind::Reserve(command)).await;
         }
         answer
     }

@@ -1,16 +1,20 @@
 //! What executors say came of their work, as commands of the domains.
 
+use crate::convert::channel_of;
 use domain::Kind;
 use domain::gift::{Found, ResolveSend, SendLater, SendUnknown, Sent};
 use domain::notification::Told;
+use domain::payment::Outcome;
+use domain::payment::RefundOutcome;
+use domain::payment::Settle;
+use domain::payment::SettleRefund;
 use domain::results;
 use prost::Message;
 use prost_types::Any;
 use proto::gift::v1;
 use proto::notification::v1 as notification;
+use proto::payment::v1 as payment;
 use scheduler::dispatcher::Done;
-
-use super::convert::channel_of;
 
 /// Names of the messages that are results.
 const RESULTS: &str = "bosingak.payment.v1.PaymentOutcome, bosingak.payment.v1.RefundOutcome, bosingak.gift.v1.Sent, \
@@ -36,8 +40,8 @@ pub(crate) fn done(trigger: &str, result: &Any) -> Result<Done, String> {
 fn command_of(result: &Any) -> Result<Kind, String> {
     let name = result.type_url.rsplit('/').next().unwrap_or_default();
     Ok(match name {
-        "bosingak.payment.v1.PaymentOutcome" => Kind::SettlePayment(crate::payment::settle(read(result)?)),
-        "bosingak.payment.v1.RefundOutcome" => Kind::SettleRefund(crate::payment::settle_refund(read(result)?)),
+        "bosingak.payment.v1.PaymentOutcome" => Kind::SettlePayment(settle(read(result)?)),
+        "bosingak.payment.v1.RefundOutcome" => Kind::SettleRefund(settle_refund(read(result)?)),
         "bosingak.gift.v1.Sent" => {
             let v1::Sent { gift, round, channel, provider_id } = read(result)?;
             Kind::Sent(Sent { gift, round, channel: channel_of(channel).into(), provider_id })
@@ -72,6 +76,37 @@ fn command_of(result: &Any) -> Result<Kind, String> {
 
 fn read<M: Message + Default>(result: &Any) -> Result<M, String> {
     M::decode(&result.value[..]).map_err(|error| format!("expected a {}: {error}", result.type_url))
+}
+
+/// What an executor says about a payment.
+fn settle(outcome: payment::PaymentOutcome) -> Settle {
+    use payment::payment_outcome::Kind;
+    let kind = match outcome.kind() {
+        Kind::Unspecified => Outcome::Unspecified,
+        Kind::Captured => Outcome::Captured,
+        Kind::Declined => Outcome::Declined,
+        Kind::NotReached => Outcome::NotReached,
+        Kind::Unknown => Outcome::Unknown,
+    };
+    Settle {
+        payment: outcome.payment,
+        outcome: kind.into(),
+        captured_won: outcome.captured_won,
+        method: outcome.method,
+        error: outcome.error,
+        refundable_until: outcome.refundable_until_ms,
+    }
+}
+
+/// What an executor says about a refund.
+fn settle_refund(outcome: payment::RefundOutcome) -> SettleRefund {
+    use payment::refund_outcome::Kind;
+    let kind = match outcome.kind() {
+        Kind::Unspecified => RefundOutcome::Unspecified,
+        Kind::Done => RefundOutcome::Done,
+        Kind::Refused => RefundOutcome::Refused,
+    };
+    SettleRefund { payment: outcome.payment, outcome: kind.into(), error: outcome.error, part: outcome.part }
 }
 
 #[cfg(test)]

@@ -10,10 +10,11 @@ use domain::ledger::Day;
 use proto::gift::v1;
 use scheduler::time::Timestamp;
 
+use crate::call::Call;
 use crate::calls::{At, Lead};
 use crate::error::Error;
+use crate::gift::GiftHandler;
 use crate::partition::Partition;
-use crate::services::{Call, Services};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
@@ -26,14 +27,14 @@ const BATCH_GIFTS: usize = 50_000;
 /// The hours of the Korean day in which passes run. Most gifts are sent, and all expire, at midnight.
 const HOURS: Range<u64> = 2..23;
 
-impl Lead<v1::GetGiftRetentionRequest> for Services {
+impl Lead<v1::GetGiftRetentionRequest> for GiftHandler {
     async fn lead(&self, at: At<'_>, _: v1::GetGiftRetentionRequest) -> Result<v1::GetGiftRetentionResponse, Error> {
         let keep_days = at.partition.find(|rows| gift::retention(rows, at.namespace)).await?;
         Ok(v1::GetGiftRetentionResponse { keep_days })
     }
 }
 
-impl Lead<v1::SetGiftRetentionRequest> for Services {
+impl Lead<v1::SetGiftRetentionRequest> for GiftHandler {
     async fn lead(
         &self,
         at: At<'_>,
@@ -41,28 +42,28 @@ impl Lead<v1::SetGiftRetentionRequest> for Services {
     ) -> Result<v1::SetGiftRetentionResponse, Error> {
         let command = PrivacyCommand { kind: Some(PrivacyKind::SetRetention(message.keep_days)) };
         // An operator must be able to stop deletions while a disk is full.
-        self.own_despite_disk::<Privacy>(at.partition, at.namespace, command).await?;
+        at.partition.commit_despite_disk::<Privacy>(at.namespace, command).await?;
         Ok(v1::SetGiftRetentionResponse { keep_days: message.keep_days })
     }
 }
 
 /// Makes a pass over each namespace that has a retention once a day, and when the retention changes. A pass stores no
 /// progress, so a new leader makes its own.
-pub(crate) async fn run(services: Services, partition: Partition) {
+pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     let mut passed: BTreeMap<String, (Day, u32)> = BTreeMap::new();
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         if !may_work(&partition) {
             continue;
         }
-        let settings = services.node.partition(0).and_then(|first| first.read_local(gift::retentions));
+        let settings = handler.node.partition(0).and_then(|first| first.read_local(gift::retentions));
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
             let wanted = (Day::of(partition.present()), keep_days);
             if passed.get(&namespace) == Some(&wanted) {
                 continue;
             }
-            match (Pass { services: &services, partition: &partition, namespace: &namespace, keep_days }).run().await {
+            match (Pass { handler: &handler, partition: &partition, namespace: &namespace, keep_days }).run().await {
                 Ok(()) => drop(passed.insert(namespace, wanted)),
                 Err(Stop::Interrupted) => {}
                 Err(Stop::Failed(error)) => {
@@ -101,7 +102,7 @@ impl From<Error> for Stop {
 
 /// One pass over the gifts of a namespace in a partition.
 struct Pass<'a> {
-    services: &'a Services,
+    handler: &'a GiftHandler,
     partition: &'a Partition,
     namespace: &'a str,
     keep_days: u32,
@@ -146,7 +147,7 @@ impl Pass<'_> {
     }
 
     async fn delete(&self, ids: Vec<String>, mut links: BTreeMap<String, Bytes>) -> Result<(), Stop> {
-        let Pass { services, partition, namespace, keep_days } = *self;
+        let Pass { partition, namespace, keep_days, .. } = *self;
         for chunk in ids.chunks(DELETE_GIFTS_MAX) {
             let old = |id: &String| OldGift { id: id.clone(), first_link: links.remove(id).unwrap_or_default() };
             let delete = Delete { keep_days, gifts: chunk.iter().map(old).collect() };
@@ -154,7 +155,7 @@ impl Pass<'_> {
             loop {
                 self.pause().await?;
                 self.confirm_retention().await?;
-                if services.own::<Privacy>(partition, namespace, command.clone()).await?.answer {
+                if partition.commit_as::<Privacy>(namespace, command.clone()).await?.answer {
                     break;
                 }
             }
@@ -167,7 +168,7 @@ impl Pass<'_> {
     /// Asks the leader of partition 0, because this node's replica may lack an operator's latest change.
     async fn confirm_retention(&self) -> Result<(), Stop> {
         let request = v1::GetGiftRetentionRequest { namespace: self.namespace.to_owned() };
-        let current = self.services.ask(request, Call::within(CONFIRM_WITHIN)).await?;
+        let current = self.handler.ask(request, Call::within(CONFIRM_WITHIN)).await?;
         if current.keep_days == self.keep_days { Ok(()) } else { Err(Stop::Interrupted) }
     }
 

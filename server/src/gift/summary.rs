@@ -1,30 +1,25 @@
 //! Gifts in numbers, for operators.
 
-use domain::gift::{self, Gift, SendWork, State};
+use domain::gift;
+use domain::gift::Gift;
+use domain::gift::State;
 use domain::triggers::GIFT_SEND;
-use prost::Message;
 use proto::gift::v1;
-use scheduler::read::{self, ListQuery};
-use scheduler::record::Topic;
-use scheduler::reply::Outcome;
-use scheduler::store::{Read, StoreError};
-use scheduler::time::{Delay, Timestamp};
+use scheduler::time::Timestamp;
 
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::convert::moment_of;
 use crate::error::Error;
+use crate::gauges;
+use crate::gift::GiftHandler;
 use crate::node::Node;
-use crate::pages::{Page, next_page};
-use crate::scrape;
-use crate::services::{Call, Services};
+use crate::pagination::{Page, next_page};
 use crate::validate::Violations;
 
 /// Gifts that are read at a time.
 const CHUNK: usize = 1_000;
-/// Refused gifts are looked for among so many that are sent next, within this time.
-const NEXT: (usize, Delay) = (200, Delay::from_secs(600));
-
-impl Anywhere<v1::SummarizeGiftsRequest> for Services {
+impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -75,30 +70,7 @@ fn count(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) 
     } += 1;
 }
 
-/// Why no provider took them, for the gifts of this topic that are tried again next.
-pub(crate) fn refused(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Vec<String>, StoreError> {
-    let mut troubles = Vec::new();
-    if topic.name != GIFT_SEND {
-        return Ok(troubles);
-    }
-    let query = ListQuery {
-        namespace: topic.namespace.clone(),
-        topic: Some(topic.name.clone()),
-        states: vec![Outcome::Scheduled],
-        due_from: Some(now),
-        due_to: Some(now.after(NEXT.1)),
-        limit: NEXT.0,
-        ..ListQuery::default()
-    };
-    for view in read::list(rows, &query, None)?.items {
-        let Some(Ok(work)) = view.content.map(|trigger| SendWork::decode(trigger.payload)) else { continue };
-        let gift = gift::get(rows, &topic.namespace, &work.gift)?;
-        troubles.extend(gift.filter(|gift| gift.state() == State::Sending).map(|gift| gift.trouble));
-    }
-    Ok(troubles)
-}
-
-pub(crate) fn figures(page: &mut scrape::Page, node: &Node) {
+pub(crate) fn figures(page: &mut gauges::Page, node: &Node) {
     page.counter("bosingak_gifts_total", "Gifts whose sending ended in this state; every node reports every partition");
     for partition in node.partitions() {
         for topic in partition.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {

@@ -11,17 +11,19 @@ use proto::gift::v1;
 
 use super::convert;
 use super::manage::of_sender;
+use crate::call::Call;
+use crate::calls::Lead;
 use crate::error::Error;
+use crate::gift::GiftHandler;
 use crate::partition::Partition;
 use crate::records::Waiting;
-use crate::services::{Call, Services};
 
 /// A replica that was far behind gets a change with all its rows at once, and not as one that anybody is told of.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// A gift that somebody looks at.
 struct Watch {
-    services: Services,
+    handler: GiftHandler,
     partition: Partition,
     request: v1::GetGiftRequest,
     waiting: Waiting,
@@ -30,7 +32,7 @@ struct Watch {
     over: bool,
 }
 
-impl Services {
+impl GiftHandler {
     /// The gift as it is, then after every change, until it has ended.
     pub(crate) fn watch_gift(
         &self,
@@ -41,7 +43,7 @@ impl Services {
         let waiting = partition.feed().records().wait_for(&namespace, &gift::watched(&message.gift_id));
         let request = v1::GetGiftRequest { namespace, gift_id: message.gift_id, sender_id: message.sender_id };
         let watch =
-            Watch { services: self.clone(), partition: partition.clone(), request, waiting, told: 0, over: false };
+            Watch { handler: self.clone(), partition: partition.clone(), request, waiting, told: 0, over: false };
         Ok(futures::stream::unfold(watch, async |mut watch| {
             let answer = watch.next().await?;
             watch.over = answer.as_ref().map_or(true, |gift| gift.ended);
@@ -69,7 +71,7 @@ impl Watch {
             tokio::select! {
                 () = self.waiting.changed() => {}
                 () = tokio::time::sleep(LOOK_EVERY) => {}
-                () = self.services.node.stopping() => return Some(Err(Error::ShuttingDown)),
+                () = self.handler.node.stopping() => return Some(Err(Error::ShuttingDown)),
             }
         }
     }
@@ -81,9 +83,9 @@ impl Watch {
         if let Ok(gift) = of_sender(&self.partition, found, sender_id) {
             return Ok(convert::shown(gift));
         }
-        let call = Call::within(self.services.node.config().call_timeout);
+        let call = Call::within(self.handler.node.config().call_timeout);
         // Rare, and its future is kilobytes.
-        let asked = Box::pin(self.services.ask(self.request.clone(), call));
+        let asked = Box::pin(self.handler.ask(self.request.clone(), call));
         match tokio::time::timeout(call.left(), asked).await {
             Ok(answer) => Ok(answer?.gift.unwrap_or_default()),
             Err(_) => Err(Error::NoQuorum {

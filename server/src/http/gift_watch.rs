@@ -15,12 +15,14 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::json::{Path, Query};
-use super::watch::{failed, with_json};
 use super::{Api, Problem};
 use crate::error::Error;
+use crate::gift::GiftHandler;
+use crate::http::api::failed;
+use crate::http::api::with_json;
 use crate::keys::Caller;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
+pub(crate) fn routes() -> OpenApiRouter<Api<GiftHandler>> {
     OpenApiRouter::new().routes(routes!(watch))
 }
 
@@ -58,7 +60,7 @@ struct AsSender {
     )
 )]
 async fn watch(
-    State(api): State<Api>,
+    State(api): State<Api<GiftHandler>>,
     Path((namespace, gift_id)): Path<(String, String)>,
     Query(query): Query<AsSender>,
     caller: Caller,
@@ -69,7 +71,7 @@ async fn watch(
     let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
     let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
     caller.claim(&mut message.sender_id)?;
-    let told = api.services.watch_gift(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
+    let told = api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_fields(of_path))?;
     let mut told = Box::pin(told);
     // What is wrong from the beginning is an answer of its own.
     let first = match told.next().await {

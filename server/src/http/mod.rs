@@ -1,102 +1,48 @@
-//! HTTP/JSON on the client port, beside gRPC: the same functions of [`Services`], the same reasons, the same JSON as the command
-//! line prints. `docs/reference/http.md` is its page for users.
+//! HTTP/JSON on the client port, beside gRPC. It has the same handlers and error reasons, and the same JSON as the CLI
+//! prints. `docs/reference/http.md` describes it for users.
 //!
-//! A service is a file: its bodies and answers, its handlers, and `routes()`, which is merged in [`router`] and by that documented.
-//! A handler takes apart what came (`json`, `idempotency`, `exchange::Deadline`), makes the protocol's message of it, and gives
-//! that to `Api::call` with the function that answers it. Whatever goes wrong is a [`Problem`]. Bodies and answers need names that
-//! no other file has, and operations an `operation_id`: in the document both are global.
-//!
-//! Calls that are declared in their .proto file need none of that: `declared` serves them all.
+//! `declared` serves all calls that are declared in a .proto file. Other routes are written by hand, next to their
+//! handler: such a function decodes the request with `json`, `idempotency` and `exchange::Deadline`, and passes the
+//! message to [`Api::call`]. Every error is a [`Problem`]. Schema names and operation ids are global in the OpenAPI
+//! document, so they must be unique.
 
+pub(crate) mod api;
 mod declared;
 mod exchange;
-mod gift_watch;
+pub(crate) mod gift_watch;
 mod idempotency;
 mod json;
 mod line_token;
 mod origins;
-mod page;
+pub(crate) mod page;
 mod prefix;
 mod problem;
-mod sale_watch;
+pub(crate) mod sale_watch;
 mod security;
 mod socket;
-mod trial;
-mod triggers;
-mod watch;
-mod work;
-
-use std::convert::Infallible;
-use std::sync::Arc;
+pub(crate) mod trial;
+pub(crate) mod triggers;
+pub(crate) mod watch;
+pub(crate) mod work;
 
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderMap, Response, StatusCode};
 use axum::response::IntoResponse;
-use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::{Json, Router};
-use futures::Stream;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_util::task::TaskTracker;
 use tonic::Status;
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use utoipa_swagger_ui::SwaggerUi;
 
+pub(crate) use api::Api;
+pub use api::WATCHES_MAX;
 pub use json::BODY_BYTES_MAX;
 pub(crate) use line_token::LineToken;
 pub(crate) use origins::allow_origins;
-pub(crate) use page::Limit as AddressLimit;
 pub use problem::{FieldError, Problem};
 
 use crate::error::Error;
-use crate::services::{Call, Services};
-use exchange::Deadline;
-
-/// Most watches over HTTP at once on a node; more are refused with OVERLOADED. Each holds a task and some events.
-pub const WATCHES_MAX: usize = 1_000;
-
-/// What handlers share; cheap to clone.
-#[derive(Clone)]
-struct Api {
-    services: Services,
-    watches: Arc<Semaphore>,
-    sockets: TaskTracker,
-}
-
-impl Api {
-    /// Answers a call: counted under the name of the gRPC method, bounded in time, passed on to the leader where `handle` does so.
-    async fn call<T, R>(
-        &self,
-        method: &'static str,
-        deadline: Deadline,
-        message: T,
-        handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
-    ) -> Result<R, Problem> {
-        let call = Call::within(deadline.or(self.services.node.config().call_timeout));
-        self.services.answer_call(method, message, call, handle).await.map_err(Problem::from)
-    }
-
-    /// Answers with server-sent events, and with a comment when none has come for a while.
-    fn events(
-        &self,
-        events: impl Stream<Item = Result<Event, Infallible>> + Send + 'static,
-    ) -> axum::response::Response {
-        let heartbeat = KeepAlive::new().interval(self.services.node.config().event_heartbeat).text("");
-        let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
-        (headers, Sse::new(events).keep_alive(heartbeat)).into_response()
-    }
-
-    /// One of the [`WATCHES_MAX`] places, given back when dropped.
-    fn place_to_watch(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        self.watches.clone().try_acquire_owned().map_err(|_| {
-            let retry_after = std::time::Duration::from_secs(1);
-            // Users of a line ask by the thousand, and poll when they are refused.
-            tracing::debug!(max = WATCHES_MAX, "a watch over HTTP was refused");
-            Error::Overloaded { what: "the number of watches over HTTP", retry_after }.into()
-        })
-    }
-}
 
 /// What the document says of itself.
 #[derive(OpenApi)]
@@ -115,39 +61,27 @@ impl Api {
 )]
 struct Document;
 
-/// Every call there is, and what describes it.
-fn calls() -> OpenApiRouter<Api> {
-    let mut calls = OpenApiRouter::with_openapi(Document::openapi().merge_from(declared::document()))
-        .merge(triggers::routes())
-        .merge(watch::routes())
-        .merge(work::routes())
-        .merge(gift_watch::routes())
-        .merge(sale_watch::routes())
-        .merge(declared::routes())
-        .routes(routes!(list_problems))
-        .routes(routes!(get_problem));
-    security::describe(calls.get_openapi_mut());
-    calls
+fn problem_routes() -> OpenApiRouter {
+    OpenApiRouter::new().routes(routes!(list_problems)).routes(routes!(get_problem))
 }
 
-/// The OpenAPI document of all of it.
-#[cfg(test)]
-pub(crate) fn document() -> utoipa::openapi::OpenApi {
-    calls().into_openapi()
+/// Returns the OpenAPI document of the declared calls and of `by_hand`, which describes the other routes.
+pub(crate) fn document(by_hand: impl IntoIterator<Item = utoipa::openapi::OpenApi>) -> utoipa::openapi::OpenApi {
+    let mut document = Document::openapi().merge_from(declared::document());
+    by_hand.into_iter().chain([problem_routes().into_openapi()]).for_each(|part| document.merge(part));
+    security::describe(&mut document);
+    document
 }
 
-/// Everything over HTTP, without a fallback: what programs call, and the pages of gifts. The middleware of each is around its own
-/// routes alone. `sockets` tracks the open WebSockets.
-pub fn router(services: Services, sockets: TaskTracker) -> Router {
-    let pages = page::router(services.clone());
-    let pages = if services.node.config().trial_page { pages.merge(trial::router()) } else { pages };
-    let api = Api { services, watches: Arc::new(Semaphore::new(WATCHES_MAX)), sockets };
-    let (router, document) = calls().with_state(api).split_for_parts();
+/// Returns everything that is served over HTTP, without a fallback: the declared calls, the routes `by_hand`, the
+/// `document`, and the `pages` for people, which have their own middleware.
+pub(crate) fn router(api: Api, by_hand: Router, document: utoipa::openapi::OpenApi, pages: Router) -> Router {
     // A relative address also works under a path prefix.
     let relative = utoipa_swagger_ui::Config::from("../openapi.json");
-    let browser: Router = SwaggerUi::new("/docs").url("/openapi.json", document).config(relative).into();
-    router
-        .merge(browser)
+    by_hand
+        .merge(declared::routes(&api.gateway).with_state(api))
+        .merge(problem_routes())
+        .merge(SwaggerUi::new("/docs").url("/openapi.json", document).config(relative))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(axum::middleware::from_fn(exchange::exchange))
         .merge(pages)

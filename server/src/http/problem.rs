@@ -15,6 +15,10 @@ use tonic_types::pb;
 use utoipa::ToSchema;
 
 use crate::error::Error;
+use crate::ports::meter::Rejection;
+use crate::ports::meter::TOO_SLOW;
+use crate::ports::meter::budget_full;
+use crate::ports::meter::too_large;
 use crate::status::{self, REASONS, Reason};
 
 /// What an answer that is no success says.
@@ -299,6 +303,18 @@ pub(super) fn kinds() -> ProblemKinds {
 /// The kind of a reason.
 pub(super) fn kind_of(reason: &str) -> Option<ProblemKind> {
     kinds().problems.into_iter().find(|kind| kind.reason == reason)
+}
+
+impl From<Rejection> for Problem {
+    fn from(rejection: Rejection) -> Problem {
+        match rejection {
+            Rejection::TooLarge { bytes_max } => {
+                Problem::transport(StatusCode::PAYLOAD_TOO_LARGE, "body", too_large(bytes_max))
+            }
+            Rejection::TooSlow => Problem::transport(StatusCode::REQUEST_TIMEOUT, "body", TOO_SLOW),
+            Rejection::BudgetFull => budget_full().into(),
+        }
+    }
 }
 
 #[cfg(test)]

@@ -18,10 +18,11 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::json::{Path, Query};
-use super::watch::with_json;
 use super::{Api, LineToken, Problem, origins, socket};
 use crate::error::Error;
+use crate::http::api::with_json;
 use crate::keys::{Caller, cut_off};
+use crate::sale::SaleHandler;
 use crate::sale::Watched;
 
 /// The id of the last event. EventSource opens every stream again that ends, and is then told to stop.
@@ -31,7 +32,7 @@ const INCOMING_BYTES_MAX: usize = 1_024;
 /// Streams of a node that places cannot take: the business needs them while a line is full.
 const STREAMS_RESERVED: usize = 100;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
+pub(crate) fn routes() -> OpenApiRouter<Api<SaleHandler>> {
     OpenApiRouter::new().routes(routes!(watch_order)).routes(routes!(watch_place)).routes(routes!(place_socket))
 }
 
@@ -89,14 +90,14 @@ impl Told {
     )
 )]
 async fn watch_order(
-    State(api): State<Api>,
+    State(api): State<Api<SaleHandler>>,
     Path((namespace, sale_id, order_id)): Path<(String, String, String)>,
     caller: Caller,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    api.services.check_buyer(&caller, &sale_id, &order_id).await?;
-    let orders = api.services.orders(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
+    api.handler.check_buyer(&caller, &sale_id, &order_id).await?;
+    let orders = api.handler.orders(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
     Ok(events(&api, &headers, begin(&api, "order", uri, orders).await?))
 }
 
@@ -121,7 +122,7 @@ async fn watch_order(
     )
 )]
 async fn watch_place(
-    State(api): State<Api>,
+    State(api): State<Api<SaleHandler>>,
     Path(sale): Path<(String, String)>,
     Query(whose): Query<Whose>,
     caller: Caller,
@@ -150,7 +151,7 @@ async fn watch_place(
     )
 )]
 async fn place_socket(
-    State(api): State<Api>,
+    State(api): State<Api<SaleHandler>>,
     Path(sale): Path<(String, String)>,
     Query(whose): Query<Whose>,
     uri: Uri,
@@ -158,7 +159,7 @@ async fn place_socket(
     caller: Caller,
     upgrade: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
-    let config = api.services.node.config();
+    let config = api.gateway.node.config();
     let upgrade =
         upgrade.map_err(|wrong| Problem::field("Upgrade", format!("expected a WebSocket handshake: {wrong}")))?;
     if !origins::is_allowed(&headers, &config.allowed_origins) {
@@ -166,7 +167,7 @@ async fn place_socket(
     }
     let (mut told, heartbeat) =
         (places(&api, &caller, sale, whose, uri.clone(), &headers).await?, config.event_heartbeat);
-    if let Some(revoked) = api.services.revocation(&caller) {
+    if let Some(revoked) = api.gateway.revocation(&caller) {
         told = cut_off(told, async move { Told::problem(revoked.await, &uri) }).boxed();
     }
     let upgrade = upgrade
@@ -181,7 +182,7 @@ async fn place_socket(
 }
 
 async fn places(
-    api: &Api,
+    api: &Api<SaleHandler>,
     caller: &Caller,
     (namespace, sale_id): (String, String),
     whose: Whose,
@@ -195,13 +196,13 @@ async fn places(
     let token = LineToken::of(headers, &uri).0.or(whose.token).unwrap_or_default();
     let (mut user_id, seen) = (whose.user_id.unwrap_or_default(), whose.seen);
     caller.claim(&mut user_id)?;
-    let places = api.services.places(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
+    let places = api.handler.places(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen })?;
     begin(api, "place", uri, places).await
 }
 
 /// Takes one of the node's streams. What is wrong from the beginning is an answer of its own.
 async fn begin<T: Watched + prost::Name>(
-    api: &Api,
+    api: &Api<SaleHandler>,
     name: &'static str,
     uri: Uri,
     changes: impl Stream<Item = Result<T, Error>> + Send + 'static,
@@ -222,7 +223,7 @@ async fn begin<T: Watched + prost::Name>(
     Ok(told.boxed())
 }
 
-fn events(api: &Api, headers: &HeaderMap, told: BoxStream<'static, Told>) -> Response {
+fn events(api: &Api<SaleHandler>, headers: &HeaderMap, told: BoxStream<'static, Told>) -> Response {
     if headers.get("last-event-id").is_some_and(|id| id == LAST) {
         return StatusCode::NO_CONTENT.into_response();
     }

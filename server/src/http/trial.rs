@@ -4,7 +4,7 @@ use axum::Router;
 use axum::routing::get;
 use pages::trial::{FILES, POLICY};
 
-pub(super) fn router() -> Router {
+pub(crate) fn router() -> Router {
     FILES.iter().fold(Router::new(), |router, file| {
         let headers =
             [("content-type", file.content_type), ("content-security-policy", POLICY), ("cache-control", "no-cache")];

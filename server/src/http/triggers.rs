@@ -14,9 +14,10 @@ use super::exchange::Deadline;
 use super::json::{Path, Query};
 use super::{Api, Problem};
 use crate::calls::Anywhere;
+use crate::services::triggers::TriggerHandler;
 use crate::validate::Violations;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
+pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
     OpenApiRouter::new().routes(routes!(list))
 }
 
@@ -90,7 +91,7 @@ pub(super) fn of_query(field: &str) -> String {
     )
 )]
 async fn list(
-    State(api): State<Api>,
+    State(api): State<Api<TriggerHandler>>,
     deadline: Deadline,
     Path(namespace): Path<String>,
     Query(query): Query<Which>,
@@ -105,7 +106,7 @@ async fn list(
         page_size: query.page_size.unwrap_or_default(),
         page_token: query.page_token.unwrap_or_default(),
     };
-    let call = async |message, call| api.services.anywhere(&namespace, message, call).await;
+    let call = async |message, call| api.handler.anywhere(&namespace, message, call).await;
     let page = api.call("List", deadline, message, call).await.map_err(|problem| problem.with_fields(of_query))?;
     Ok(Answer(protojson::answer(&page)?))
 }

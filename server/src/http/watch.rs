@@ -8,7 +8,7 @@ use axum::response::Response;
 use axum::response::sse::Event;
 use futures::StreamExt;
 use proto::v1;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -16,8 +16,11 @@ use utoipa_axum::routes;
 use super::json::{Path, Query};
 use super::triggers::{filter_of, of_query};
 use super::{Api, Problem};
+use crate::http::api::failed;
+use crate::http::api::with_json;
+use crate::services::triggers::TriggerHandler;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
+pub(crate) fn routes() -> OpenApiRouter<Api<TriggerHandler>> {
     OpenApiRouter::new().routes(routes!(watch))
 }
 
@@ -66,7 +69,7 @@ struct Watched {
     )
 )]
 async fn watch(
-    State(api): State<Api>,
+    State(api): State<Api<TriggerHandler>>,
     Path(namespace): Path<String>,
     Query(query): Query<Watched>,
     headers: HeaderMap,
@@ -80,7 +83,7 @@ async fn watch(
         cursor: resumed.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
     let place = api.place_to_watch()?;
-    let begun = api.services.begin_watch(message).map_err(|error| Problem::from(error).with_fields(of_query))?;
+    let begun = api.handler.begin_watch(message).map_err(|error| Problem::from(error).with_fields(of_query))?;
     // An EventSource gives up for good after any other status than 200.
     let begun = begun.or_anew();
     let path = format!("/v1/namespaces/{}/watch", begun.namespace());
@@ -104,14 +107,4 @@ fn told(event: v1::WatchResponse) -> Event {
     };
     let told = with_json(Event::default().event(name), &protojson::answer(&event).unwrap_or_default());
     if event.cursor.is_empty() { told } else { told.id(event.cursor) }
-}
-
-/// Why a stream ends.
-pub(super) fn failed(problem: Problem) -> Event {
-    with_json(Event::default().event("problem"), &problem)
-}
-
-/// Nothing here fails to be JSON; if it did, an event without data would not even be told.
-pub(super) fn with_json(event: Event, data: &impl Serialize) -> Event {
-    event.data(serde_json::to_string(data).unwrap_or_default())
 }

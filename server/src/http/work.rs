@@ -16,9 +16,10 @@ use super::exchange::Deadline;
 use super::json::{Json, Path};
 use super::{Api, Problem};
 use crate::keys::Caller;
+use crate::services::executors::ExecutorHandler;
 use crate::validate::Violations;
 
-pub(super) fn routes() -> OpenApiRouter<Api> {
+pub(crate) fn routes() -> OpenApiRouter<Api<ExecutorHandler>> {
     let mut router = OpenApiRouter::new().routes(routes!(poll)).routes(routes!(extend)).routes(routes!(complete));
     // utoipa's macro cannot mark a body as required if its schema is a reference.
     for operation in router.get_openapi_mut().paths.paths.values_mut().filter_map(|item| item.post.as_mut()) {
@@ -46,7 +47,7 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
     )
 )]
 async fn poll(
-    State(api): State<Api>,
+    State(api): State<Api<ExecutorHandler>>,
     caller: Caller,
     Path(namespace): Path<String>,
     Json(body): Json,
@@ -54,11 +55,11 @@ async fn poll(
     let mut message: v1::PollRequest = protojson::message(body)?;
     take_from_path(&mut message.namespace, &namespace, "namespace")?;
     caller.check_work(&namespace, &message.topics)?;
-    let revoked = api.services.revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
+    let revoked = api.gateway.revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
     let answer = tokio::select! {
         biased;
         error = revoked => Err(error),
-        answer = api.services.poll_all(tonic::Request::new(message)) => answer,
+        answer = api.handler.poll_all(tonic::Request::new(message)) => answer,
     };
     Ok(Answer(protojson::answer(&answer?)?))
 }
@@ -79,7 +80,7 @@ async fn poll(
     )
 )]
 async fn extend(
-    State(api): State<Api>,
+    State(api): State<Api<ExecutorHandler>>,
     caller: Caller,
     deadline: Deadline,
     Path(namespace): Path<String>,
@@ -87,7 +88,7 @@ async fn extend(
 ) -> Result<Answer<Value>, Problem> {
     let mut message: v1::ExtendLeasesRequest = protojson::message(body)?;
     take_from_path(&mut message.namespace, &namespace, "namespace")?;
-    let handle = async |message, call| api.services.extend_all(message, &caller, call).await;
+    let handle = async |message, call| api.handler.extend_all(message, &caller, call).await;
     Ok(Answer(protojson::answer(&api.call("ExtendLeases", deadline, message, handle).await?)?))
 }
 
@@ -107,7 +108,7 @@ async fn extend(
     )
 )]
 async fn complete(
-    State(api): State<Api>,
+    State(api): State<Api<ExecutorHandler>>,
     caller: Caller,
     deadline: Deadline,
     uri: Uri,
@@ -121,7 +122,7 @@ async fn complete(
     for (place, outcome) in message.outcomes.iter_mut().enumerate() {
         take_from_path(&mut outcome.namespace, &namespace, &format!("outcomes[{place}].namespace"))?;
     }
-    let handle = async |message, call| api.services.complete_all(message, &caller, call).await;
+    let handle = async |message, call| api.handler.complete_all(message, &caller, call).await;
     let mut answer = api.call("Complete", deadline, message, handle).await?;
     // The error of an item is written like any other: as a problem.
     let errors: Vec<_> = answer.results.iter_mut().map(|result| result.error.take()).collect();

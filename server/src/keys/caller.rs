@@ -10,7 +10,7 @@ use http::request::Parts;
 
 use super::{Key, Role, Scope, or_default};
 use crate::error::Error;
-use crate::users::Token;
+use crate::session_token::Token;
 
 /// Who calls. The layer puts it into the extensions of a request.
 #[derive(Clone, Debug, Default)]

@@ -84,7 +84,7 @@ mod tests {
     /// Red when a call over HTTP is added and nobody said which method it is.
     #[test]
     fn every_documented_call_is_a_method_or_open() {
-        let document = serde_json::to_value(crate::http::document()).expect("JSON");
+        let document = serde_json::to_value(crate::grpc::document()).expect("JSON");
         let mut calls = 0;
         for (path, item) in document["paths"].as_object().expect("paths") {
             for verb in item.as_object().expect("an item").keys().map(|verb| verb.to_uppercase()) {

@@ -16,20 +16,22 @@ use tonic::Status;
 use tower::Service;
 
 use super::{Caller, Role, caller, host, http_routes, roles, streams};
+use crate::address::address_of;
+use crate::address_limit::AddressLimit;
 use crate::error::Error;
+use crate::gateway::Gateway;
 use crate::ports::{Meter, Trust};
-use crate::services::Services;
-use crate::users::Token;
+use crate::session_token::Token;
 use crate::{audit, forward, http};
 
 /// Asked before the process says anything about itself: load balancers have no key.
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
 /// Puts the check of callers around every route.
-pub(crate) fn authenticate(router: Router, services: Services) -> Router {
-    let config = services.node.config();
-    let (public, limit) = (config.public_namespaces.clone().into(), config.gift_page_rate.map(http::AddressLimit::new));
-    let gate = Arc::new(Gate { services, public, limit, began: Instant::now() });
+pub(crate) fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
+    let config = gateway.node.config();
+    let (public, limit) = (config.public_namespaces.clone().into(), config.gift_page_rate.map(AddressLimit::new));
+    let gate = Arc::new(Gate { gateway, public, limit, began: Instant::now() });
     router.layer(tower::layer::layer_fn(move |mut route: Route| {
         let gate = gate.clone();
         tower::service_fn(move |request: Request| {
@@ -44,23 +46,23 @@ pub(crate) fn authenticate(router: Router, services: Services) -> Router {
 }
 
 struct Gate {
-    services: Services,
+    gateway: Arc<Gateway>,
     /// `api.public_namespaces`.
     public: Arc<[String]>,
     /// How often one address may call them without a key.
-    limit: Option<http::AddressLimit>,
+    limit: Option<AddressLimit>,
     began: Instant,
 }
 
 impl Gate {
     fn has_work(&self, request: &Request) -> bool {
-        self.services.node.keys().are_asked_for()
+        self.gateway.node.keys().are_asked_for()
             || session_token(request.headers()).is_some()
             || self.is_for_another_host(request)
     }
 
     fn is_for_another_host(&self, request: &Request) -> bool {
-        let config = self.services.node.config();
+        let config = self.gateway.node.config();
         config.loopback_hosts_only && !host::is_allowed(request, &config.dev_hosts)
     }
 
@@ -87,16 +89,18 @@ impl Gate {
             (streams::is_long(method), audit::audited_method(&caller, method, over_http.is_some()));
         request.extensions_mut().insert(caller);
         let Some(method) = audited else { return self.answer(request, route, is_long).await };
-        let address = self.services.address_of(request.extensions(), request.headers());
+        let address = address_of(&self.gateway.node, request.extensions(), request.headers());
         Box::pin(
-            self.services.audited_request(method, address, request, |request| self.answer(request, route, is_long)),
+            self.gateway
+                .audit
+                .audited_request(method, address, request, |request| self.answer(request, route, is_long)),
         )
         .await
     }
 
     /// Selects the port limits that apply to the request and its connection.
     fn report_trust(&self, request: &Request, caller: &Caller) {
-        let (node, path) = (&self.services.node, request.uri().path());
+        let (node, path) = (&self.gateway.node, request.uri().path());
         let needs_keys = node.keys().are_asked_for() && !node.config().anonymous;
         let trust = match caller {
             Caller::Node(_) => Trust::Essential,
@@ -114,14 +118,14 @@ impl Gate {
 
     async fn answer(&self, request: Request, mut route: Route, is_long: bool) -> Result<Response, Infallible> {
         if is_long {
-            return Box::pin(streams::serve(&self.services, request, route)).await;
+            return Box::pin(streams::serve(&self.gateway, request, route)).await;
         }
         route.call(request).await
     }
 
     /// Who calls, if the method is for that caller. `over_http` is the method of a call over HTTP/JSON.
     async fn identify(&self, head: &Parts, over_http: Option<&str>) -> Result<Caller, Error> {
-        let (node, path) = (&self.services.node, head.uri.path());
+        let (node, path) = (&self.gateway.node, head.uri.path());
         if path.starts_with(HEALTH) || http_routes::is_open(path) {
             return Ok(Caller::Anonymous);
         }
@@ -177,20 +181,20 @@ impl Gate {
 
     async fn identify_user(&self, token: &str, method: &str, path: &str) -> Result<Caller, Error> {
         let token = Token::parse(token)?;
-        self.services.check_session(&token).await?;
+        self.gateway.customers.check_session(&token).await?;
         if !roles::is_for_users(method) {
             return Err(Error::Denied { role: "user", method: method.trim_start_matches('/').into() });
         }
-        self.services.users.rates.count_call(&token, method)?;
+        self.gateway.rates.count_call(&token, method)?;
         if streams::is_long(method) {
-            self.services.check_room_for_stream(&token)?;
+            self.gateway.customers.check_room_for_stream(&token)?;
         }
         within_path(Caller::User(Arc::new(token)), path)
     }
 
     fn admit_public(&self, head: &Parts) -> Result<Caller, Error> {
         if let Some((limit, address)) =
-            self.limit.as_ref().zip(self.services.address_of(&head.extensions, &head.headers))
+            self.limit.as_ref().zip(address_of(&self.gateway.node, &head.extensions, &head.headers))
         {
             let taken = limit.take(address, self.began.elapsed());
             taken.map_err(|retry_after| Error::Overloaded {

@@ -103,7 +103,7 @@ pub(crate) struct Key {
     scope: Scope,
     /// The shop that a key of the role `shop` is bound to; empty: none.
     shop: String,
-    revoked: CancellationToken,
+    pub revoked: CancellationToken,
 }
 
 #[derive(Deserialize)]

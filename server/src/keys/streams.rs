@@ -10,7 +10,6 @@ use axum::extract::Request;
 use axum::response::Response;
 use axum::routing::Route;
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use futures::{FutureExt, Stream, StreamExt, stream};
 use http::HeaderMap;
 use http_body_util::{BodyStream, StreamBody};
@@ -21,8 +20,8 @@ use tower::Service;
 
 use super::Caller;
 use crate::error::Error;
+use crate::gateway::Gateway;
 use crate::http::Problem;
-use crate::services::Services;
 
 /// Whether a call of this method may stay open.
 pub(super) fn is_long(method: &str) -> bool {
@@ -40,9 +39,9 @@ pub(super) fn is_long(method: &str) -> bool {
 }
 
 /// Answers such a call for as long as the caller has its rights.
-pub(super) async fn serve(services: &Services, request: Request, mut route: Route) -> Result<Response, Infallible> {
+pub(super) async fn serve(gateway: &Gateway, request: Request, mut route: Route) -> Result<Response, Infallible> {
     let caller = Caller::of(request.extensions());
-    let Some(revoked) = services.revocation(&caller) else { return route.call(request).await };
+    let Some(revoked) = gateway.revocation(&caller) else { return route.call(request).await };
     let (revoked, path) = (revoked.shared(), request.uri().path().to_owned());
     if path.starts_with("/v1/") {
         // A poll has no stream in its answer, and its handler sees to this.
@@ -57,20 +56,6 @@ pub(super) async fn serve(services: &Services, request: Request, mut route: Rout
         biased;
         error = revoked.clone() => Ok(Status::from(error).into_http()),
         response = route.call(request) => Ok(ended_by(response?, revoked.map(trailers))),
-    }
-}
-
-impl Services {
-    /// Resolves when the caller has lost its rights. `None`: it cannot lose them.
-    pub(crate) fn revocation(&self, caller: &Caller) -> Option<BoxFuture<'static, Error>> {
-        match caller {
-            Caller::Key(key) => {
-                let why = "the key was removed or has fewer rights now";
-                Some(key.revoked.clone().cancelled_owned().map(move |()| Error::Unauthenticated { why }).boxed())
-            }
-            Caller::User(token) => Some(self.clone().session_end(token.clone()).boxed()),
-            Caller::Public(_) | Caller::Anonymous | Caller::Node(_) => None,
-        }
     }
 }
 

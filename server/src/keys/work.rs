@@ -2,11 +2,8 @@
 //!
 //! A report does not name its topic, so the trigger is looked up. Keys without limits pay nothing for this.
 
-use bytes::Bytes;
 use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
 use futures::{StreamExt, stream};
-use prost::Message as _;
-use proto::gift::v1::BatchBeginSendRequest;
 use proto::v1;
 use proto::v1::work_request::Message;
 use proto::v1::work_response::Message as Answer;
@@ -14,54 +11,15 @@ use tokio::sync::mpsc;
 
 use super::{Caller, or_default};
 use crate::answers::parts;
-use crate::calls::Served;
+use crate::call::Call;
+use crate::calls::Answers;
+use crate::calls::Lead;
 use crate::convert;
 use crate::error::Error;
-use crate::services::{Answers, Call, Services};
+use crate::services::executors::ExecutorHandler;
 use crate::status::Reason;
 
-/// The work that needs the link of a gift.
-const NEED_LINKS: &[&str] = &[GIFT_SEND, GIFT_FIND, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
-
-impl Caller {
-    /// Refuses a declared call that is beyond the caller's namespaces and topics.
-    pub fn check_scope(&self, served: &Served, message: &Bytes) -> Result<(), Error> {
-        if self.scope().is_none() && !self.is_customer() {
-            return Ok(());
-        }
-        match served.call.name {
-            "GetLink" => self.check_any_topic(NEED_LINKS)?,
-            "BeginSend" => self.check_any_topic(&[GIFT_SEND])?,
-            "BatchBeginSend" => {
-                self.check_any_topic(&[GIFT_SEND])?;
-                // What cannot be read is refused by whoever answers it.
-                let batch = BatchBeginSendRequest::decode(message.clone()).unwrap_or_default();
-                return batch.items.iter().try_for_each(|item| self.check_namespace(&item.namespace));
-            }
-            _ => {}
-        }
-        match served.namespace(message)? {
-            Some(namespace) => self.check_namespace(&namespace),
-            None => self.check_all_namespaces(),
-        }
-    }
-
-    /// Refuses the result of another topic's work: whoever sends a gift must not report its payment as captured.
-    fn check_result(&self, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
-        let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result) })) = &outcome.outcome
-        else {
-            return Ok(());
-        };
-        match result.type_url.rsplit('/').next().unwrap_or_default() {
-            "bosingak.payment.v1.PaymentOutcome" => self.check_any_topic(&[PAYMENT_CONFIRM, PAYMENT_QUERY]),
-            "bosingak.payment.v1.RefundOutcome" => self.check_any_topic(&[PAYMENT_REFUND, PAYMENT_REFUND_PART]),
-            name if name.starts_with("bosingak.gift.") => self.check_any_topic(&[GIFT_SEND, GIFT_FIND]),
-            _ => Ok(()),
-        }
-    }
-}
-
-impl Services {
+impl ExecutorHandler {
     /// The answer to an outcome that the caller may not report; `None`: it may.
     pub(crate) async fn refuse_outcome(
         &self,
@@ -70,7 +28,7 @@ impl Services {
     ) -> Option<v1::OutcomeResult> {
         let sequence = outcome.sequence;
         match self.may_work_on(caller, &outcome.namespace, &outcome.id, outcome.generation).await {
-            Ok(true) => caller.check_result(outcome).err().map(|error| convert::outcome_failed(sequence, error)),
+            Ok(true) => check_result(caller, outcome).err().map(|error| convert::outcome_failed(sequence, error)),
             Ok(false) => {
                 Some(v1::OutcomeResult { sequence, verdict: v1::OutcomeVerdict::NotFound.into(), ..Default::default() })
             }
@@ -111,7 +69,7 @@ impl Services {
             return Ok(scope.has_topic(&trigger.topic));
         }
         let call = Call::within(self.node.config().call_timeout);
-        match Box::pin(self.ask(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call)).await {
+        match Box::pin(self.triggers.ask(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call)).await {
             Ok(found) => Ok(found
                 .trigger
                 .is_some_and(|trigger| trigger.generation >= generation && scope.has_topic(&trigger.topic))),
@@ -126,12 +84,12 @@ impl Services {
         caller: Caller,
         inbound: Answers<v1::WorkRequest>,
     ) -> (Answers<v1::WorkRequest>, Refusals) {
-        let (services, (refuse, refusals)) = (self.clone(), mpsc::channel(1));
+        let (handler, (refuse, refusals)) = (self.clone(), mpsc::channel(1));
         let allowed = inbound.then(move |request| {
-            let (services, caller, refuse) = (services.clone(), caller.clone(), refuse.clone());
+            let (handler, caller, refuse) = (handler.clone(), caller.clone(), refuse.clone());
             async move {
                 let mut request = request?;
-                for answer in services.refuse_in(&caller, &mut request).await {
+                for answer in handler.refuse_in(&caller, &mut request).await {
                     // It fails when the executor has gone.
                     let _ = refuse.send(answer).await;
                 }
@@ -180,5 +138,18 @@ impl Refusals {
             welcomed |= answer.is_ready();
             answer
         }))
+    }
+}
+
+/// Refuses the result of another topic's work: whoever sends a gift must not report its payment as captured.
+fn check_result(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
+    let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result) })) = &outcome.outcome else {
+        return Ok(());
+    };
+    match result.type_url.rsplit('/').next().unwrap_or_default() {
+        "bosingak.payment.v1.PaymentOutcome" => caller.check_any_topic(&[PAYMENT_CONFIRM, PAYMENT_QUERY]),
+        "bosingak.payment.v1.RefundOutcome" => caller.check_any_topic(&[PAYMENT_REFUND, PAYMENT_REFUND_PART]),
+        name if name.starts_with("bosingak.gift.") => caller.check_any_topic(&[GIFT_SEND, GIFT_FIND]),
+        _ => Ok(()),
     }
 }

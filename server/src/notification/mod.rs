@@ -13,11 +13,19 @@ use scheduler::store::{Read, StoreError};
 
 use crate::calls::{At, Lead};
 use crate::error::Error;
+use crate::error::not_found;
+use crate::error::unexpected;
 use crate::gift::gift_id;
-use crate::product::not_found;
-use crate::services::Services;
-use crate::services::scheduler::unexpected;
+use crate::node::Node;
 use crate::validate::Violations;
+
+/// Answers the calls about notifications.
+#[derive(Clone)]
+pub(crate) struct NotificationHandler {
+    pub(crate) node: Node,
+}
+
+crate::handler!(NotificationHandler: NotificationService);
 
 /// News, and its trigger while that is kept.
 struct Known {
@@ -25,7 +33,7 @@ struct Known {
     trigger: Option<TriggerView>,
 }
 
-impl Lead<v1::ListNotificationsRequest> for Services {
+impl Lead<v1::ListNotificationsRequest> for NotificationHandler {
     async fn lead(
         &self,
         at: At<'_>,
@@ -50,7 +58,7 @@ impl Lead<v1::ListNotificationsRequest> for Services {
     }
 }
 
-impl Lead<v1::GetNotificationRequest> for Services {
+impl Lead<v1::GetNotificationRequest> for NotificationHandler {
     async fn lead(
         &self,
         at: At<'_>,
@@ -61,7 +69,7 @@ impl Lead<v1::GetNotificationRequest> for Services {
     }
 }
 
-impl Lead<v1::RetryNotificationRequest> for Services {
+impl Lead<v1::RetryNotificationRequest> for NotificationHandler {
     async fn lead(
         &self,
         at: At<'_>,
@@ -75,7 +83,7 @@ impl Lead<v1::RetryNotificationRequest> for Services {
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
         let requeue = Requeue { namespace: at.namespace.to_owned(), id: message.id, request, ..Requeue::default() };
-        match self.decide(at.partition, Kind::Requeue(requeue)).await {
+        match at.partition.decide(Kind::Requeue(requeue)).await {
             Ok(Reply::Moved(_)) => {}
             Ok(other) => return Err(unexpected("Requeue", other)),
             Err(Error::Refused { partition, refusal: Refused::NotFound }) => {

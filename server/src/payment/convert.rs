@@ -1,7 +1,9 @@
 //! Payments in the public protocol and as they are stored.
 
 use domain::ledger::{DayReport, Report};
-use domain::payment::{Outcome, Payment, PaymentState, RefundOutcome, RefundState, Settle, SettleRefund};
+use domain::payment::Payment;
+use domain::payment::PaymentState;
+use domain::payment::RefundState;
 use proto::payment::v1;
 use scheduler::time::Timestamp;
 
@@ -41,37 +43,6 @@ pub(crate) fn shown(payment: Payment) -> v1::Payment {
 
 fn at(ms: u64) -> Option<prost_types::Timestamp> {
     (ms != 0).then(|| moment(Timestamp::from_millis(ms)))
-}
-
-/// What an executor says about a payment.
-pub(crate) fn settle(outcome: v1::PaymentOutcome) -> Settle {
-    use v1::payment_outcome::Kind;
-    let kind = match outcome.kind() {
-        Kind::Unspecified => Outcome::Unspecified,
-        Kind::Captured => Outcome::Captured,
-        Kind::Declined => Outcome::Declined,
-        Kind::NotReached => Outcome::NotReached,
-        Kind::Unknown => Outcome::Unknown,
-    };
-    Settle {
-        payment: outcome.payment,
-        outcome: kind.into(),
-        captured_won: outcome.captured_won,
-        method: outcome.method,
-        error: outcome.error,
-        refundable_until: outcome.refundable_until_ms,
-    }
-}
-
-/// What an executor says about a refund.
-pub(crate) fn settle_refund(outcome: v1::RefundOutcome) -> SettleRefund {
-    use v1::refund_outcome::Kind;
-    let kind = match outcome.kind() {
-        Kind::Unspecified => RefundOutcome::Unspecified,
-        Kind::Done => RefundOutcome::Done,
-        Kind::Refused => RefundOutcome::Refused,
-    };
-    SettleRefund { payment: outcome.payment, outcome: kind.into(), error: outcome.error, part: outcome.part }
 }
 
 /// A report as the protocol shows it.

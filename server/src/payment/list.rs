@@ -5,11 +5,13 @@ use proto::payment::v1;
 use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::shown;
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::error::{Error, invalid};
-use crate::services::{Call, Services};
+use crate::pagination;
+use crate::payment::PaymentHandler;
 
-impl Anywhere<v1::ListPaymentsRequest> for Services {
+impl Anywhere<v1::ListPaymentsRequest> for PaymentHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -27,12 +29,18 @@ impl Anywhere<v1::ListPaymentsRequest> for Services {
             _ => payment::list,
         };
         let matches = |payment: &v1::Payment| state == v1::PaymentState::Unspecified || payment.state() == state;
-        let (payments, next_page_token) = self
-            .filtered_page(None, call, message.page_size, &message.page_token, |rows, after, most| {
+        let (payments, next_page_token) = pagination::filtered_page(
+            &self.node,
+            None,
+            call,
+            message.page_size,
+            &message.page_token,
+            |rows, after, most| {
                 let found = list(rows, namespace, sale, after, most)?.into_iter();
                 Ok(found.map(|payment| (payment.id.clone(), Some(shown(payment)).filter(matches))).collect())
-            })
-            .await?;
+            },
+        )
+        .await?;
         Ok(v1::ListPaymentsResponse { payments, next_page_token })
     }
 }

@@ -10,16 +10,25 @@ use proto::payment::v1;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
-pub(crate) use convert::{settle, settle_refund, shown};
+pub(crate) use convert::shown;
 
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
 use crate::convert::{moment, moment_of};
 use crate::error::Error;
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::error::not_found;
+use crate::node::Node;
 use crate::validate::Violations;
 
-impl Lead<v1::GetPaymentRequest> for Services {
+/// Answers the calls about payments.
+#[derive(Clone)]
+pub(crate) struct PaymentHandler {
+    pub(crate) node: Node,
+}
+
+crate::handler!(PaymentHandler: PaymentService);
+
+impl Lead<v1::GetPaymentRequest> for PaymentHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetPaymentRequest) -> Result<v1::GetPaymentResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
@@ -36,7 +45,7 @@ impl Lead<v1::GetPaymentRequest> for Services {
 
 /// From this node's replicas: what is applied is committed, and up to the watermark nothing can be added any more. So every node answers, and
 /// answers the same for the same time.
-impl Anywhere<v1::ReconcileRequest> for Services {
+impl Anywhere<v1::ReconcileRequest> for PaymentHandler {
     async fn anywhere(
         &self,
         namespace: &str,

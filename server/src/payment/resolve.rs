@@ -7,10 +7,10 @@ use proto::payment::v1;
 use super::shown;
 use crate::calls::{At, Lead};
 use crate::error::Error;
-use crate::services::Services;
+use crate::payment::PaymentHandler;
 use crate::validate::Violations;
 
-impl Lead<v1::ResolvePaymentRequest> for Services {
+impl Lead<v1::ResolvePaymentRequest> for PaymentHandler {
     async fn lead(&self, at: At<'_>, message: v1::ResolvePaymentRequest) -> Result<v1::ResolvePaymentResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
@@ -30,7 +30,7 @@ impl Lead<v1::ResolvePaymentRequest> for Services {
     }
 }
 
-impl Lead<v1::ResolveRefundRequest> for Services {
+impl Lead<v1::ResolveRefundRequest> for PaymentHandler {
     async fn lead(&self, at: At<'_>, message: v1::ResolveRefundRequest) -> Result<v1::ResolveRefundResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
@@ -43,7 +43,7 @@ impl Lead<v1::ResolveRefundRequest> for Services {
     }
 }
 
-impl Lead<v1::RetryRefundRequest> for Services {
+impl Lead<v1::RetryRefundRequest> for PaymentHandler {
     async fn lead(&self, at: At<'_>, message: v1::RetryRefundRequest) -> Result<v1::RetryRefundResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
@@ -55,9 +55,9 @@ impl Lead<v1::RetryRefundRequest> for Services {
     }
 }
 
-impl Services {
+impl PaymentHandler {
     async fn decide_payment(&self, at: At<'_>, command: Kind) -> Result<Option<v1::Payment>, Error> {
-        Ok(self.business(at.partition, at.namespace, command).await?.payment.map(shown))
+        Ok(at.partition.commit(at.namespace, command).await?.payment.map(shown))
     }
 }
 

@@ -5,13 +5,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use http::StatusCode;
 use tonic::Status;
 
 use super::connections::Held;
 use super::{Connection, Limit, Trust};
 use crate::error::Error;
-use crate::http::Problem;
 
 /// Bodies up to this size may use a part of the budget that larger ones may not.
 const SMALL_BYTES_MAX: usize = 128 << 10;
@@ -154,13 +152,13 @@ impl Drop for Shared {
     }
 }
 
-const TOO_SLOW: &str = "expected the whole request within limits.body_timeout";
+pub(crate) const TOO_SLOW: &str = "expected the whole request within limits.body_timeout";
 
-fn too_large(bytes_max: usize) -> String {
+pub(crate) fn too_large(bytes_max: usize) -> String {
     format!("expected at most {bytes_max} bytes from a caller without an API key")
 }
 
-fn budget_full() -> Error {
+pub(crate) fn budget_full() -> Error {
     Error::Overloaded { what: "the memory for request bodies", retry_after: Duration::from_secs(1) }
 }
 
@@ -169,18 +167,6 @@ impl From<Rejection> for Status {
         match rejection {
             Rejection::TooLarge { bytes_max } => Status::resource_exhausted(too_large(bytes_max)),
             Rejection::TooSlow => Status::deadline_exceeded(TOO_SLOW),
-            Rejection::BudgetFull => budget_full().into(),
-        }
-    }
-}
-
-impl From<Rejection> for Problem {
-    fn from(rejection: Rejection) -> Problem {
-        match rejection {
-            Rejection::TooLarge { bytes_max } => {
-                Problem::transport(StatusCode::PAYLOAD_TOO_LARGE, "body", too_large(bytes_max))
-            }
-            Rejection::TooSlow => Problem::transport(StatusCode::REQUEST_TIMEOUT, "body", TOO_SLOW),
             Rejection::BudgetFull => budget_full().into(),
         }
     }

@@ -10,7 +10,7 @@
 //! - `peers`: the same limits on the peer port.
 
 mod connections;
-mod meter;
+pub(crate) mod meter;
 mod peers;
 mod request;
 mod response;
@@ -29,8 +29,8 @@ pub(crate) use stream::GuardedStream;
 
 use self::meter::BodyBudget;
 use crate::config::{self, Config};
+use crate::gauges::Page;
 use crate::metrics as m;
-use crate::scrape::Page;
 
 /// The automatic limit of the client port, if the limit of open files allows it.
 const CLIENT_CONNECTIONS_DEFAULT: usize = 16_384;

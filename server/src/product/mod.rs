@@ -8,12 +8,23 @@ use proto::product::v1;
 
 pub(crate) use convert::shown;
 
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
+use crate::error::not_found;
 use crate::error::{Error, invalid};
-use crate::services::{Call, Services};
+use crate::node::Node;
+use crate::pagination;
 use crate::validate::Violations;
 
-impl Lead<v1::PutProductRequest> for Services {
+/// Answers the calls about products.
+#[derive(Clone)]
+pub(crate) struct ProductHandler {
+    pub(crate) node: Node,
+}
+
+crate::handler!(ProductHandler: ProductService);
+
+impl Lead<v1::PutProductRequest> for ProductHandler {
     async fn lead(&self, at: At<'_>, message: v1::PutProductRequest) -> Result<v1::PutProductResponse, Error> {
         let mut product = convert::stored(message.product.unwrap_or_default());
         let mut v = Violations::new();
@@ -28,12 +39,12 @@ impl Lead<v1::PutProductRequest> for Services {
                 .map_err(|error| Error::invalid("product.image_url", format!("expected {}", error.expected)))?;
         }
         let command = product::PutProduct { product: Some(product), expected_version: message.expected_version };
-        let reply = self.business(at.partition, at.namespace, Kind::PutProduct(command)).await?;
+        let reply = at.partition.commit(at.namespace, Kind::PutProduct(command)).await?;
         Ok(v1::PutProductResponse { product: reply.product.map(shown) })
     }
 }
 
-impl Lead<v1::GetProductRequest> for Services {
+impl Lead<v1::GetProductRequest> for ProductHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetProductRequest) -> Result<v1::GetProductResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
@@ -44,15 +55,15 @@ impl Lead<v1::GetProductRequest> for Services {
     }
 }
 
-impl Anywhere<v1::ListProductsRequest> for Services {
+impl Anywhere<v1::ListProductsRequest> for ProductHandler {
     async fn anywhere(
         &self,
         namespace: &str,
         message: v1::ListProductsRequest,
         call: Call,
     ) -> Result<v1::ListProductsResponse, Error> {
-        let (products, next_page_token) = self
-            .page(call, message.page_size, &message.page_token, |rows, after, most| {
+        let (products, next_page_token) =
+            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = product::list(rows, namespace, after, most)?.into_iter();
                 Ok(found.map(|product| (product.id.clone(), shown(product))).collect())
             })
@@ -61,7 +72,7 @@ impl Anywhere<v1::ListProductsRequest> for Services {
     }
 }
 
-impl Services {
+impl ProductHandler {
     /// A product for a gift: as applied here, or as its leader has it when it is not here yet.
     pub(crate) async fn product_for_gift(
         &self,
@@ -80,9 +91,4 @@ impl Services {
         let found = self.ask(message, Call::within(call.left())).await?;
         Ok(convert::stored(found.product.unwrap_or_default()))
     }
-}
-
-/// There is no such record.
-pub(crate) fn not_found(partition: u32, what: &str) -> Error {
-    Error::Domain { partition, refusal: domain::Refusal::not_found(what) }
 }

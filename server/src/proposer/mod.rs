@@ -19,12 +19,12 @@ use tokio::time::Instant;
 
 use self::reply::ReplyTo;
 pub use self::reply::{Answer, Awaited, AwaitedAll, propose_error, refusal};
+use crate::common_level::CommonLevel;
 use crate::config::ProposerConfig;
 use crate::disk::DiskGuard;
 use crate::error::Error;
 use crate::feed::Feed;
 use crate::leader_clock::LeaderClock;
-use crate::levels::CommonLevel;
 use crate::machine::Adapter;
 
 /// The queue of one partition; cheap to clone.

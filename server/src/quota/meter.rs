@@ -2,43 +2,13 @@
 
 use std::time::Duration;
 
+use crate::error::Exceeded;
 use scheduler::command::NamespaceSettings;
 
 /// How often a node tells the others what it admitted.
 pub(super) const REPORT_EVERY: Duration = Duration::from_millis(800);
 /// Over how many such periods the rate is measured.
 const PERIODS: usize = 5;
-
-/// Why there is no room.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Exceeded {
-    /// Too many triggers are pending.
-    #[error("{used} of {limit} triggers are pending")]
-    Pending {
-        /// `pending_max`.
-        limit: u64,
-        /// How many are.
-        used: u64,
-    },
-    /// Too many are pending if the calls that are under way create all of theirs.
-    #[error("{used} of {limit} triggers are pending or being scheduled")]
-    Undecided {
-        /// `pending_max`.
-        limit: u64,
-        /// How many would be.
-        used: u64,
-    },
-    /// Triggers are scheduled too fast.
-    #[error("{used} of {limit} schedules per second are used")]
-    Rate {
-        /// `schedules_per_second`.
-        limit: u64,
-        /// Of this second, with the excess of earlier ones.
-        used: u64,
-        /// When there is room again.
-        retry_after: Duration,
-    },
-}
 
 #[derive(Default)]
 pub(super) struct Meter {

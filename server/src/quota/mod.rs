@@ -16,12 +16,13 @@ use scheduler::store::{Read, StoreError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-pub use self::meter::Exceeded;
 use self::meter::{Meter, REPORT_EVERY};
+use crate::clock::Clock;
+use crate::cluster::protocol::TELL_SCHEDULED;
 use crate::error::Error;
-use crate::node::Node;
+use crate::error::Exceeded;
+use crate::machine::Adapter;
 use crate::partition::Partition;
-use crate::peers::TELL_SCHEDULED;
 
 /// How long a call at the limit waits to learn whether the calls before it leave room.
 const DECIDED_WITHIN: Duration = Duration::from_secs(2);
@@ -47,7 +48,9 @@ pub(crate) struct Admission(Option<(Arc<Usage>, u64)>);
 
 /// Where a call asks for room.
 pub(crate) struct Asked<'a> {
-    pub node: &'a Node,
+    pub quotas: &'a Quotas,
+    pub clock: &'a Clock,
+    pub partitions: &'a [Partition],
     pub partition: &'a Partition,
     pub namespace: &'a str,
     pub settings: &'a NamespaceSettings,
@@ -104,8 +107,8 @@ impl Quotas {
 }
 
 /// Triggers of a namespace that have not ended, without dead letters, in this node's replicas.
-pub fn pending(node: &Node, namespace: &str) -> u64 {
-    node.partitions().iter().map(|partition| partition.feed().namespaces().pending(namespace)).sum()
+pub fn pending(partitions: &[Partition], namespace: &str) -> u64 {
+    partitions.iter().map(|partition| partition.feed().namespaces().pending(namespace)).sum()
 }
 
 impl Asked<'_> {
@@ -117,7 +120,7 @@ impl Asked<'_> {
         if self.settings.pending_max == 0 && self.settings.schedules_per_second == 0 {
             return Ok(Admission::default());
         }
-        let usage = self.node.quotas().usage(self.namespace);
+        let usage = self.quotas.usage(self.namespace);
         let deadline = Instant::now() + DECIDED_WITHIN;
         let (mut count, mut place_in_line) = (self.partition.find_local(count_new)?, None);
         while count > 0 {
@@ -145,8 +148,8 @@ impl Asked<'_> {
     fn take(&self, usage: &Usage, count: u64) -> Result<(), Exceeded> {
         // Counted under the lock: a trigger is pending before its admission ends, so it is in one of the two numbers at least.
         let mut meter = lock(&usage.meter);
-        let pending = if self.settings.pending_max == 0 { 0 } else { pending(self.node, self.namespace) };
-        meter.take(self.settings, pending, count, self.node.clock().mono())
+        let pending = if self.settings.pending_max == 0 { 0 } else { pending(self.partitions, self.namespace) };
+        meter.take(self.settings, pending, count, self.clock.mono())
     }
 }
 
@@ -160,16 +163,16 @@ impl Drop for Admission {
 }
 
 /// Tells the other nodes what this one admitted, until dropped. Sends nothing while no namespace uses a rate.
-pub(crate) async fn report(node: Node) {
+pub(crate) async fn report(quotas: Quotas, raft: raft::Node<Adapter>) {
     loop {
         tokio::time::sleep(REPORT_EVERY).await;
-        let report = node.quotas().report();
+        let report = quotas.report();
         if report.namespaces.is_empty() {
             continue;
         }
         let message = Bytes::from([&[TELL_SCHEDULED][..], &report.encode_to_vec()].concat());
-        for member in node.raft().members().into_iter().filter(|member| member.node != node.raft().id()) {
-            let (raft, message) = (node.raft().clone(), message.clone());
+        for member in raft.members().into_iter().filter(|member| member.node != raft.id()) {
+            let (raft, message) = (raft.clone(), message.clone());
             // A node that misses a report admits that much too many, once.
             tokio::spawn(async move { raft.call(member.node, message, REPORT_EVERY * 2).await.is_ok() });
         }

@@ -13,8 +13,8 @@ use super::Error;
 use super::replica::Replica;
 use super::report::ClosedSale;
 use crate::backup::manifest::rfc3339;
-use crate::backup::wrapped;
-use crate::convert::share_of;
+use crate::partition::commands::wrapped;
+use crate::shares::share_of;
 use crate::validate::DEFAULT_NAMESPACE;
 
 const EVERYTHING: &str = "*";

@@ -5,13 +5,13 @@ use proto::sale::v1;
 use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::settings;
-use crate::business::require_level;
 use crate::calls::{At, Lead};
 use crate::error::{Error, invalid};
-use crate::services::Services;
+use crate::partition::commands::require_level;
+use crate::sale::SaleHandler;
 use crate::validate::Violations;
 
-impl Lead<v1::RefundOrderRequest> for Services {
+impl Lead<v1::RefundOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::RefundOrderRequest) -> Result<v1::RefundOrderResponse, Error> {
         let v1::RefundOrderRequest { sale_id: sale, order_id: order, amount_won: won, voucher, .. } = message;
         let mut v = check(at, (&sale, &order), &message.reason, &message.operator)?;
@@ -22,7 +22,7 @@ impl Lead<v1::RefundOrderRequest> for Services {
     }
 }
 
-impl Lead<v1::ExtendVoucherRequest> for Services {
+impl Lead<v1::ExtendVoucherRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::ExtendVoucherRequest) -> Result<v1::ExtendVoucherResponse, Error> {
         let v1::ExtendVoucherRequest { sale_id: sale, order_id: order, vouchers, .. } = message;
         let mut v = check(at, (&sale, &order), &message.reason, &message.operator)?;

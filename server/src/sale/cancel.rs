@@ -4,14 +4,14 @@ use domain::sale::{self, CancelOrder, Kind};
 use proto::sale::v1;
 
 use super::{convert, level_of};
-use crate::business::require_level;
 use crate::calls::{At, Lead};
+use crate::error::not_found;
 use crate::error::{Error, invalid};
-use crate::product::not_found;
-use crate::services::Services;
+use crate::partition::commands::require_level;
+use crate::sale::SaleHandler;
 use crate::validate::Violations;
 
-impl Lead<v1::CancelOrderRequest> for Services {
+impl Lead<v1::CancelOrderRequest> for SaleHandler {
     fn level_needed(message: &v1::CancelOrderRequest) -> u32 {
         level_of(message.expected_refund_won.is_some())
     }
@@ -27,7 +27,7 @@ impl Lead<v1::CancelOrderRequest> for Services {
     }
 }
 
-impl Lead<v1::QuoteCancelRequest> for Services {
+impl Lead<v1::QuoteCancelRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::QuoteCancelRequest) -> Result<v1::QuoteCancelResponse, Error> {
         let v1::QuoteCancelRequest { sale_id, order_id, units, seats, vouchers, in_full, .. } = message;
         let asked = v1::CancelOrderRequest { sale_id, order_id, units, seats, vouchers, in_full, ..Default::default() };

@@ -9,13 +9,13 @@ use super::convert;
 use crate::calls::At;
 use crate::error::Error;
 use crate::routing;
-use crate::services::Services;
+use crate::sale::SaleHandler;
 use crate::vault::Vault;
 
 /// How often codes are drawn for one order.
 const DRAWS_MAX: u32 = 4;
 
-impl Services {
+impl SaleHandler {
     /// Proposes a command about an order with codes for its vouchers, and with others when one of them is taken.
     pub(super) async fn with_codes(
         &self,

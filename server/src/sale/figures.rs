@@ -6,8 +6,8 @@ use domain::sale::{self, Answer};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
+use crate::gauges::Page;
 use crate::partition::Partition;
-use crate::scrape::Page;
 
 /// Requests to place orders, by `namespace`, `sale`, `item` and `result`.
 const REQUESTS: &str = "bosingak_sale_requests_total";

@@ -11,12 +11,13 @@ use scheduler::time::Timestamp;
 
 use super::convert::{count, maybe_at};
 use super::token::Holder;
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
 use crate::convert::moment;
+use crate::error::not_found;
 use crate::error::{Error, invalid};
 use crate::limit::Limit;
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::sale::SaleHandler;
 
 /// Polls of one token in a second on one node: a user may have two tabs open.
 const POLLS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("not 0");
@@ -54,7 +55,7 @@ impl Polls {
     }
 }
 
-impl Services {
+impl SaleHandler {
     /// Whose place a request means. A request with a token may have come without an API key, so it can name nobody else.
     pub(super) fn holder(&self, namespace: &str, sale: &str, token: &str, user: &str) -> Result<Holder, Error> {
         sale::check_id("sale_id", sale).map_err(invalid)?;
@@ -62,7 +63,7 @@ impl Services {
             domain::check_user("user_id", user).map_err(invalid)?;
             return Ok(Holder { user: user.to_owned(), made: 0 });
         }
-        let holder = Holder::of(token, &self.gifts()?.vault, namespace, sale);
+        let holder = Holder::of(token, self.node.gift_vault()?, namespace, sale);
         let holder = holder.ok_or(Error::Unauthenticated { why: "the line token is not one of this sale" })?;
         if !user.is_empty() && user != holder.user {
             return Err(Error::invalid("user_id", "expected nothing beside a token"));
@@ -95,7 +96,7 @@ impl Services {
         user: &str,
     ) -> Result<v1::Place, Error> {
         let holder = self.holder(at.namespace, &sale, token, user)?;
-        self.sales.polls.take(Asked::Move, &sale, &holder)?;
+        self.memory.polls.take(Asked::Move, &sale, &holder)?;
         let Holder { user, made } = holder;
         let (standing, _) =
             self.move_in_line(at, MoveInLine { sale, user, what: what.into(), made, priority: false }).await?;
@@ -119,7 +120,7 @@ impl Services {
         };
         let mut found = match here.filter(agrees) {
             Some(found) => found,
-            None => match self.elsewhere(at.partition, request, at.call).await? {
+            None => match self.node.forward_to_leader(at.partition, request, at.call).await? {
                 Some(answer) => return Ok(answer.place.unwrap_or_default()),
                 None => at
                     .partition
@@ -145,7 +146,7 @@ impl Services {
         now: Timestamp,
     ) -> Result<v1::Place, Error> {
         let place = standing.place.as_ref().ok_or_else(|| not_found(at.partition.number(), "place"))?;
-        let left = self.sales.stock.left(at, &standing.sale.id, now).await?;
+        let left = self.memory.stock.left(at, &standing.sale.id, now).await?;
         // The replica that was asked before may be ahead of this one.
         let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });
         let wait_ms = standing.wait_ms(position.into(), at.partition.estimated_present());
@@ -175,9 +176,9 @@ impl Services {
     }
 }
 
-impl Lead<v1::JoinLineRequest> for Services {
+impl Lead<v1::JoinLineRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::JoinLineRequest) -> Result<v1::JoinLineResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let v1::JoinLineRequest { sale_id: sale, user_id: user, priority, .. } = message;
         let mut holder = self.holder(at.namespace, &sale, "", &user)?;
         let (standing, replayed) =
@@ -192,21 +193,21 @@ impl Lead<v1::JoinLineRequest> for Services {
     }
 }
 
-impl Lead<v1::EnterLineRequest> for Services {
+impl Lead<v1::EnterLineRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::EnterLineRequest) -> Result<v1::EnterLineResponse, Error> {
         let place = self.enter_or_leave(at, Move::Enter, message.sale_id, &message.token, &message.user_id).await?;
         Ok(v1::EnterLineResponse { place: Some(place) })
     }
 }
 
-impl Lead<v1::LeaveLineRequest> for Services {
+impl Lead<v1::LeaveLineRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::LeaveLineRequest) -> Result<v1::LeaveLineResponse, Error> {
         let place = self.enter_or_leave(at, Move::Leave, message.sale_id, &message.token, &message.user_id).await?;
         Ok(v1::LeaveLineResponse { place: Some(place) })
     }
 }
 
-impl Anywhere<v1::GetPlaceRequest> for Services {
+impl Anywhere<v1::GetPlaceRequest> for SaleHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -214,7 +215,7 @@ impl Anywhere<v1::GetPlaceRequest> for Services {
         call: Call,
     ) -> Result<v1::GetPlaceResponse, Error> {
         let holder = self.holder(namespace, &message.sale_id, &message.token, &message.user_id)?;
-        self.sales.polls.take(Asked::Position, &message.sale_id, &holder)?;
+        self.memory.polls.take(Asked::Position, &message.sale_id, &holder)?;
         let at = At { partition: self.node.partition_of(namespace, &message.sale_id), namespace, call };
         Ok(v1::GetPlaceResponse { place: Some(self.read_place(at, &holder, &message).await?) })
     }

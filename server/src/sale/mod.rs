@@ -30,12 +30,24 @@ pub(crate) use figures::{attention, figures, payments};
 pub(crate) use readiness::readiness;
 pub(crate) use watch::Watched;
 
-use crate::business::require_level;
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
+use crate::error::not_found;
 use crate::error::{Error, invalid};
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::node::Node;
+use crate::pagination;
+use crate::partition::commands::require_level;
 use crate::validate::Violations;
+use std::sync::Arc;
+
+/// Answers the calls about sales, orders, vouchers and waiting lines.
+#[derive(Clone)]
+pub(crate) struct SaleHandler {
+    pub(crate) node: Node,
+    pub(crate) memory: Arc<Memory>,
+}
+
+crate::handler!(SaleHandler: SaleService);
 
 /// What a node keeps about sales beside its rows.
 #[derive(Default)]
@@ -46,14 +58,14 @@ pub(crate) struct Memory {
     shows: recent::Recent<v1::ListShowsResponse>,
 }
 
-impl Services {
+impl SaleHandler {
     async fn sale(&self, at: At<'_>, kind: Kind) -> Result<Answered<sale::Answer>, Error> {
-        self.own::<Sales>(at.partition, at.namespace, Command { kind: Some(kind) }).await
+        at.partition.commit_as::<Sales>(at.namespace, Command { kind: Some(kind) }).await
     }
 
     /// Proposes a command about an order, and returns the order with its codes.
     async fn change_order(&self, at: At<'_>, kind: Kind) -> Result<v1::Order, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let order = self.sale(at, kind).await?.answer.order.unwrap_or_default();
         convert::order(order, at.partition.present(), at.namespace, Some(vault))
     }
@@ -64,7 +76,7 @@ fn level_of(has_new_fields: bool) -> u32 {
     if has_new_fields { LEVEL_CONTROL } else { LEVEL_FIRST }
 }
 
-impl Lead<v1::PutSaleRequest> for Services {
+impl Lead<v1::PutSaleRequest> for SaleHandler {
     fn level_needed(message: &v1::PutSaleRequest) -> u32 {
         level_of(message.create_only || message.sale.as_ref().is_some_and(settings::has_new_fields))
     }
@@ -82,7 +94,7 @@ impl Lead<v1::PutSaleRequest> for Services {
     }
 }
 
-impl Lead<v1::OpenSaleRequest> for Services {
+impl Lead<v1::OpenSaleRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::OpenSaleRequest) -> Result<v1::OpenSaleResponse, Error> {
         let mut v = Violations::new();
         let closes = (message.closes_at, message.closes_at_local);
@@ -94,14 +106,14 @@ impl Lead<v1::OpenSaleRequest> for Services {
     }
 }
 
-impl Lead<v1::CloseSaleRequest> for Services {
+impl Lead<v1::CloseSaleRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::CloseSaleRequest) -> Result<v1::CloseSaleResponse, Error> {
         let answered = self.sale(at, Kind::Close(CloseSale { sale: message.sale_id })).await?;
         Ok(v1::CloseSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
     }
 }
 
-impl Lead<v1::GetSaleRequest> for Services {
+impl Lead<v1::GetSaleRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetSaleRequest) -> Result<v1::GetSaleResponse, Error> {
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let found = at.partition.read(|rows| sale::get(rows, at.namespace, &message.sale_id)).await?;
@@ -118,15 +130,20 @@ impl Lead<v1::GetSaleRequest> for Services {
     }
 }
 
-impl Anywhere<v1::ListSalesRequest> for Services {
+impl Anywhere<v1::ListSalesRequest> for SaleHandler {
     async fn anywhere(
         &self,
         namespace: &str,
         message: v1::ListSalesRequest,
         call: Call,
     ) -> Result<v1::ListSalesResponse, Error> {
-        let (sales, next_page_token) = self
-            .timed_page(None, call, message.page_size, &message.page_token, |rows, log_time, after, most| {
+        let (sales, next_page_token) = pagination::timed_page(
+            &self.node,
+            None,
+            call,
+            message.page_size,
+            &message.page_token,
+            |rows, log_time, after, most| {
                 let shown = |sale: sale::Sale| {
                     // No entry marks the opening, so a follower's clock may show it. Only log time closes a sale.
                     let clock = self.node.partition_of(namespace, &sale.id).estimated_present();
@@ -134,8 +151,9 @@ impl Anywhere<v1::ListSalesRequest> for Services {
                     (sale.id.clone(), Some(settings::without_items(sale, now)))
                 };
                 Ok(sale::list(rows, namespace, after, most)?.into_iter().map(shown).collect())
-            })
-            .await?;
+            },
+        )
+        .await?;
         Ok(v1::ListSalesResponse { sales, next_page_token })
     }
 }

@@ -6,17 +6,20 @@ use proto::sale::v1;
 use scheduler::store::Read;
 
 use super::{convert, invalid};
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
 use crate::error::Error;
+use crate::error::not_found;
 use crate::intake::Intake;
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::keys::Caller;
+use crate::pagination;
+use crate::sale::SaleHandler;
 use crate::validate::Violations;
 use crate::vault::Vault;
 
-impl Lead<v1::PlaceOrderRequest> for Services {
+impl Lead<v1::PlaceOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::PlaceOrderRequest) -> Result<v1::PlaceOrderResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let mut v = Violations::new();
         let order = PlaceOrder {
             sale: message.sale_id,
@@ -43,11 +46,11 @@ impl Lead<v1::PlaceOrderRequest> for Services {
             _ => None,
         };
         if let Some(result) = counted {
-            self.sales.tallies.count(self, at, &sale, &item, result);
+            self.memory.tallies.count(at, &sale, &item, result);
         }
         let answered = match answered {
             Ok(answered) => answered,
-            Err(error) => return Err(self.sales.stock.tell_return(at, &sale, &item, error).await),
+            Err(error) => return Err(self.memory.stock.tell_return(at, &sale, &item, error).await),
         };
         let order = answered.answer.clone();
         Ok(v1::PlaceOrderResponse {
@@ -58,7 +61,7 @@ impl Lead<v1::PlaceOrderRequest> for Services {
     }
 }
 
-impl Services {
+impl SaleHandler {
     async fn take_units(&self, at: At<'_>, order: PlaceOrder, vault: &Vault) -> Result<Answered<Order>, Error> {
         let look = |rows: &dyn Read| sale::weigh(rows, at.namespace, at.partition.present(), &order);
         // Who refuses for the log has to know that it still leads, and what was acknowledged before.
@@ -80,9 +83,9 @@ impl Services {
     }
 }
 
-impl Lead<v1::GetOrderRequest> for Services {
+impl Lead<v1::GetOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetOrderRequest) -> Result<v1::GetOrderResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let look = |rows: &dyn Read| sale::order(rows, at.namespace, &message.sale_id, &message.order_id);
         let found = at.partition.find(look).await?.ok_or_else(|| not_found(at.partition.number(), "order"))?;
@@ -91,7 +94,7 @@ impl Lead<v1::GetOrderRequest> for Services {
     }
 }
 
-impl Anywhere<v1::ListOrdersRequest> for Services {
+impl Anywhere<v1::ListOrdersRequest> for SaleHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -100,12 +103,18 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
     ) -> Result<v1::ListOrdersResponse, Error> {
         let v1::ListOrdersRequest { sale_id, user_id, .. } = &message;
         if message.attention && sale_id.is_empty() && user_id.is_empty() {
-            let (orders, next_page_token) = self
-                .timed_page(None, call, message.page_size, &message.page_token, |rows, now, after, most| {
+            let (orders, next_page_token) = pagination::timed_page(
+                &self.node,
+                None,
+                call,
+                message.page_size,
+                &message.page_token,
+                |rows, now, after, most| {
                     let found = sale::attention(rows, namespace, after, most)?.into_iter();
                     Ok(found.map(|order| (order.subject(), Some(convert::order_without_codes(order, now)))).collect())
-                })
-                .await?;
+                },
+            )
+            .await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });
         }
         let mut v = Violations::new();
@@ -117,13 +126,18 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
         // Exports and refunds go by the orders of a sale, so only its leader may answer.
         let of_sale = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
         if let Some(partition) = of_sale
-            && let Some(answer) = self.elsewhere(partition, &message, call).await?
+            && let Some(answer) = self.node.forward_to_leader(partition, &message, call).await?
         {
             return Ok(answer);
         }
         let only = of_sale.map(|partition| partition.number());
-        let (orders, next_page_token) = self
-            .timed_page(only, call, message.page_size, &message.page_token, |rows, now, after, most| {
+        let (orders, next_page_token) = pagination::timed_page(
+            &self.node,
+            only,
+            call,
+            message.page_size,
+            &message.page_token,
+            |rows, now, after, most| {
                 let found = match user_id.as_str() {
                     "" => sale::orders(rows, namespace, sale_id, after, most)?,
                     user => sale::of_user(rows, namespace, user, after.parse().unwrap_or_default(), most)?,
@@ -133,8 +147,31 @@ impl Anywhere<v1::ListOrdersRequest> for Services {
                     (sale_id.is_empty() || order.sale == *sale_id).then(|| convert::order_without_codes(order, now))
                 };
                 Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
-            })
-            .await?;
+            },
+        )
+        .await?;
         Ok(v1::ListOrdersResponse { orders, next_page_token })
+    }
+}
+
+impl SaleHandler {
+    /// Answers a user about another user's order as if it were not there.
+    pub(crate) async fn check_buyer(&self, caller: &Caller, sale_id: &str, order_id: &str) -> Result<(), Error> {
+        let Caller::User(token) = caller else { return Ok(()) };
+        let partition = self.node.partition_of(&token.namespace, sale_id);
+        // The user of an order never changes, so any replica that has it will do.
+        let buyer = match partition.find_local(|rows| sale::order(rows, &token.namespace, sale_id, order_id)) {
+            Ok(Some(order)) => order.user,
+            _ => {
+                let request = v1::GetOrderRequest {
+                    namespace: token.namespace.clone(),
+                    sale_id: sale_id.into(),
+                    order_id: order_id.into(),
+                };
+                let answer = Box::pin(self.ask(request, Call::within(self.node.config().call_timeout))).await?;
+                answer.order.unwrap_or_default().user_id
+            }
+        };
+        if buyer == token.user { Ok(()) } else { Err(not_found(partition.number(), "order")) }
     }
 }

@@ -9,10 +9,10 @@ use proto::sale::v1;
 
 use super::convert;
 use crate::calls::{At, Lead};
+use crate::error::not_found;
 use crate::error::{Error, invalid};
-use crate::product::not_found;
 use crate::records::Waiting;
-use crate::services::Services;
+use crate::sale::SaleHandler;
 use crate::validate::Violations;
 
 /// The only provider there are executors for.
@@ -20,16 +20,16 @@ pub(super) const PROVIDER: &str = "toss";
 /// Kept between the end of the waiting and the end of the call, for the answer.
 const ANSWER_MARGIN: Duration = Duration::from_millis(300);
 
-impl Lead<v1::PayOrderRequest> for Services {
+impl Lead<v1::PayOrderRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::PayOrderRequest) -> Result<v1::PayOrderResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
         let mut v = Violations::new();
         let provider = if message.provider.is_empty() { PROVIDER } else { &message.provider }.to_owned();
         let has_key = !message.payment_key.is_empty();
         match provider.as_str() {
             PROVIDER => v.require(has_key, "payment_key", || "expected what the provider answered".into()),
-            WALLET => self.require_wallets()?,
+            WALLET => crate::wallet::require_wallets(&self.node)?,
             _ => v.push("provider", format!("expected {PROVIDER} or {WALLET}")),
         }
         v.finish(())?;

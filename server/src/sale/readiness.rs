@@ -7,9 +7,9 @@ use scheduler::time::{Delay, Timestamp};
 
 use super::figures::SALES_MAX;
 use crate::backlog;
+use crate::gauges::Page;
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::scrape::Page;
 
 /// 1 if the partition of a sale has a leader, by `namespace` and `sale`.
 const HAS_LEADER: &str = "bosingak_sale_has_leader";

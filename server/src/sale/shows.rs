@@ -7,13 +7,14 @@ use proto::sale::v1;
 use scheduler::time::Timestamp;
 
 use super::convert::maybe_at;
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::convert::local_time;
+use crate::error::not_found;
 use crate::error::{Error, invalid};
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::sale::SaleHandler;
 
-impl Anywhere<v1::ListShowsRequest> for Services {
+impl Anywhere<v1::ListShowsRequest> for SaleHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -28,10 +29,10 @@ impl Anywhere<v1::ListShowsRequest> for Services {
             let found = partition.read_local(|rows| sale::get(rows, namespace, id))?;
             found.map(|found| shown(found, now)).ok_or_else(|| not_found(partition.number(), "sale"))
         };
-        let mut listed = match self.sales.shows.get(&[namespace, id], read).await {
+        let mut listed = match self.memory.shows.get(&[namespace, id], read).await {
             Ok(listed) => listed,
             // This replica may not have a new sale yet.
-            Err(_) => match self.elsewhere(partition, &message, call).await? {
+            Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
                 Some(listed) => listed,
                 None => partition.find(|_| Ok(())).await.and_then(|()| read())?,
             },

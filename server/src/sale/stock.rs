@@ -9,11 +9,12 @@ use sha2::{Digest, Sha256};
 
 use super::recent::Recent;
 use super::settings;
+use crate::call::Call;
 use crate::calls::{Anywhere, At};
+use crate::error::not_found;
 use crate::error::{Error, invalid};
 use crate::hex;
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::sale::SaleHandler;
 use crate::validate::Violations;
 
 /// What was looked up lately.
@@ -74,7 +75,7 @@ fn left(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -> Result<Le
     Ok(left)
 }
 
-impl Anywhere<v1::ListSeatsRequest> for Services {
+impl Anywhere<v1::ListSeatsRequest> for SaleHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -93,10 +94,10 @@ impl Anywhere<v1::ListSeatsRequest> for Services {
             plan.map(|plan| shown(plan, message.names)).ok_or_else(|| not_found(partition.number(), "item"))
         };
         let form = if message.names { "names" } else { "plan" };
-        match self.sales.stock.plans.get(&[namespace, sale_id, form, item_id], read).await {
+        match self.memory.stock.plans.get(&[namespace, sale_id, form, item_id], read).await {
             Ok(plan) => Ok(plan),
             // This replica may not have a new item yet.
-            Err(_) => match self.elsewhere(partition, &message, call).await? {
+            Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
                 Some(plan) => Ok(plan),
                 None => partition.find(|_| Ok(())).await.and_then(|()| read()),
             },

@@ -9,7 +9,6 @@ use domain::sale::{Command, Kind, Refused, Sales, Tally, TallyOfItem};
 use crate::calls::At;
 use crate::error::Error;
 use crate::partition::Partition;
-use crate::services::Services;
 
 /// How long answers are gathered.
 const TELL_EVERY: Duration = Duration::from_secs(1);
@@ -27,7 +26,7 @@ pub(crate) struct Tallies(Arc<Mutex<BTreeMap<Name, Counts>>>);
 
 impl Tallies {
     /// Counts an answer: `repeated`, or the reason of a refusal.
-    pub fn count(&self, services: &Services, at: At<'_>, sale: &str, item: &str, result: &str) {
+    pub fn count(&self, at: At<'_>, sale: &str, item: &str, result: &str) {
         let name = (at.namespace.to_owned(), sale.to_owned());
         let mut waiting = self.lock();
         let is_first = !waiting.contains_key(&name);
@@ -35,7 +34,7 @@ impl Tallies {
         drop(waiting);
         if is_first {
             // Whoever counts first sees to it that it is told, and to what is counted meanwhile.
-            tokio::spawn(tell(self.clone(), services.clone(), at.partition.clone(), name));
+            tokio::spawn(tell(self.clone(), at.partition.clone(), name));
         }
     }
 
@@ -55,7 +54,7 @@ impl Tallies {
 }
 
 /// Tells what is counted about a sale until a second passes in which nothing is. What a node that stops has counted is lost.
-async fn tell(tallies: Tallies, services: Services, partition: Partition, name: Name) {
+async fn tell(tallies: Tallies, partition: Partition, name: Name) {
     loop {
         tokio::time::sleep(TELL_EVERY).await;
         let Some(counted) = tallies.take(&name) else { return };
@@ -65,7 +64,7 @@ async fn tell(tallies: Tallies, services: Services, partition: Partition, name: 
         let tally = Tally { sale: name.1.clone(), term, number, items: by_item(counted) };
         for _ in 0..TRIES_MAX {
             let command = Command { kind: Some(Kind::Tally(tally.clone())) };
-            match services.own::<Sales>(&partition, &name.0, command).await {
+            match partition.commit_as::<Sales>(&name.0, command).await {
                 Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => tokio::time::sleep(TELL_EVERY).await,
                 Err(error) => {
                     tracing::debug!(sale = name.1, %error, "answers of the last second are not in its statistics");

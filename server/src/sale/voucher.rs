@@ -7,25 +7,25 @@ use scheduler::upgrade::LEVEL_CONTROL;
 
 use super::codes::hash;
 use super::{convert, level_of};
-use crate::business::require_level;
 use crate::calls::{At, Lead};
 use crate::error::Error;
+use crate::error::not_found;
 use crate::keys::{SHOP_CHARS_MAX, shop_of_call};
-use crate::product::not_found;
-use crate::services::Services;
+use crate::partition::commands::require_level;
+use crate::sale::SaleHandler;
 use crate::validate::Violations;
 
-impl Services {
+impl SaleHandler {
     /// The hash of a code that somebody typed.
     pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<bytes::Bytes, Error> {
         let code = crate::codes::read(code)?;
-        Ok(hash(&self.gifts()?.vault, namespace, &code.text))
+        Ok(hash(self.node.gift_vault()?, namespace, &code.text))
     }
 
     /// What a voucher is for, and itself.
     fn shown_voucher(&self, at: At<'_>, answer: Answer) -> Result<v1::GetVoucherResponse, Error> {
         let (order, item) = (answer.order.unwrap_or_default(), answer.item.unwrap_or_default());
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         let voucher =
             convert::voucher(&order, answer.voucher as usize, at.partition.present(), at.namespace, Some(vault))?;
         Ok(v1::GetVoucherResponse {
@@ -62,7 +62,7 @@ fn key_fields(at: At<'_>, shop_key: Option<ShopKey>) -> (String, Option<ShopKey>
     }
 }
 
-impl Lead<v1::GetVoucherRequest> for Services {
+impl Lead<v1::GetVoucherRequest> for SaleHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetVoucherRequest) -> Result<v1::GetVoucherResponse, Error> {
         let code = self.voucher_hash(at.namespace, &message.code)?;
         let found = at.partition.find(|rows| sale::voucher(rows, at.namespace, &code)).await?;
@@ -71,7 +71,7 @@ impl Lead<v1::GetVoucherRequest> for Services {
     }
 }
 
-impl Lead<v1::UseVoucherRequest> for Services {
+impl Lead<v1::UseVoucherRequest> for SaleHandler {
     fn level_needed(message: &v1::UseVoucherRequest) -> u32 {
         level_of([&message.sale_id, &message.item_id, &message.show].iter().any(|expected| !expected.is_empty()))
     }
@@ -103,7 +103,7 @@ impl Lead<v1::UseVoucherRequest> for Services {
     }
 }
 
-impl Lead<v1::ReturnVoucherRequest> for Services {
+impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
     fn level_needed(message: &v1::ReturnVoucherRequest) -> u32 {
         level_of(message.use_number != 0)
     }

@@ -7,14 +7,16 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::convert::{self, maybe_at};
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
+use crate::error::not_found;
 use crate::error::{Error, invalid};
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::pagination;
+use crate::sale::SaleHandler;
 use crate::validate::Violations;
 use crate::vault::Vault;
 
-impl Lead<v1::ListVoucherUsesRequest> for Services {
+impl Lead<v1::ListVoucherUsesRequest> for SaleHandler {
     async fn lead(
         &self,
         at: At<'_>,
@@ -44,17 +46,22 @@ fn shown_use((number, one): (u32, Use)) -> v1::VoucherUse {
     v1::VoucherUse { number, at: maybe_at(at), shop, amount_won, returned_at: maybe_at(returned), key_id }
 }
 
-impl Anywhere<v1::ListVouchersRequest> for Services {
+impl Anywhere<v1::ListVouchersRequest> for SaleHandler {
     async fn anywhere(
         &self,
         namespace: &str,
         message: v1::ListVouchersRequest,
         call: Call,
     ) -> Result<v1::ListVouchersResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
-        let (orders, next_page_token) = self
-            .timed_page(None, call, message.page_size, &message.page_token, |rows, now, after, most| {
+        let (orders, next_page_token) = pagination::timed_page(
+            &self.node,
+            None,
+            call,
+            message.page_size,
+            &message.page_token,
+            |rows, now, after, most| {
                 let orders = sale::of_user(rows, namespace, &message.user_id, after.parse().unwrap_or_default(), most)?;
                 let entry = |order: &Order| {
                     let vouchers = usable(rows, namespace, vault, order, now)?;
@@ -62,8 +69,9 @@ impl Anywhere<v1::ListVouchersRequest> for Services {
                     Ok((order.made.to_string(), Some(listed).filter(|listed| !listed.vouchers.is_empty())))
                 };
                 orders.iter().map(entry).collect()
-            })
-            .await?;
+            },
+        )
+        .await?;
         let mut vouchers: Vec<v1::UserVoucher> = orders.into_iter().flat_map(|order| order.vouchers).collect();
         vouchers.sort_by_key(|one| one.voucher.as_ref().and_then(|one| one.expires_at).map(|at| at.seconds));
         Ok(v1::ListVouchersResponse { vouchers, next_page_token })

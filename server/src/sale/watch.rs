@@ -10,11 +10,14 @@ use tonic::{Request, Response, Status};
 
 use super::convert;
 use super::line::Asked;
+use crate::call::Call;
+use crate::calls::Answers;
 use crate::calls::At;
+use crate::calls::Lead;
 use crate::error::{Error, invalid};
 use crate::keys::Caller;
 use crate::records::Waiting;
-use crate::services::{Answers, Call, Services};
+use crate::sale::SaleHandler;
 use crate::validate::Violations;
 
 /// One user must not take all streams of a node.
@@ -64,7 +67,7 @@ impl Watched for v1::Place {
     }
 }
 
-impl Services {
+impl SaleHandler {
     /// The changes of an order.
     pub(crate) fn orders(
         &self,
@@ -75,7 +78,7 @@ impl Services {
         sale::check_id("sale_id", &sale_id).map_err(invalid)?;
         let waiting = self.wait_for(&namespace, &sale_id, &sale::watched(&subject::of_order(&sale_id, &order_id)));
         let request = v1::GetOrderRequest { namespace, sale_id, order_id };
-        Ok(self.clone().changes(waiting, move |services, call, _| services.read_order(request.clone(), call)))
+        Ok(self.clone().changes(waiting, move |handler, call, _| handler.read_order(request.clone(), call)))
     }
 
     async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
@@ -84,7 +87,7 @@ impl Services {
         // Log time, and from before the rows: by a clock that is ahead of them, an order that was paid in time would have failed.
         let now = partition.feed().watermark();
         match partition.find_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
-            Some(order) => convert::order(order, now, namespace, Some(&self.gifts()?.vault)),
+            Some(order) => convert::order(order, now, namespace, Some(self.node.gift_vault()?)),
             None => Ok(self.ask(request, call).await?.order.unwrap_or_default()),
         }
     }
@@ -97,7 +100,7 @@ impl Services {
         let v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen } = message;
         let namespace = checked(namespace)?;
         let holder = self.holder(&namespace, &sale_id, &token, &user_id)?;
-        self.sales.polls.take(Asked::Position, &sale_id, &holder)?;
+        self.memory.polls.take(Asked::Position, &sale_id, &holder)?;
         let waiting = self.wait_for(&namespace, &sale_id, &sale::watched_place(&sale_id, &holder.user));
         if waiting.others() >= STREAMS_PER_PLACE_MAX {
             return Err(Error::Overloaded {
@@ -106,14 +109,14 @@ impl Services {
             });
         }
         let request = v1::GetPlaceRequest { namespace, sale_id, token, user_id, seen };
-        Ok(self.clone().changes(waiting, move |services, call, told: Option<v1::Place>| {
+        Ok(self.clone().changes(waiting, move |handler, call, told: Option<v1::Place>| {
             let (holder, request) = (
                 holder.clone(),
                 v1::GetPlaceRequest { seen: told.map_or(seen, |told| Some(told.position)), ..request.clone() },
             );
             async move {
-                let partition = services.node.partition_of(&request.namespace, &request.sale_id);
-                services.read_place(At { partition, namespace: &request.namespace, call }, &holder, &request).await
+                let partition = handler.node.partition_of(&request.namespace, &request.sale_id);
+                handler.read_place(At { partition, namespace: &request.namespace, call }, &holder, &request).await
             }
         }))
     }
@@ -127,31 +130,28 @@ impl Services {
     fn changes<T: Watched, F: Future<Output = Result<T, Error>>>(
         self,
         waiting: Waiting,
-        look: impl Fn(Services, Call, Option<T>) -> F,
+        look: impl Fn(SaleHandler, Call, Option<T>) -> F,
     ) -> impl Stream<Item = Result<T, Error>> {
-        futures::stream::try_unfold(
-            (self, waiting, look, None::<T>),
-            |(services, mut waiting, look, told)| async move {
-                loop {
-                    match &told {
-                        Some(told) if told.is_last() => return Ok(None),
-                        Some(told) => tokio::select! {
-                            () = waiting.changed() => {}
-                            () = tokio::time::sleep(told.pause()) => {}
-                            () = services.node.stopping() => return Err(Error::ShuttingDown),
-                        },
-                        None => {}
-                    }
-                    let call = Call::within(services.node.config().call_timeout);
-                    let found = tokio::time::timeout(call.left(), look(services.clone(), call, told.clone())).await;
-                    let found =
-                        found.map_err(|_| Error::OutcomeUnknown { reason: "the leader does not answer".into() })??;
-                    if told.as_ref().is_none_or(|told| found.follows(told)) {
-                        return Ok(Some((found.clone(), (services, waiting, look, Some(found)))));
-                    }
+        futures::stream::try_unfold((self, waiting, look, None::<T>), |(handler, mut waiting, look, told)| async move {
+            loop {
+                match &told {
+                    Some(told) if told.is_last() => return Ok(None),
+                    Some(told) => tokio::select! {
+                        () = waiting.changed() => {}
+                        () = tokio::time::sleep(told.pause()) => {}
+                        () = handler.node.stopping() => return Err(Error::ShuttingDown),
+                    },
+                    None => {}
                 }
-            },
-        )
+                let call = Call::within(handler.node.config().call_timeout);
+                let found = tokio::time::timeout(call.left(), look(handler.clone(), call, told.clone())).await;
+                let found =
+                    found.map_err(|_| Error::OutcomeUnknown { reason: "the leader does not answer".into() })??;
+                if told.as_ref().is_none_or(|told| found.follows(told)) {
+                    return Ok(Some((found.clone(), (handler, waiting, look, Some(found)))));
+                }
+            }
+        })
     }
 }
 
@@ -162,7 +162,7 @@ fn checked(namespace: String) -> Result<String, Error> {
 }
 
 #[tonic::async_trait]
-impl SaleService for Services {
+impl SaleService for SaleHandler {
     async fn watch_order(
         &self,
         request: Request<v1::WatchOrderRequest>,

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use scheduler::sealed::is_sealed;
 
 use super::Key;
+use crate::error::NoKey;
 use crate::hex;
 use crate::vault::Unreadable;
 
@@ -31,26 +32,6 @@ struct Known {
     key: Key,
     /// Its file was gone at the last look. That counts the second time, because a tool that writes the file again may empty it first.
     was_missed: bool,
-}
-
-/// Why a node does not have the key of a namespace.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoKey {
-    /// It has no keys at all.
-    #[error("payload.key_directory is not set")]
-    NoDirectory,
-    /// There is no file.
-    #[error("{0}.key is missing in payload.key_directory")]
-    Missing(String),
-    /// The file holds something else.
-    #[error("{0}.key in payload.key_directory does not hold 64 hexadecimal digits")]
-    Malformed(String),
-    /// The file may be fine.
-    #[error("{0}.key in payload.key_directory cannot be read: {1}")]
-    Unreadable(String, ErrorKind),
-    /// The file holds another key.
-    #[error("{0}.key in payload.key_directory is not the key that the namespace is sealed with")]
-    Different(String),
 }
 
 impl Keyring {
@@ -123,7 +104,7 @@ impl Keyring {
     }
 
     /// The file of a key, if every user of the machine may read it.
-    pub(super) fn exposed_file(&self, namespace: &str) -> Option<PathBuf> {
+    pub(crate) fn exposed_file(&self, namespace: &str) -> Option<PathBuf> {
         self.file(namespace).filter(|path| path.metadata().is_ok_and(|it| it.permissions().mode() & 0o004 != 0))
     }
 

@@ -9,8 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use scheduler::sealed::MARK;
 
-pub use self::keyring::{Keyring, NoKey};
-use crate::node::Node;
+pub use self::keyring::Keyring;
 use crate::vault::{Unreadable, Vault};
 
 /// The key of one namespace; cheap to clone.
@@ -48,18 +47,4 @@ impl Key {
         let sealed = sealed.strip_prefix(&MARK).ok_or(Unreadable)?;
         self.vault.open_bytes(&["payload", &self.namespace], sealed).map(Bytes::from)
     }
-}
-
-/// What is wrong with this node's keys of sealed namespaces.
-pub(crate) fn warnings(node: &Node) -> Vec<String> {
-    let Some(first) = node.partitions().first() else { return Vec::new() };
-    let all = first.feed().namespaces().all();
-    let sealed = all.iter().filter(|(_, settings)| !settings.key_hash.is_empty());
-    let warning = |namespace: &str, hash: &[u8]| match first.keyring().key_with_hash(namespace, hash) {
-        Ok(_) => first.keyring().exposed_file(namespace).map(|path| {
-            format!("other users can read the key of namespace {namespace}; run `chmod o= {}`", path.display())
-        }),
-        Err(why) => Some(format!("new payloads of the sealed namespace {namespace} are refused: {why}")),
-    };
-    sealed.filter_map(|(namespace, settings)| warning(namespace, &settings.key_hash)).collect()
 }

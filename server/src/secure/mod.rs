@@ -18,8 +18,8 @@ use tokio::net::TcpStream;
 
 use self::certificates::Certificates;
 use crate::config::{self, Config};
+use crate::gauges::Page;
 use crate::metrics as m;
-use crate::scrape::Page;
 
 const RELOAD_EVERY: Duration = Duration::from_millis(500);
 /// The first byte of a TLS connection. No HTTP request begins with it.

@@ -11,13 +11,13 @@ use super::{manage, plan, times};
 use crate::calls::{At, Lead};
 use crate::error::Error;
 use crate::intake::Intake;
-use crate::services::Services;
+use crate::series::SeriesHandler;
 
 const OCCURRENCES_MAX: usize = 1_000;
 /// Commands that are unanswered at a time, so that a backfill does not fill the proposer's queue.
 const CHUNK: usize = 100;
 
-impl Lead<v1::BackfillRequest> for Services {
+impl Lead<v1::BackfillRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::BackfillRequest) -> Result<v1::BackfillResponse, Error> {
         let allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         if !(1..=16).contains(&message.name.len()) || !message.name.bytes().all(allowed) {

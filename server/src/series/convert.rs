@@ -10,10 +10,15 @@ use scheduler::time::{Delay, Timestamp};
 
 use super::calendar::Calendar;
 use super::{plan, times};
-use crate::convert::{class_of, delay, moment, priority, retry_of, retry_policy};
+use crate::convert::class_of;
+use crate::convert::delay;
+use crate::convert::moment;
+use crate::convert::retry_of;
 use crate::error::{Error, invalid};
 use crate::local_time::Zones;
 use crate::node::Node;
+use crate::partition::triggers::priority;
+use crate::partition::triggers::retry_policy;
 use crate::validate::{LABELS_MAX, Violations};
 
 /// Apply copies the payload and writes the row for every occurrence, so a series is small.

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use domain::series::{self, TIMER_TOPIC, Why};
 
+use crate::gauges::Page;
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::scrape::Page;
 
 /// Occurrences that did not run, by `namespace`, `partition` and `reason`.
 const NOT_RUN: &str = "bosingak_series_not_run_total";

@@ -8,13 +8,15 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
 use super::calendar::{CHANGE_MAX_S, Calendar};
 use super::times::{self, Given, SECOND_PASS};
 use super::{convert, plan, work};
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
+use crate::error::not_found;
 use crate::error::{Error, invalid};
 use crate::intake::Intake;
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::pagination;
+use crate::series::SeriesHandler;
 
-impl Lead<v1::PutSeriesRequest> for Services {
+impl Lead<v1::PutSeriesRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, mut message: v1::PutSeriesRequest) -> Result<v1::PutSeriesResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let traceparent = crate::trace::checked(&message.traceparent)?;
@@ -35,7 +37,7 @@ impl Lead<v1::PutSeriesRequest> for Services {
     }
 }
 
-impl Lead<v1::GetSeriesRequest> for Services {
+impl Lead<v1::GetSeriesRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetSeriesRequest) -> Result<v1::GetSeriesResponse, Error> {
         let series = stored(at, &message.id).await?;
         let series = convert::shown(series, &self.node, at.namespace, at.partition.present().as_millis());
@@ -43,7 +45,7 @@ impl Lead<v1::GetSeriesRequest> for Services {
     }
 }
 
-impl Anywhere<v1::ListSeriesRequest> for Services {
+impl Anywhere<v1::ListSeriesRequest> for SeriesHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -51,8 +53,8 @@ impl Anywhere<v1::ListSeriesRequest> for Services {
         call: Call,
     ) -> Result<v1::ListSeriesResponse, Error> {
         let now = self.node.present().as_millis();
-        let (series, next_page_token) = self
-            .page(call, message.page_size, &message.page_token, |rows, after, most| {
+        let (series, next_page_token) =
+            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = series::list(rows, namespace, after, most)?.into_iter();
                 Ok(found
                     .map(|series| (series.id.clone(), convert::shown(series, &self.node, namespace, now)))
@@ -63,7 +65,7 @@ impl Anywhere<v1::ListSeriesRequest> for Services {
     }
 }
 
-impl Lead<v1::DeleteSeriesRequest> for Services {
+impl Lead<v1::DeleteSeriesRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::DeleteSeriesRequest) -> Result<v1::DeleteSeriesResponse, Error> {
         if message.abort_pending && at.partition.writes_at() < LEVEL_CONTROL {
             return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
@@ -79,14 +81,14 @@ impl Lead<v1::DeleteSeriesRequest> for Services {
     }
 }
 
-impl Lead<v1::PauseSeriesRequest> for Services {
+impl Lead<v1::PauseSeriesRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::PauseSeriesRequest) -> Result<v1::PauseSeriesResponse, Error> {
         let (series, replayed) = self.change_series(at, message.id, Kind::Pause(())).await?;
         Ok(v1::PauseSeriesResponse { series, replayed })
     }
 }
 
-impl Lead<v1::ResumeSeriesRequest> for Services {
+impl Lead<v1::ResumeSeriesRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::ResumeSeriesRequest) -> Result<v1::ResumeSeriesResponse, Error> {
         let resume = Kind::Resume(Resume { catch_up: message.catch_up });
         let (series, replayed) = self.change_series(at, message.id, resume).await?;
@@ -94,7 +96,7 @@ impl Lead<v1::ResumeSeriesRequest> for Services {
     }
 }
 
-impl Lead<v1::ExcludeOccurrenceRequest> for Services {
+impl Lead<v1::ExcludeOccurrenceRequest> for SeriesHandler {
     async fn lead(
         &self,
         at: At<'_>,
@@ -109,12 +111,12 @@ impl Lead<v1::ExcludeOccurrenceRequest> for Services {
     }
 }
 
-impl Services {
+impl SeriesHandler {
     /// Proposes a command. Answers the series as it is then, and whether there was nothing to change.
     async fn change_series(&self, at: At<'_>, id: String, kind: Kind) -> Result<(Option<v1::Series>, bool), Error> {
         series::check_id("id", &id).map_err(invalid)?;
         let answered =
-            self.own::<Recurring>(at.partition, at.namespace, Command { series: id, kind: Some(kind) }).await?;
+            at.partition.commit_as::<Recurring>(at.namespace, Command { series: id, kind: Some(kind) }).await?;
         let now = at.partition.present().as_millis();
         Ok((
             answered.answer.series.map(|series| convert::shown(series, &self.node, at.namespace, now)),

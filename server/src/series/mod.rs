@@ -1,5 +1,7 @@
 //! SeriesService, and everything about series that needs a calendar. What is stored and applied is in [`domain::series`].
 
+use crate::node::Node;
+
 mod backfill;
 mod calendar;
 mod convert;
@@ -16,4 +18,13 @@ mod work;
 pub use calendar::{Calendar, Change, Occurrence};
 pub use convert::settings;
 pub(crate) use health::{figures, warnings};
+pub use timers::recalculate;
 pub(crate) use timers::run;
+
+/// Answers the calls about series.
+#[derive(Clone)]
+pub(crate) struct SeriesHandler {
+    pub(crate) node: Node,
+}
+
+crate::handler!(SeriesHandler: SeriesService);

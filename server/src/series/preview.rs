@@ -5,14 +5,16 @@ use proto::series::v1;
 
 use super::calendar::Calendar;
 use super::{convert, plan, times};
+use crate::call::Call;
 use crate::calls::Anywhere;
+use crate::calls::Lead;
 use crate::error::Error;
-use crate::services::{Call, Services};
+use crate::series::SeriesHandler;
 
 const COUNT_DEFAULT: usize = 10;
 const COUNT_MAX: u32 = 1_000;
 
-impl Anywhere<v1::PreviewSeriesRequest> for Services {
+impl Anywhere<v1::PreviewSeriesRequest> for SeriesHandler {
     async fn anywhere(
         &self,
         namespace: &str,

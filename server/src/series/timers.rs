@@ -10,10 +10,11 @@ use scheduler::time::Delay;
 use super::calendar::Calendar;
 use super::plan;
 use crate::error::Error;
+use crate::internal;
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::services::Services;
-use crate::{business, internal, validate};
+use crate::partition::commands;
+use crate::validate;
 
 /// Completes the timers of a partition whenever this node leads it, until dropped.
 pub(crate) async fn run(node: Node, partition: Partition) {
@@ -46,21 +47,19 @@ fn complete(node: &Node, partition: &Partition, namespace: &str, timer: String) 
         },
     };
     let command = Command { series: id, kind: Some(Kind::Occur(Box::new(occur))) };
-    Done::Success { business: business::encode(Wrapped::Own(Own::of::<Recurring>(&command))) }
+    Done::Success { business: commands::encode(Wrapped::Own(Own::of::<Recurring>(&command))) }
 }
 
-impl Services {
-    /// Calculates the next date of a series with this node's zone data, and moves its timer if that differs from the stored one. Answers
-    /// whether it moved. A series that is gone, paused or changed meanwhile is left alone. If the new moment has passed, it is due at once.
-    ///
-    /// # Errors
-    ///
-    /// This node does not lead the partition, or its zone data lacks the zone.
-    pub async fn recalculate_series(&self, partition: &Partition, namespace: &str, id: &str) -> Result<bool, Error> {
-        let Some(series) = partition.find_local(|rows| series::get(rows, namespace, id))? else { return Ok(false) };
-        let calendar = Calendar::of(&series.settings.rule, self.node.zones())?;
-        let Some(moved) = plan::moved(&series, &calendar, partition.present().as_millis()) else { return Ok(false) };
-        let command = Command { series: series.id, kind: Some(Kind::Move(moved)) };
-        Ok(!self.own::<Recurring>(partition, namespace, command).await?.replayed)
-    }
+/// Calculates the next date of a series with this node's zone data, and moves its timer if that differs from the stored one. Answers
+/// whether it moved. A series that is gone, paused or changed meanwhile is left alone. If the new moment has passed, it is due at once.
+///
+/// # Errors
+///
+/// This node does not lead the partition, or its zone data lacks the zone.
+pub async fn recalculate(node: &Node, partition: &Partition, namespace: &str, id: &str) -> Result<bool, Error> {
+    let Some(series) = partition.find_local(|rows| series::get(rows, namespace, id))? else { return Ok(false) };
+    let calendar = Calendar::of(&series.settings.rule, node.zones())?;
+    let Some(moved) = plan::moved(&series, &calendar, partition.present().as_millis()) else { return Ok(false) };
+    let command = Command { series: series.id, kind: Some(Kind::Move(moved)) };
+    Ok(!partition.commit_as::<Recurring>(namespace, command).await?.replayed)
 }

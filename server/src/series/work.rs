@@ -10,13 +10,14 @@ use scheduler::upgrade::LEVEL_CONTROL;
 use crate::calls::{At, Lead};
 use crate::error::{Error, invalid};
 use crate::intake::Intake;
-use crate::services::{Services, fired};
+use crate::series::SeriesHandler;
+use crate::services::fired;
 use crate::validate::Violations;
 
 /// Aborts that are in flight at a time.
 const CHUNK: usize = 100;
 
-impl Lead<v1::RunSeriesNowRequest> for Services {
+impl Lead<v1::RunSeriesNowRequest> for SeriesHandler {
     async fn lead(&self, at: At<'_>, message: v1::RunSeriesNowRequest) -> Result<v1::RunSeriesNowResponse, Error> {
         series::check_id("id", &message.id).map_err(invalid)?;
         let mut v = Violations::new();
@@ -35,7 +36,7 @@ impl Lead<v1::RunSeriesNowRequest> for Services {
             .admit(|rows| Ok(series::get(rows, at.namespace, &message.id)?.as_ref().is_some_and(is_new).into()))
             .await?;
         let command = Command { series: message.id, kind: Some(Kind::RunNow(RunNow { request })) };
-        let answered = self.own::<Recurring>(at.partition, at.namespace, command).await?;
+        let answered = at.partition.commit_as::<Recurring>(at.namespace, command).await?;
         let run = answered.answer.run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
         let result = match run.result() {
             RunResult::Started => v1::RunNowResult::Started,

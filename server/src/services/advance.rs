@@ -15,12 +15,12 @@ use proto::admin::v1;
 use scheduler::dispatcher::{Cause, Status, Unattended};
 use scheduler::time::{Delay, Timestamp};
 
-use super::Services;
 use crate::backlog;
 use crate::convert::{self, Range};
 use crate::dispatch::Standing;
 use crate::error::Error;
 use crate::partition::Partition;
+use crate::services::admin::AdminHandler;
 use crate::validate::Violations;
 use leader::dues::NextEntry;
 
@@ -31,7 +31,7 @@ const RETURNS_WITHIN: Duration = Duration::from_secs(2);
 /// How often that has to be seen meanwhile: where the whole machine stood still, so did whoever wanted to come back.
 const LOOKS_MIN: u32 = 100;
 
-impl Services {
+impl AdminHandler {
     /// Moves a virtual clock, stopping at each due time until what is due there has fired and nobody is at work; or one that runs
     /// behind the machine's, at once.
     pub(super) async fn advance(&self, message: v1::AdvanceClockRequest) -> Result<v1::AdvanceClockResponse, Error> {

@@ -10,9 +10,9 @@ use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
 use tonic::{Request, Response, Status};
 
-use super::{Call, Services};
 use crate::alarms;
 use crate::backlog::{self, Backlog};
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::canary;
 use crate::cluster::report::{self, Survey};
@@ -23,6 +23,7 @@ use crate::error::Error;
 use crate::lateness;
 use crate::node::Node;
 use crate::partition::Partition;
+use crate::services::admin::AdminHandler;
 use crate::validate::Violations;
 
 /// How long a change of members may take.
@@ -55,7 +56,7 @@ const DISPATCHER_FIELDS: &[&str] = &["in_flight", "oldest_overdue", "lateness"];
 const REPORTED_FIELDS: &[&str] = &["lag", "clock_hold"];
 
 #[tonic::async_trait]
-impl ClusterService for Services {
+impl ClusterService for AdminHandler {
     async fn add_node(&self, request: Request<v1::AddNodeRequest>) -> Result<Response<v1::AddNodeResponse>, Status> {
         let call = Call::of_item(request.metadata(), CHANGE_TIMEOUT);
         let message = request.into_inner();
@@ -115,7 +116,7 @@ impl ClusterService for Services {
     }
 }
 
-impl Anywhere<v1::AcceptClockRequest> for Services {
+impl Anywhere<v1::AcceptClockRequest> for AdminHandler {
     async fn anywhere(
         &self,
         _: &str,
@@ -123,7 +124,7 @@ impl Anywhere<v1::AcceptClockRequest> for Services {
         call: Call,
     ) -> Result<v1::AcceptClockResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let accepted = partition.accept_clock()?;
@@ -132,7 +133,7 @@ impl Anywhere<v1::AcceptClockRequest> for Services {
     }
 }
 
-impl Anywhere<v1::StatusRequest> for Services {
+impl Anywhere<v1::StatusRequest> for AdminHandler {
     async fn anywhere(&self, _: &str, _: v1::StatusRequest, call: Call) -> Result<v1::StatusResponse, Error> {
         let (own, survey) =
             tokio::join!(self.partitions_and_executors(), report::survey(&self.node, call, report::QUICK));
@@ -162,14 +163,18 @@ impl Anywhere<v1::StatusRequest> for Services {
             version: env!("CARGO_PKG_VERSION").into(),
             nodes: nodes.collect(),
             partitions,
-            warnings: [crate::warnings::of_survey(&survey), crate::warnings::of(&self.node)].concat(),
+            warnings: [
+                crate::warnings::of_survey(&survey),
+                crate::warnings::of(&self.node, crate::series::warnings(&self.node)),
+            ]
+            .concat(),
             alarms: alarms::of_cluster(&self.node, &survey),
             executors,
         })
     }
 }
 
-impl Services {
+impl AdminHandler {
     pub(super) async fn partitions(&self) -> Result<Vec<v1::PartitionStatus>, Error> {
         Ok(self.partitions_and_executors().await?.0)
     }
@@ -252,7 +257,7 @@ impl Services {
 }
 
 /// Of the node that is named, or of all of them.
-impl Anywhere<v1::ListLateRequest> for Services {
+impl Anywhere<v1::ListLateRequest> for AdminHandler {
     async fn anywhere(&self, _: &str, message: v1::ListLateRequest, call: Call) -> Result<v1::ListLateResponse, Error> {
         let mut v = Violations::new();
         v.require(message.limit <= LATE_MAX, "limit", || {

@@ -7,14 +7,15 @@ use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use tokio::sync::oneshot;
 
-use super::{Call, Services};
+use crate::call::Call;
 use crate::convert;
 use crate::dispatch::Event;
 use crate::error::Error;
 use crate::keys::Caller;
+use crate::services::executors::ExecutorHandler;
 use crate::validate::Violations;
 
-impl Services {
+impl ExecutorHandler {
     pub(crate) async fn complete_all(
         &self,
         message: v1::CompleteRequest,

@@ -8,21 +8,22 @@ use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 
 use super::list::{Listed, PageToken, fill};
-use super::scheduler::unexpected;
-use super::{Call, Services};
 use crate::answers::{LISTED_BYTES_MAX, Room};
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
 use crate::convert;
 use crate::error::Error;
+use crate::error::unexpected;
+use crate::services::triggers::TriggerHandler;
 use crate::validate::Violations;
 
-impl Lead<v1::RequeueDeadLetterRequest> for Services {
+impl Lead<v1::RequeueDeadLetterRequest> for TriggerHandler {
     async fn lead(
         &self,
         at: At<'_>,
         message: v1::RequeueDeadLetterRequest,
     ) -> Result<v1::RequeueDeadLetterResponse, Error> {
-        match self.decide(at.partition, Kind::Requeue(convert::requeue(message)?)).await? {
+        match at.partition.decide(Kind::Requeue(convert::requeue(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RequeueDeadLetterResponse {
                 generation: receipt.generation.number(),
                 receipt: Some(convert::receipt(at.partition.number(), &receipt)),
@@ -32,9 +33,9 @@ impl Lead<v1::RequeueDeadLetterRequest> for Services {
     }
 }
 
-impl Lead<v1::DropDeadLetterRequest> for Services {
+impl Lead<v1::DropDeadLetterRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::DropDeadLetterRequest) -> Result<v1::DropDeadLetterResponse, Error> {
-        match self.decide(at.partition, Kind::Drop(convert::drop_letter(message)?)).await? {
+        match at.partition.decide(Kind::Drop(convert::drop_letter(message)?)).await? {
             Reply::Ended(receipt) => {
                 Ok(v1::DropDeadLetterResponse { receipt: Some(convert::receipt(at.partition.number(), &receipt)) })
             }
@@ -44,7 +45,7 @@ impl Lead<v1::DropDeadLetterRequest> for Services {
 }
 
 /// From the leader of one partition after the other.
-impl Anywhere<v1::ListDeadLettersRequest> for Services {
+impl Anywhere<v1::ListDeadLettersRequest> for TriggerHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -63,7 +64,7 @@ impl Anywhere<v1::ListDeadLettersRequest> for Services {
     }
 }
 
-impl Services {
+impl TriggerHandler {
     /// The part of a page that is in the partition of its token.
     async fn dead_letters_part(
         &self,
@@ -80,7 +81,7 @@ impl Services {
         let page = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, position_of);
         v.finish(())?;
         let partition = self.node.partition(page.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok((answer.triggers, answer.next_page_token));
         }
         let topic = Some(message.topic.as_str()).filter(|topic| !topic.is_empty());
@@ -89,7 +90,8 @@ impl Services {
             .await?;
         let (mut triggers, mut room) = (Vec::new(), Room::of(limit));
         let count = found.items.len();
-        let items = found.items.into_iter().map(|view| (view.position, convert::trigger(partition, view)));
+        let items =
+            found.items.into_iter().map(|view| (view.position, crate::partition::triggers::trigger(partition, view)));
         let last = room.fill(&mut triggers, items);
         let next = if triggers.len() < count { last } else { found.next };
         Ok((triggers, page.next(next, partitions, bytes_of)))

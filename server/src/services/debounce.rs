@@ -4,13 +4,13 @@ use domain::debounce::{self, Command, Debounces, Kind};
 use proto::v1;
 use scheduler::time::Timestamp;
 
-use super::Services;
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
 use crate::intake::Intake;
+use crate::services::triggers::TriggerHandler;
 
-impl Lead<v1::DebounceRequest> for Services {
+impl Lead<v1::DebounceRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, mut message: v1::DebounceRequest) -> Result<v1::DebounceResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let id = message.id.clone();
@@ -23,7 +23,7 @@ impl Lead<v1::DebounceRequest> for Services {
             .admit(|rows| debounce::starts_round(rows, at.namespace, &id, &call, at.partition.present()).map(u64::from))
             .await?;
         let command = Command { id: id.clone(), kind: Some(Kind::Call(Box::new(call))) };
-        let answered = self.own::<Debounces>(at.partition, at.namespace, command).await?;
+        let answered = at.partition.commit_as::<Debounces>(at.namespace, command).await?;
         let round = answered.answer;
         let receipt = round.receipt.receipt().map_err(|error| Error::Internal(error.to_string()))?;
         Ok(v1::DebounceResponse {

@@ -12,13 +12,15 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Answers, Services};
 use crate::answers::{LISTED_BYTES_MAX, parts};
+use crate::calls;
+use crate::calls::Answers;
 use crate::convert;
 use crate::dispatch::{self, Event, Handle, Outbound, Unread};
 use crate::error::Error;
 use crate::forward;
 use crate::keys::Caller;
+use crate::services::executors::ExecutorHandler;
 use crate::validate::Violations;
 
 /// Most deliveries an executor may hold at once.
@@ -29,7 +31,7 @@ const HELD_MAX: usize = 2 * IN_FLIGHT_MAX as usize;
 pub(super) const ANSWERS_AHEAD: usize = 4;
 
 #[tonic::async_trait]
-impl ExecutorService for Services {
+impl ExecutorService for ExecutorHandler {
     async fn work(
         &self,
         request: Request<Streaming<v1::WorkRequest>>,
@@ -63,7 +65,10 @@ impl ExecutorService for Services {
 
     async fn complete(&self, request: Request<v1::CompleteRequest>) -> Result<Response<v1::CompleteResponse>, Status> {
         let caller = Caller::of(request.extensions());
-        self.answer("Complete", request, async |message, call| self.complete_all(message, &caller, call).await).await
+        calls::answer(&self.node, "Complete", request, async |message, call| {
+            self.complete_all(message, &caller, call).await
+        })
+        .await
     }
 
     async fn extend_leases(
@@ -71,11 +76,14 @@ impl ExecutorService for Services {
         request: Request<v1::ExtendLeasesRequest>,
     ) -> Result<Response<v1::ExtendLeasesResponse>, Status> {
         let caller = Caller::of(request.extensions());
-        self.answer("ExtendLeases", request, async |message, call| self.extend_all(message, &caller, call).await).await
+        calls::answer(&self.node, "ExtendLeases", request, async |message, call| {
+            self.extend_all(message, &caller, call).await
+        })
+        .await
     }
 
     async fn leaders(&self, request: Request<v1::LeadersRequest>) -> Result<Response<v1::LeadersResponse>, Status> {
-        self.answer("Leaders", request, async |_, _| {
+        calls::answer(&self.node, "Leaders", request, async |_, _| {
             let leaders = self.node.partitions().iter().map(|partition| {
                 let leadership = partition.group().leadership().borrow().clone();
                 let (endpoint, node) = leadership.leader.map_or_else(Default::default, |it| (it.endpoint, it.node));
@@ -107,7 +115,7 @@ impl Drop for Session {
     }
 }
 
-impl Services {
+impl ExecutorHandler {
     /// Returns the cluster epoch; `None` while no replica of this node is open and has applied anything.
     fn epoch(&self) -> Option<u64> {
         let mut stored = self.node.partitions().iter().filter_map(|partition| partition.find_local(read::status).ok());

@@ -9,17 +9,18 @@ use proto::v1::executor_service_client::ExecutorServiceClient;
 use scheduler::dispatcher::HeldLease;
 use tokio::sync::oneshot;
 
-use super::{Call, Services};
+use crate::call::Call;
 use crate::convert;
 use crate::dispatch::{Activity, Event, PollerName};
 use crate::error::Error;
 use crate::keys::Caller;
+use crate::services::executors::ExecutorHandler;
 use crate::validate::Violations;
 
 /// The timeout of a call that only reports a worker's presence to another node.
 const PRESENCE_WITHIN: Duration = Duration::from_secs(1);
 
-impl Services {
+impl ExecutorHandler {
     pub(crate) async fn extend_all(
         &self,
         message: v1::ExtendLeasesRequest,

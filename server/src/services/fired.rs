@@ -10,16 +10,16 @@ use scheduler::reply::{Receipt, Refusal, Reply};
 use scheduler::upgrade::LEVEL_CONTROL;
 use tokio::sync::oneshot;
 
-use super::Services;
-use super::scheduler::unexpected;
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::dispatch::Event;
 use crate::error::Error;
+use crate::error::unexpected;
 use crate::partition::Partition;
+use crate::services::triggers::TriggerHandler;
 use crate::validate::Violations;
 
-impl Lead<v1::AbortRequest> for Services {
+impl Lead<v1::AbortRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::AbortRequest) -> Result<v1::AbortResponse, Error> {
         let request = check(at, &message.id, &message.request_id)?;
         let found = at.partition.find_local(|rows| read::get(rows, at.namespace, &message.id))?;
@@ -31,12 +31,12 @@ impl Lead<v1::AbortRequest> for Services {
     }
 }
 
-impl Lead<v1::RetryNowRequest> for Services {
+impl Lead<v1::RetryNowRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::RetryNowRequest) -> Result<v1::RetryNowResponse, Error> {
         let request = check(at, &message.id, &message.request_id)?;
         let (namespace, expected_generation) = (at.namespace.to_owned(), message.expected_generation);
         let command = RetryNow { namespace, id: message.id, expected_generation, request };
-        match self.decide(at.partition, Kind::RetryNow(command)).await? {
+        match at.partition.decide(Kind::RetryNow(command)).await? {
             Reply::Moved(receipt) => {
                 Ok(v1::RetryNowResponse { receipt: Some(convert::receipt(at.partition.number(), &receipt)) })
             }

@@ -5,17 +5,18 @@ use scheduler::forecast::{Forecast, Grid};
 use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
 
-use super::{Call, Services};
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::canary;
 use crate::convert::{self, Range};
 use crate::error::Error;
+use crate::services::triggers::TriggerHandler;
 use crate::validate::Violations;
 use leader::dues::NextEntry;
 
 const MINUTE_MS: u64 = 60_000;
 
-impl Anywhere<v1::ForecastRequest> for Services {
+impl Anywhere<v1::ForecastRequest> for TriggerHandler {
     async fn anywhere(&self, _: &str, message: v1::ForecastRequest, call: Call) -> Result<v1::ForecastResponse, Error> {
         let mut v = Violations::new();
         if !message.topic.is_empty() {

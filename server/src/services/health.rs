@@ -9,17 +9,18 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_server::Health;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use super::{Answers, Services};
+use crate::calls::Answers;
 use crate::canary;
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Partition;
+use crate::services::admin::AdminHandler;
 
 /// How often a watch looks.
 const EVERY: Duration = Duration::from_millis(250);
 
 #[tonic::async_trait]
-impl Health for Services {
+impl Health for AdminHandler {
     type WatchStream = Answers<HealthCheckResponse>;
 
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {

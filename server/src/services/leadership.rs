@@ -6,14 +6,16 @@ use scheduler::upgrade::LEVEL_CONTROL;
 use tonic::Status;
 
 use super::cluster::change_error;
-use super::{Call, Services};
+use crate::call::Call;
 use crate::calls::Anywhere;
+use crate::cluster::drain;
 use crate::cluster::report::{self, Missing, Survey};
-use crate::cluster::{drain, pins, wrong_state};
+use crate::cluster::wrong_state;
 use crate::error::Error;
 use crate::partition::Partition;
+use crate::services::admin::AdminHandler;
 
-impl Anywhere<v1::TransferLeaderRequest> for Services {
+impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
     async fn anywhere(
         &self,
         _: &str,
@@ -21,7 +23,7 @@ impl Anywhere<v1::TransferLeaderRequest> for Services {
         call: Call,
     ) -> Result<v1::TransferLeaderResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let survey = report::survey(&self.node, call, report::QUICK).await;
@@ -32,14 +34,14 @@ impl Anywhere<v1::TransferLeaderRequest> for Services {
         let leadership = partition.group().leadership().borrow().clone();
         let pinned = self.all_keep_pins(partition, &survey);
         if pinned {
-            pins::change(&self.node, partition.number(), status.leadership.term, Some(target)).await;
+            self.node.pins().change(self.node.raft(), partition.number(), status.leadership.term, Some(target)).await;
         }
         let leader = leadership.leader.map_or(0, |leader| leader.node);
         Ok(v1::TransferLeaderResponse { leader, term: leadership.term, pinned })
     }
 }
 
-impl Anywhere<v1::UnpinLeaderRequest> for Services {
+impl Anywhere<v1::UnpinLeaderRequest> for AdminHandler {
     async fn anywhere(
         &self,
         _: &str,
@@ -47,16 +49,19 @@ impl Anywhere<v1::UnpinLeaderRequest> for Services {
         call: Call,
     ) -> Result<v1::UnpinLeaderResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let was_pinned_to = self.node.pins().of(partition.number()).unwrap_or(0);
-        pins::change(&self.node, partition.number(), partition.group().status().leadership.term, None).await;
+        self.node
+            .pins()
+            .change(self.node.raft(), partition.number(), partition.group().status().leadership.term, None)
+            .await;
         Ok(v1::UnpinLeaderResponse { was_pinned_to })
     }
 }
 
-impl Services {
+impl AdminHandler {
     /// Drains a node or undoes that. The node itself does it, so the call is forwarded there.
     pub(super) async fn drain(
         &self,
@@ -79,7 +84,7 @@ impl Services {
         // The change takes effect even if the disk fails: that is a common reason for a drain.
         self.node.drained().set(message.node, drained);
         self.node.raft().set_draining(drained);
-        let marked = tokio::task::spawn_blocking(move || drain::mark(&dir, drained)).await;
+        let marked = tokio::task::spawn_blocking(move || crate::cluster::drained::mark(&dir, drained)).await;
         if drained {
             self.members_changed(|node| async move { node.raft().drain().await }).await?;
         }

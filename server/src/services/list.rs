@@ -5,13 +5,14 @@ use scheduler::command::Label;
 use scheduler::read::{self, Cursor, ListQuery};
 
 use super::scheduler::states_of;
-use super::{Call, Services};
 use crate::answers::{LISTED_BYTES_MAX, Room};
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::canary;
 use crate::convert;
 use crate::error::Error;
 use crate::hex;
+use crate::services::triggers::TriggerHandler;
 use crate::validate::Violations;
 
 /// The length of a token for the beginning of a partition.
@@ -21,7 +22,7 @@ const PARTITION_CHARS: usize = 8;
 pub(super) type Listed = (Vec<v1::Trigger>, String);
 
 /// From the leader of one partition after the other.
-impl Anywhere<v1::ListRequest> for Services {
+impl Anywhere<v1::ListRequest> for TriggerHandler {
     async fn anywhere(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<v1::ListResponse, Error> {
         let part = |page_size, page_token| {
             self.list_part(namespace, v1::ListRequest { page_size, page_token, ..message.clone() }, call)
@@ -59,7 +60,7 @@ where
     }
 }
 
-impl Services {
+impl TriggerHandler {
     /// The part of a page that is in the partition of its token.
     async fn list_part(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<Listed, Error> {
         let mut v = Violations::new();
@@ -69,7 +70,7 @@ impl Services {
         let at = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
         v.finish(())?;
         let partition = self.node.partition(at.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok((answer.triggers, answer.next_page_token));
         }
         let query = ListQuery { limit, present: partition.present(), ..query };

@@ -8,11 +8,11 @@ use scheduler::command::{NamespaceSettings, Pause};
 use scheduler::read;
 use scheduler::record::{EVERY_NAMESPACE, Namespace};
 
-use super::Services;
 use crate::calls::{At, Lead};
 use crate::error::Error;
 use crate::partition::Partition;
 use crate::quota;
+use crate::services::topic_calls::TopicHandler;
 use crate::settings::Change;
 use crate::validate::{RESERVED_NAMESPACE, Violations};
 use crate::work::pause;
@@ -21,7 +21,7 @@ const SCHEDULES_PER_SECOND_MAX: u32 = 1_000_000;
 /// How often a partition without a leader is asked to confirm a change.
 const ASK_EVERY: Duration = Duration::from_millis(20);
 
-impl Lead<v1::UpdateNamespaceRequest> for Services {
+impl Lead<v1::UpdateNamespaceRequest> for TopicHandler {
     async fn lead(
         &self,
         at: At<'_>,
@@ -53,7 +53,7 @@ impl Lead<v1::UpdateNamespaceRequest> for Services {
     }
 }
 
-impl Lead<v1::PauseNamespaceRequest> for Services {
+impl Lead<v1::PauseNamespaceRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::PauseNamespaceRequest) -> Result<v1::PauseNamespaceResponse, Error> {
         let change = self.set_pause(at, |before| pause::noted(at, &message.reason, before).map(Some)).await?;
         let (outstanding, unconfirmed) = self.confirm_pause(at, "", &change).await;
@@ -61,14 +61,14 @@ impl Lead<v1::PauseNamespaceRequest> for Services {
     }
 }
 
-impl Lead<v1::ResumeNamespaceRequest> for Services {
+impl Lead<v1::ResumeNamespaceRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, _: v1::ResumeNamespaceRequest) -> Result<v1::ResumeNamespaceResponse, Error> {
         self.set_pause(at, |_| Ok(None)).await?.spread(&self.node).await;
         Ok(v1::ResumeNamespaceResponse { namespace: Some(self.namespace(at).await?) })
     }
 }
 
-impl Lead<v1::ListNamespacesRequest> for Services {
+impl Lead<v1::ListNamespacesRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, _: v1::ListNamespacesRequest) -> Result<v1::ListNamespacesResponse, Error> {
         let stored = at.partition.read(read::namespaces).await?;
         let topics = self.topic_names();
@@ -83,7 +83,7 @@ impl Lead<v1::ListNamespacesRequest> for Services {
 /// Names of topics, by namespace.
 type TopicNames = BTreeMap<String, BTreeSet<String>>;
 
-impl Services {
+impl TopicHandler {
     /// Changes the pause of a namespace in partition 0.
     async fn set_pause(
         &self,
@@ -161,7 +161,7 @@ impl Services {
             name: name.to_owned(),
             pause: pause_of(name).or_else(|| pause_of(EVERY_NAMESPACE)),
             topics: own.clone().map(|(_, names)| names.len() as u32).sum(),
-            pending: own.map(|(namespace, _)| quota::pending(&self.node, namespace)).sum(),
+            pending: own.map(|(namespace, _)| quota::pending(self.node.partitions(), namespace)).sum(),
             pending_max: settings.pending_max,
             schedules_per_second: settings.schedules_per_second,
             schedules_per_second_used: self.node.quotas().schedules_per_second(name),

@@ -12,13 +12,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Streaming};
 
-use super::Services;
 use crate::answers::LISTED_BYTES_MAX;
 use crate::convert::{self, Range};
 use crate::dispatch::{self, Activity, Event, Handle, Outbound, PollerName, Unread};
 use crate::error::Error;
 use crate::forward;
 use crate::partition::Partition;
+use crate::services::executors::ExecutorHandler;
 use crate::validate::Violations;
 
 const WAIT_MS_MAX: u64 = 60_000;
@@ -39,7 +39,7 @@ const TURN: Duration = Duration::from_millis(100);
 /// How long another node may take to begin, and to end.
 const THERE_WITHIN: Duration = Duration::from_secs(1);
 
-impl Services {
+impl ExecutorHandler {
     pub(crate) async fn poll_all(&self, request: Request<v1::PollRequest>) -> Result<v1::PollResponse, Error> {
         let passed_on = forward::is_forwarded(request.metadata());
         let message = request.into_inner();
@@ -60,7 +60,7 @@ impl Services {
         let topics: Vec<Arc<str>> = message.topics.into_iter().map(Arc::from).collect();
 
         let asked = Asked {
-            services: self.clone(),
+            handler: self.clone(),
             executor: message.executor.into(),
             namespace,
             topics,
@@ -136,7 +136,7 @@ enum Place {
 
 /// What a poll asks for.
 struct Asked {
-    services: Services,
+    handler: ExecutorHandler,
     executor: Arc<str>,
     namespace: Arc<str>,
     topics: Vec<Arc<str>>,
@@ -149,7 +149,7 @@ impl Asked {
     /// Reports the worker to the partitions that its poll has not reached.
     fn report_presence(&self, delivery: &v1::Delivery, reached: Vec<u32>, passed_on: bool) {
         let name = PollerName { namespace: self.namespace.clone(), executor: self.executor.clone() };
-        self.services.report_presence_here(&name, &Activity::Poll(self.topics.clone()));
+        self.handler.report_presence_here(&name, &Activity::Poll(self.topics.clone()));
         if !passed_on {
             let lease = v1::HeldLease {
                 namespace: delivery.namespace.clone(),
@@ -158,7 +158,7 @@ impl Asked {
                 token: delivery.token,
                 attempt: delivery.attempt,
             };
-            self.services.report_presence_elsewhere(&name, &lease, reached);
+            self.handler.report_presence_elsewhere(&name, &lease, reached);
         }
     }
 
@@ -198,7 +198,7 @@ impl Asked {
                         let fit = (bytes_max / DELIVERY_BYTES_MAX + 1) as u32;
                         let in_flight_max = if bounds_bytes { in_flight_max } else { in_flight_max.min(fit) };
                         let hello = self.hello_there(partition, in_flight_max, bytes_max);
-                        There::begin(self.services.clone(), endpoint, hello).boxed()
+                        There::begin(self.handler.clone(), endpoint, hello).boxed()
                     }
                 };
                 // A task, so that a session is known here, and can be closed, also when nobody waits for it any more.
@@ -346,11 +346,11 @@ struct There {
 }
 
 impl There {
-    async fn begin(services: Services, endpoint: String, hello: v1::Hello) -> Option<Polled> {
+    async fn begin(handler: ExecutorHandler, endpoint: String, hello: v1::Hello) -> Option<Polled> {
         let (requests, outgoing) = mpsc::channel(1);
         requests.send(v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) }).await.ok()?;
         let opening = async {
-            let mut answers = services.work_at(&endpoint, ReceiverStream::new(outgoing).boxed()).await.ok()?;
+            let mut answers = handler.work_at(&endpoint, ReceiverStream::new(outgoing).boxed()).await.ok()?;
             match answers.message().await.ok()??.message? {
                 v1::work_response::Message::Welcome(_) => Some(answers),
                 _ => None,

@@ -10,11 +10,12 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 
 use super::executor::{ANSWERS_AHEAD, go_away_message};
-use super::{Answers, Services};
+use crate::calls::Answers;
 use crate::error::Error;
 use crate::forward;
+use crate::services::executors::ExecutorHandler;
 
-impl Services {
+impl ExecutorHandler {
     /// Opens a stream at the node that leads, which answers by itself.
     pub(super) async fn work_at(
         &self,

@@ -10,10 +10,13 @@ use tonic::{Request, Status, Streaming};
 
 use super::scheduler::{level_needed, missing_answer, with_id, within};
 use super::scheduling::{Answered, Bulk};
-use super::{Answers, Call, Services};
+use crate::call::Call;
+use crate::calls::Answers;
+use crate::calls::Lead;
 use crate::error::Error;
 use crate::intake::Intake;
 use crate::keys::Caller;
+use crate::services::triggers::TriggerHandler;
 use crate::{convert, status};
 
 /// Items of a stream that may be unanswered.
@@ -42,7 +45,7 @@ impl Slot {
     }
 }
 
-impl Services {
+impl TriggerHandler {
     pub(super) fn schedule_each(
         &self,
         request: Request<Streaming<v1::ScheduleStreamRequest>>,
@@ -50,7 +53,7 @@ impl Services {
         let call = Call::of_item(request.metadata(), self.node.config().call_timeout);
         let caller = Caller::of(request.extensions());
         let mut items = request.into_inner();
-        let services = self.clone();
+        let handler = self.clone();
         let (answers, stream) = mpsc::channel(UNANSWERED_MAX);
         tokio::spawn(async move {
             let mut is_open = true;
@@ -59,7 +62,7 @@ impl Services {
                 let Ok(room) = answers.clone().reserve_owned().await else { return };
                 let item = tokio::select! {
                     item = items.next() => item,
-                    () = services.node.stopping() => {
+                    () = handler.node.stopping() => {
                         room.send(Err(Status::from(Error::ShuttingDown)));
                         return;
                     }
@@ -75,7 +78,7 @@ impl Services {
                         is_open = false;
                         break;
                     };
-                    services.schedule_item(item.item, Slot { sequence: item.sequence, room }, &caller, call, &mut bulk);
+                    handler.schedule_item(item.item, Slot { sequence: item.sequence, room }, &caller, call, &mut bulk);
                 }
                 for queued in bulk.propose() {
                     let too_late = tokio::time::sleep(call.left()).map(|()| missing_answer());
@@ -111,9 +114,9 @@ impl Services {
                 Err(error) => slot.send_of_item(Err(error)),
             };
         }
-        let services = self.clone();
+        let handler = self.clone();
         tokio::spawn(async move {
-            let answer = tokio::time::timeout(call.left(), services.ask(message, call)).await;
+            let answer = tokio::time::timeout(call.left(), handler.ask(message, call)).await;
             slot.send_of_item(answer.unwrap_or_else(|_| Err(missing_answer())));
         });
     }

@@ -12,25 +12,32 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::scheduling::{self, Bulk};
-use super::{Answers, Call, Services};
+use crate::call::Call;
+use crate::calls;
+use crate::calls::Answers;
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
+use crate::error::unexpected;
 use crate::intake::Intake;
 use crate::keys::Caller;
 use crate::partition::Partition;
+use crate::services::triggers::TriggerHandler;
 use crate::status;
 use crate::validate::{DEFAULT_NAMESPACE, Violations};
 
 #[tonic::async_trait]
-impl SchedulerService for Services {
+impl SchedulerService for TriggerHandler {
     async fn batch_schedule(
         &self,
         request: Request<v1::BatchScheduleRequest>,
     ) -> Result<Response<v1::BatchScheduleResponse>, Status> {
         let caller = Caller::of(request.extensions());
         request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
-        self.answer("BatchSchedule", request, async |message, call| self.schedule_batch(message, call).await).await
+        calls::answer(&self.node, "BatchSchedule", request, async |message, call| {
+            self.schedule_batch(message, call).await
+        })
+        .await
     }
 
     async fn schedule_stream(
@@ -46,7 +53,8 @@ impl SchedulerService for Services {
     ) -> Result<Response<v1::BatchCancelResponse>, Status> {
         let caller = Caller::of(request.extensions());
         request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
-        self.answer("BatchCancel", request, async |message, call| self.cancel_batch(message, call).await).await
+        calls::answer(&self.node, "BatchCancel", request, async |message, call| self.cancel_batch(message, call).await)
+            .await
     }
 
     async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Answers<v1::WatchResponse>>, Status> {
@@ -56,12 +64,7 @@ impl SchedulerService for Services {
     }
 }
 
-impl Services {
-    /// Proposes one command and waits for its reply; a refusal is an error.
-    pub(crate) async fn decide(&self, partition: &Partition, command: Kind) -> Result<Reply, Error> {
-        partition.proposer().propose(command)?.answer().await?.accepted(partition.number())
-    }
-
+impl TriggerHandler {
     /// Schedules in a partition that this node leads.
     async fn schedule_one(
         &self,
@@ -208,7 +211,7 @@ impl Services {
     }
 }
 
-impl Lead<v1::ScheduleRequest> for Services {
+impl Lead<v1::ScheduleRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, mut message: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         self.schedule_one(at.partition, message, "").await
@@ -219,9 +222,9 @@ impl Lead<v1::ScheduleRequest> for Services {
     }
 }
 
-impl Lead<v1::CancelRequest> for Services {
+impl Lead<v1::CancelRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::CancelRequest) -> Result<v1::CancelResponse, Error> {
-        match self.decide(at.partition, Kind::Cancel(convert::cancel(message, "")?)).await? {
+        match at.partition.decide(Kind::Cancel(convert::cancel(message, "")?)).await? {
             Reply::Ended(receipt) => {
                 Ok(v1::CancelResponse { receipt: Some(convert::receipt(at.partition.number(), &receipt)) })
             }
@@ -230,11 +233,11 @@ impl Lead<v1::CancelRequest> for Services {
     }
 }
 
-impl Lead<v1::RescheduleRequest> for Services {
+impl Lead<v1::RescheduleRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::RescheduleRequest) -> Result<v1::RescheduleResponse, Error> {
         let command = convert::reschedule(message, self.node.zones())?;
         let local = command.local.clone();
-        match self.decide(at.partition, Kind::Reschedule(command)).await? {
+        match at.partition.decide(Kind::Reschedule(command)).await? {
             Reply::Moved(receipt) => Ok(v1::RescheduleResponse {
                 due: Some(convert::moment(receipt.due)),
                 generation: receipt.generation.number(),
@@ -246,9 +249,9 @@ impl Lead<v1::RescheduleRequest> for Services {
     }
 }
 
-impl Lead<v1::RunNowRequest> for Services {
+impl Lead<v1::RunNowRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::RunNowRequest) -> Result<v1::RunNowResponse, Error> {
-        match self.decide(at.partition, Kind::RunNow(convert::run_now(message)?)).await? {
+        match at.partition.decide(Kind::RunNow(convert::run_now(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RunNowResponse {
                 generation: receipt.generation.number(),
                 receipt: Some(convert::receipt(at.partition.number(), &receipt)),
@@ -258,7 +261,7 @@ impl Lead<v1::RunNowRequest> for Services {
     }
 }
 
-impl Lead<v1::GetRequest> for Services {
+impl Lead<v1::GetRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetRequest) -> Result<v1::GetResponse, Error> {
         let mut v = Violations::new();
         v.id("id", &message.id);
@@ -295,11 +298,6 @@ pub(super) fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
         message.id = uuid::Uuid::now_v7().to_string();
     }
     message
-}
-
-/// A reply that the command cannot have.
-pub(crate) fn unexpected(command: &str, reply: Reply) -> Error {
-    Error::Internal(format!("{command} was answered with {reply:?}"))
 }
 
 pub(super) fn missing_answer() -> Error {

@@ -12,10 +12,10 @@ use scheduler::record::{self, Topic};
 use scheduler::reply::{Refusal, Reply};
 use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 
-use super::Services;
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
+use crate::services::topic_calls::TopicHandler;
 use crate::settings::Change;
 use crate::validate::Violations;
 use crate::work::{pause, target};
@@ -23,7 +23,7 @@ use crate::work::{pause, target};
 /// The longest target: a day.
 const TARGET_MS_MAX: u64 = 86_400_000;
 
-impl Lead<v1::GetTopicRequest> for Services {
+impl Lead<v1::GetTopicRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetTopicRequest) -> Result<v1::GetTopicResponse, Error> {
         check(at.namespace, &message.name)?;
         crate::read_index::catch_up(&self.node, at.call).await;
@@ -31,7 +31,7 @@ impl Lead<v1::GetTopicRequest> for Services {
     }
 }
 
-impl Lead<v1::ListTopicsRequest> for Services {
+impl Lead<v1::ListTopicsRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, _: v1::ListTopicsRequest) -> Result<v1::ListTopicsResponse, Error> {
         let mut found: BTreeMap<String, Option<Topic>> = BTreeMap::new();
         for topic in at.partition.read(|rows| read::topics(rows)).await? {
@@ -50,7 +50,7 @@ impl Lead<v1::ListTopicsRequest> for Services {
     }
 }
 
-impl Lead<v1::UpdateTopicRequest> for Services {
+impl Lead<v1::UpdateTopicRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::UpdateTopicRequest) -> Result<v1::UpdateTopicResponse, Error> {
         let limits = message.limits.unwrap_or_default();
         let change = |before: &TopicSettings| convert::topic_settings(before, &limits);
@@ -63,7 +63,7 @@ impl Lead<v1::UpdateTopicRequest> for Services {
     }
 }
 
-impl Lead<v1::PauseTopicRequest> for Services {
+impl Lead<v1::PauseTopicRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::PauseTopicRequest) -> Result<v1::PauseTopicResponse, Error> {
         let request = v1::PauseDeliveryRequest { name: message.name, ..Default::default() };
         let change = self.pause(at, &request).await?;
@@ -74,7 +74,7 @@ impl Lead<v1::PauseTopicRequest> for Services {
     }
 }
 
-impl Lead<v1::PauseDeliveryRequest> for Services {
+impl Lead<v1::PauseDeliveryRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::PauseDeliveryRequest) -> Result<v1::PauseDeliveryResponse, Error> {
         let change = self.pause(at, &message).await?;
         let (outstanding, unconfirmed) = self.confirm_pause(at, &message.name, &change).await;
@@ -83,7 +83,7 @@ impl Lead<v1::PauseDeliveryRequest> for Services {
     }
 }
 
-impl Lead<v1::SetTopicTargetRequest> for Services {
+impl Lead<v1::SetTopicTargetRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::SetTopicTargetRequest) -> Result<v1::SetTopicTargetResponse, Error> {
         let mut v = Violations::new();
         let target =
@@ -94,14 +94,14 @@ impl Lead<v1::SetTopicTargetRequest> for Services {
     }
 }
 
-impl Lead<v1::ResumeTopicRequest> for Services {
+impl Lead<v1::ResumeTopicRequest> for TopicHandler {
     async fn lead(&self, at: At<'_>, message: v1::ResumeTopicRequest) -> Result<v1::ResumeTopicResponse, Error> {
         let resume = |before: &TopicSettings| Ok(TopicSettings { paused: false, pause: None, ..before.clone() });
         Ok(v1::ResumeTopicResponse { topic: Some(self.change(at, &message.name, 0, resume).await?) })
     }
 }
 
-impl Services {
+impl TopicHandler {
     /// What partition 0 has stored of a topic. Linearizable.
     async fn stored(&self, namespace: &str, name: &str) -> Result<Option<Topic>, Error> {
         self.node.partition(0)?.read(|rows| read::find_topic(rows, namespace, name)).await
@@ -154,7 +154,7 @@ impl Services {
                 return Err(Error::Refused { partition: 0, refusal });
             }
             let settings = change(&stored.map_or_else(record::default_settings, |topic| topic.settings))?;
-            let settings = Some(convert::share_of(&settings, 0, self.node.config().partitions));
+            let settings = Some(crate::shares::share_of(&settings, 0, self.node.config().partitions));
             let command = SetTopic { namespace: namespace.into(), topic: name.into(), version: found + 1, settings };
             match Change::Topic(command.clone()).propose(meta)?.answer().await?.accepted(0) {
                 // An equal version is answered as done: whether it is ours shows in what is stored.
@@ -169,7 +169,7 @@ impl Services {
                     }
                     _ => {}
                 },
-                Ok(other) => return Err(super::scheduler::unexpected("SetTopic", other)),
+                Ok(other) => return Err(crate::error::unexpected("SetTopic", other)),
                 // Somebody else's change came in between: what was asked for is applied on top of it.
                 Err(Error::Refused { refusal: Refusal::StaleTopicVersion { .. }, .. }) if expected_version == 0 => {}
                 Err(error) => return Err(error),

@@ -6,14 +6,16 @@ use scheduler::command::{Change, Kind, LocalTime, Operation};
 use scheduler::reply::Reply;
 use scheduler::upgrade::LEVEL_CORRECTED;
 
-use super::scheduler::{level_needed, unexpected};
-use super::{Services, scheduling};
+use super::scheduler::level_needed;
+use super::scheduling;
 use crate::calls::{At, Lead};
 use crate::convert;
 use crate::error::Error;
+use crate::error::unexpected;
 use crate::intake::Intake;
+use crate::services::triggers::TriggerHandler;
 
-impl Lead<v1::TransactRequest> for Services {
+impl Lead<v1::TransactRequest> for TriggerHandler {
     async fn lead(&self, at: At<'_>, mut message: v1::TransactRequest) -> Result<v1::TransactResponse, Error> {
         at.call.fill_traceparent(&mut message.traceparent);
         let level = <Self as Lead<v1::TransactRequest>>::level_needed(&message);
@@ -32,7 +34,7 @@ impl Lead<v1::TransactRequest> for Services {
         }
         let _admission = intake.admit_schedules(&schedules).await?;
         let asked: Vec<Asked> = command.operations.iter().filter_map(Asked::of).collect();
-        match self.decide(at.partition, Kind::Transact(command)).await? {
+        match at.partition.decide(Kind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {
                 let results = asked.into_iter().zip(replies).map(|(asked, reply)| asked.result(at, reply));
                 Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })

@@ -16,13 +16,13 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use super::list::query_of;
-use super::{Answers, Services};
+use crate::calls::Answers;
 use crate::changes::{Changed, Hold};
-use crate::convert;
 use crate::error::Error;
 use crate::hex;
 use crate::node::Node;
 use crate::partition::Partition;
+use crate::services::triggers::TriggerHandler;
 use crate::validate::Violations;
 
 /// Events made ahead of what the connection has taken.
@@ -53,7 +53,7 @@ struct Watch {
     events: Events,
 }
 
-impl Services {
+impl TriggerHandler {
     pub(crate) fn watch_triggers(&self, message: v1::WatchRequest) -> Result<Answers<v1::WatchResponse>, Error> {
         Ok(self.begin_watch(message)?.stream())
     }
@@ -292,7 +292,7 @@ impl Watch {
     async fn tell(&self, kind: v1::WatchEventKind, found: Option<(&Partition, TriggerView)>) -> Result<(), Error> {
         let event = v1::WatchResponse {
             kind: kind as i32,
-            trigger: found.map(|(partition, view)| convert::trigger(partition, view)),
+            trigger: found.map(|(partition, view)| crate::partition::triggers::trigger(partition, view)),
             // While listing there is nothing to resume: the next watch lists again.
             cursor: if kind == v1::WatchEventKind::Listed { String::new() } else { cursor_text(&self.places) },
         };

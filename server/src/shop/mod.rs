@@ -1,26 +1,36 @@
 //! ShopService: shops and their terminals; and what is counted against a terminal before a code is looked up (`terminal`).
 
 mod convert;
-pub(crate) mod terminal;
+pub(crate) mod secret;
 
 use domain::shop::{self, AddTerminal, PutShop, RevokeTerminal, Unlock};
 use domain::{Kind, Reply};
 use proto::shop::v1;
 use scheduler::time::Timestamp;
 
+use crate::call::Call;
 use crate::calls::{Anywhere, At, Lead};
+use crate::error::not_found;
 use crate::error::{Error, invalid};
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::node::Node;
+use crate::pagination;
 use crate::validate::Violations;
 
-impl Services {
+/// Answers the calls about shops and terminals.
+#[derive(Clone)]
+pub(crate) struct ShopHandler {
+    pub(crate) node: Node,
+}
+
+crate::handler!(ShopHandler: ShopService);
+
+impl ShopHandler {
     async fn shop(&self, at: At<'_>, command: Kind) -> Result<Reply, Error> {
-        self.business(at.partition, at.namespace, command).await
+        at.partition.commit(at.namespace, command).await
     }
 }
 
-impl Lead<v1::PutShopRequest> for Services {
+impl Lead<v1::PutShopRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::PutShopRequest) -> Result<v1::PutShopResponse, Error> {
         let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
         let mut v = Violations::new();
@@ -33,7 +43,7 @@ impl Lead<v1::PutShopRequest> for Services {
     }
 }
 
-impl Lead<v1::GetShopRequest> for Services {
+impl Lead<v1::GetShopRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetShopRequest) -> Result<v1::GetShopResponse, Error> {
         shop::check_id("id", &message.id).map_err(invalid)?;
         let found = at.partition.read(|rows| {
@@ -48,15 +58,15 @@ impl Lead<v1::GetShopRequest> for Services {
     }
 }
 
-impl Anywhere<v1::ListShopsRequest> for Services {
+impl Anywhere<v1::ListShopsRequest> for ShopHandler {
     async fn anywhere(
         &self,
         namespace: &str,
         message: v1::ListShopsRequest,
         call: Call,
     ) -> Result<v1::ListShopsResponse, Error> {
-        let (shops, next_page_token) = self
-            .page(call, message.page_size, &message.page_token, |rows, after, most| {
+        let (shops, next_page_token) =
+            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
                 let found = shop::list(rows, namespace, after, most)?.into_iter();
                 Ok(found.map(|shop| (shop.id.clone(), convert::shop(shop))).collect())
             })
@@ -65,22 +75,22 @@ impl Anywhere<v1::ListShopsRequest> for Services {
     }
 }
 
-impl Lead<v1::AddTerminalRequest> for Services {
+impl Lead<v1::AddTerminalRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::AddTerminalRequest) -> Result<v1::AddTerminalResponse, Error> {
-        let vault = &self.gifts()?.vault;
+        let vault = self.node.gift_vault()?;
         check_ids(&message.shop_id, &message.terminal_id)?;
         let mut v = Violations::new();
         let request = v.request_id("request_id", &message.request_id);
         v.finish(())?;
-        let drawn = terminal::draw();
+        let drawn = secret::draw();
         let v1::AddTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
-        let secret = terminal::secret_hash(vault, at.namespace, &shop, &terminal, &drawn);
+        let secret = secret::secret_hash(vault, at.namespace, &shop, &terminal, &drawn);
         let reply = self.shop(at, Kind::AddTerminal(AddTerminal { shop, terminal, secret, request })).await?;
         Ok(v1::AddTerminalResponse { terminal: shown(&reply), secret: drawn })
     }
 }
 
-impl Lead<v1::RevokeTerminalRequest> for Services {
+impl Lead<v1::RevokeTerminalRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::RevokeTerminalRequest) -> Result<v1::RevokeTerminalResponse, Error> {
         let v1::RevokeTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
@@ -89,7 +99,7 @@ impl Lead<v1::RevokeTerminalRequest> for Services {
     }
 }
 
-impl Lead<v1::UnlockTerminalRequest> for Services {
+impl Lead<v1::UnlockTerminalRequest> for ShopHandler {
     async fn lead(&self, at: At<'_>, message: v1::UnlockTerminalRequest) -> Result<v1::UnlockTerminalResponse, Error> {
         let v1::UnlockTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;

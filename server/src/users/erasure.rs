@@ -6,21 +6,22 @@ use domain::gift;
 use domain::users::{self, Kind};
 use proto::user::v1;
 
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::error::{Error, invalid};
 use crate::partition::Partition;
-use crate::services::{Call, Services};
+use crate::users::UserHandler;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 const STEP_WITHIN: Duration = Duration::from_secs(10);
 
-pub(super) async fn run(services: &Services, partition: &Partition) {
+pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         while partition.proposer().is_leading()
             && let Ok(Some(erasure)) = partition.find_local(|rows| users::due_erasure(rows, partition.present()))
         {
-            if let Err(error) = pass(services, partition, &erasure).await {
+            if let Err(error) = pass(handler, partition, &erasure).await {
                 tracing::warn!(user = erasure.user, %error, "an erasure is tried again");
                 break;
             }
@@ -28,22 +29,22 @@ pub(super) async fn run(services: &Services, partition: &Partition) {
     }
 }
 
-async fn pass(services: &Services, home: &Partition, erasure: &users::Erasure) -> Result<(), Error> {
+async fn pass(handler: &UserHandler, home: &Partition, erasure: &users::Erasure) -> Result<(), Error> {
     let users::Erasure { namespace, user, due, .. } = erasure;
-    for partition in 0..services.node.partitions().len() as u32 {
+    for partition in 0..handler.node.partitions().len() as u32 {
         let mut step =
             v1::EraseGiftsRequest { namespace: namespace.clone(), partition, user_id: user.clone(), before: 0 };
         loop {
-            step.before = services.anywhere(namespace, step.clone(), Call::within(STEP_WITHIN)).await?.next;
+            step.before = handler.anywhere(namespace, step.clone(), Call::within(STEP_WITHIN)).await?.next;
             if step.before == 0 {
                 break;
             }
         }
     }
-    services.change_user(home, namespace, user, Kind::EndPass(*due)).await.map(drop)
+    handler.change_user(home, namespace, user, Kind::EndPass(*due)).await.map(drop)
 }
 
-impl Anywhere<v1::EraseGiftsRequest> for Services {
+impl Anywhere<v1::EraseGiftsRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -52,7 +53,7 @@ impl Anywhere<v1::EraseGiftsRequest> for Services {
     ) -> Result<v1::EraseGiftsResponse, Error> {
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let v1::EraseGiftsRequest { user_id, before, .. } = message;

@@ -5,15 +5,19 @@ use domain::users::{self, Kind, LogIn, Session, SignUp, User};
 use proto::user::v1;
 use scheduler::time::Timestamp;
 
-use super::{Token, epoch, names, passwords};
+use super::epoch;
+use super::names;
+use super::passwords;
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::convert::moment;
 use crate::error::Error;
+use crate::error::not_found;
 use crate::partition::Partition;
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::session_token::Token;
+use crate::users::UserHandler;
 
-impl Anywhere<v1::SignUpRequest> for Services {
+impl Anywhere<v1::SignUpRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -22,7 +26,7 @@ impl Anywhere<v1::SignUpRequest> for Services {
     ) -> Result<v1::SignUpResponse, Error> {
         let (login, partition) = self.login(namespace, "login", &message.login)?;
         let password = given(&message.password, message.without_password)?.map(passwords::chosen).transpose()?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         // Spares the hash. The log decides a race.
@@ -30,17 +34,17 @@ impl Anywhere<v1::SignUpRequest> for Services {
             return Err(Error::Domain { partition: partition.number(), refusal: users::login_taken() });
         }
         let password = match password {
-            Some(password) => Some(self.users.hasher.turn(call).await?.hash(password).await?),
+            Some(password) => Some(self.memory.hasher.turn(call).await?.hash(password).await?),
             None => None,
         };
         let sign_up = |session| Kind::SignUp(SignUp { login: login.clone(), password, session });
         let session = self.open_session(partition, namespace, names::new_id(&login), sign_up).await?;
-        self.users.tries.reset(&login);
+        self.memory.tries.reset(&login);
         Ok(v1::SignUpResponse { session: Some(session) })
     }
 }
 
-impl Anywhere<v1::LogInRequest> for Services {
+impl Anywhere<v1::LogInRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -49,7 +53,7 @@ impl Anywhere<v1::LogInRequest> for Services {
     ) -> Result<v1::LogInResponse, Error> {
         let (login, partition) = self.login(namespace, "login", &message.login)?;
         let password = given(&message.password, message.without_password)?.map(passwords::typed).transpose()?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let found = partition.find(|rows| users::by_login(rows, namespace, &login)).await?;
@@ -64,11 +68,11 @@ impl Anywhere<v1::LogInRequest> for Services {
     }
 }
 
-impl Services {
+impl UserHandler {
     async fn verified(&self, login: &Bytes, user: Option<User>, password: String, call: Call) -> Result<User, Error> {
-        let (tries, clock) = (&self.users.tries, self.node.clock());
+        let (tries, clock) = (&self.memory.tries, self.node.clock());
         tries.check(login, clock.mono())?;
-        let turn = self.users.hasher.turn(call).await?;
+        let turn = self.memory.hasher.turn(call).await?;
         tries.count(login, clock.mono())?;
         let is_right = turn.verify(password, user.as_ref().and_then(|user| user.password.clone())).await?;
         let user =

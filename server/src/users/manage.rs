@@ -6,15 +6,16 @@ use scheduler::time::Timestamp;
 
 use super::names::Name;
 use super::{epoch, passwords};
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::convert::moment;
 use crate::error::Error;
+use crate::error::not_found;
 use crate::partition::Partition;
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::users::UserHandler;
 use crate::validate::Violations;
 
-impl Anywhere<v1::GetUserRequest> for Services {
+impl Anywhere<v1::GetUserRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -22,7 +23,7 @@ impl Anywhere<v1::GetUserRequest> for Services {
         call: Call,
     ) -> Result<v1::GetUserResponse, Error> {
         let (name, partition) = self.user_name(namespace, &message.user)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let user = find(partition, namespace, &name).await?;
@@ -30,7 +31,7 @@ impl Anywhere<v1::GetUserRequest> for Services {
     }
 }
 
-impl Anywhere<v1::SetPasswordRequest> for Services {
+impl Anywhere<v1::SetPasswordRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -39,20 +40,20 @@ impl Anywhere<v1::SetPasswordRequest> for Services {
     ) -> Result<v1::SetPasswordResponse, Error> {
         let (name, partition) = self.user_name(namespace, &message.user)?;
         let password = passwords::chosen(&message.password)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let user = find(partition, namespace, &name).await?;
-        let password = self.users.hasher.turn(call).await?.hash(password).await?;
+        let password = self.memory.hasher.turn(call).await?.hash(password).await?;
         let user = self.change_user(partition, namespace, &user.id, Kind::SetPassword(password)).await?.user;
-        self.users.tries.reset(&user.login);
+        self.memory.tries.reset(&user.login);
         // A restore brings the old password back. Operators find the affected users by this line.
         tracing::info!(namespace, user = user.id, "a password was replaced");
         Ok(v1::SetPasswordResponse { user: Some(shown(partition, user)?) })
     }
 }
 
-impl Anywhere<v1::BlockUserRequest> for Services {
+impl Anywhere<v1::BlockUserRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -63,7 +64,7 @@ impl Anywhere<v1::BlockUserRequest> for Services {
         let mut v = Violations::new();
         let reason = v.name("reason", &message.reason, 0..=200);
         let block = v.finish(Block { blocked: !message.undo, reason })?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let user = find(partition, namespace, &name).await?;
@@ -72,7 +73,7 @@ impl Anywhere<v1::BlockUserRequest> for Services {
     }
 }
 
-impl Anywhere<v1::EraseUserRequest> for Services {
+impl Anywhere<v1::EraseUserRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -80,7 +81,7 @@ impl Anywhere<v1::EraseUserRequest> for Services {
         call: Call,
     ) -> Result<v1::EraseUserResponse, Error> {
         let (name, partition) = self.user_name(namespace, &message.user)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let user = find(partition, namespace, &name).await?;

@@ -1,53 +1,60 @@
-//! Users: signing up and logging in (`login`), their tokens (`sessions`), what a token may do (`rights`) and how often
-//! (`rates`), and what services do with users (`manage`, `erasure`). The leader of a user's partition answers; `names`
+//! Users: signing up and logging in (`login`), their tokens (`sessions`), what a token may do (`rights`),
+//! and what services do with users (`manage`, `erasure`). The leader of a user's partition answers; `names`
 //! says which that is.
 
+mod customers;
 mod erasure;
 mod login;
 mod manage;
 mod names;
 mod passwords;
-mod rates;
 mod rights;
 mod sessions;
 mod tries;
 
 use domain::users::{Answer, Command, Kind, Users};
 
-pub(crate) use names::Token;
-
-use crate::config::Config;
 use crate::error::Error;
+use crate::node::Node;
 use crate::partition::Partition;
-use crate::services::Services;
+use crate::sale::SaleHandler;
+use std::sync::Arc;
+
+/// Answers the calls about users and sessions.
+#[derive(Clone)]
+pub(crate) struct UserHandler {
+    pub(crate) node: Node,
+    pub(crate) memory: Arc<Memory>,
+    pub(crate) sales: SaleHandler,
+}
+
+crate::handler!(UserHandler: UserService);
 
 /// What a node keeps about users beside its rows.
 pub(crate) struct Memory {
     hasher: passwords::Hasher,
     tries: tries::Tries,
-    pub rates: rates::Rates,
     /// By partition.
     checks: Vec<sessions::Queue>,
 }
 
 impl Memory {
-    pub fn new(config: &Config, partitions: usize) -> Memory {
+    pub fn new(partitions: usize) -> Memory {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
         Memory {
             hasher: passwords::Hasher::new((processors / 2).max(1)),
             tries: tries::Tries::default(),
-            rates: rates::Rates::new(config),
             checks: (0..partitions).map(|_| sessions::Queue::default()).collect(),
         }
     }
 }
 
 /// Checks sessions and carries out erasures for a partition, until dropped.
-pub(crate) async fn run(services: Services, partition: Partition) {
-    tokio::join!(sessions::run(&services, partition.number()), erasure::run(&services, &partition));
+pub(crate) async fn run(handler: UserHandler, partition: Partition) {
+    tokio::join!(sessions::run(&handler, partition.number()), erasure::run(&handler, &partition));
 }
 
-impl Services {
+impl UserHandler {
     async fn change_user(
         &self,
         partition: &Partition,
@@ -58,8 +65,8 @@ impl Services {
         let ends_sessions = matches!(kind, Kind::LogOut(_) | Kind::SetPassword(_) | Kind::Block(_));
         let command = Command { user: user.to_owned(), kind: Some(kind) };
         let answered = match ends_sessions {
-            true => self.own_despite_disk::<Users>(partition, namespace, command).await?,
-            false => self.own::<Users>(partition, namespace, command).await?,
+            true => partition.commit_despite_disk::<Users>(namespace, command).await?,
+            false => partition.commit_as::<Users>(namespace, command).await?,
         };
         Ok(answered.answer)
     }

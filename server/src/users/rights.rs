@@ -11,10 +11,9 @@ use proto::wallet::v1 as wallet;
 use crate::calls::decoded;
 use crate::error::Error;
 use crate::keys::Caller;
-use crate::product::not_found;
-use crate::services::{Call, Services};
+use crate::users::UserHandler;
 
-impl Services {
+impl UserHandler {
     /// The request as a user, or a caller in a public namespace, may make it.
     pub(crate) async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
         let Caller::User(token) = caller else { return of_anybody(method, message) };
@@ -33,28 +32,8 @@ impl Services {
             }
             _ => return of_user(caller, &token.text, method, message),
         };
-        self.check_buyer(caller, &sale_id, &order_id).await?;
+        self.sales.check_buyer(caller, &sale_id, &order_id).await?;
         Ok(message)
-    }
-
-    /// Answers a user about another user's order as if it were not there.
-    pub(crate) async fn check_buyer(&self, caller: &Caller, sale_id: &str, order_id: &str) -> Result<(), Error> {
-        let Caller::User(token) = caller else { return Ok(()) };
-        let partition = self.node.partition_of(&token.namespace, sale_id);
-        // The user of an order never changes, so any replica that has it will do.
-        let buyer = match partition.find_local(|rows| domain::sale::order(rows, &token.namespace, sale_id, order_id)) {
-            Ok(Some(order)) => order.user,
-            _ => {
-                let request = sale::GetOrderRequest {
-                    namespace: token.namespace.clone(),
-                    sale_id: sale_id.into(),
-                    order_id: order_id.into(),
-                };
-                let answer = Box::pin(self.ask(request, Call::within(self.node.config().call_timeout))).await?;
-                answer.order.unwrap_or_default().user_id
-            }
-        };
-        if buyer == token.user { Ok(()) } else { Err(not_found(partition.number(), "order")) }
     }
 }
 

@@ -11,12 +11,14 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-use super::{Token, epoch};
+use super::epoch;
+use crate::call::Call;
 use crate::calls::Anywhere;
 use crate::convert::moment;
 use crate::error::Error;
 use crate::records::Waiting;
-use crate::services::{Call, Services};
+use crate::session_token::Token;
+use crate::users::UserHandler;
 
 const BATCH_MAX: usize = 256;
 const WAITING_MAX: usize = 16_384;
@@ -26,7 +28,7 @@ const RECHECK_EVERY: Duration = Duration::from_secs(5);
 /// A stream ends when its session could not be checked for this long.
 const UNCHECKED_MAX: Duration = Duration::from_secs(15);
 /// One user must not take all streams of a node.
-const STREAMS_PER_USER_MAX: usize = 16;
+pub(super) const STREAMS_PER_USER_MAX: usize = 16;
 const ENDED: Error = Error::Unauthenticated { why: "the session has ended: log in again" };
 
 /// A token, and who waits for the end of its session or for why that is not known.
@@ -42,11 +44,11 @@ impl Default for Queue {
     }
 }
 
-pub(super) async fn run(services: &Services, partition: u32) {
-    let (mut queue, mut batch) = (services.users.checks[partition as usize].1.lock().await, Vec::new());
+pub(super) async fn run(handler: &UserHandler, partition: u32) {
+    let (mut queue, mut batch) = (handler.memory.checks[partition as usize].1.lock().await, Vec::new());
     while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
         let (tokens, callers): (_, Vec<_>) = batch.drain(..).unzip();
-        let answer = services.anywhere("", v1::CheckSessionsRequest { partition, tokens }, Call::within(CHECK_WITHIN));
+        let answer = handler.anywhere("", v1::CheckSessionsRequest { partition, tokens }, Call::within(CHECK_WITHIN));
         let Ok(answer) = tokio::time::timeout(CHECK_WITHIN, answer).await else { continue };
         for (place, caller) in callers.into_iter().enumerate() {
             let end = answer.as_ref().map(|answer| answer.expires_ms.get(place).copied().unwrap_or(0));
@@ -56,11 +58,11 @@ pub(super) async fn run(services: &Services, partition: u32) {
     }
 }
 
-impl Services {
+impl UserHandler {
     /// When the session of a token ends. UNAUTHENTICATED if it has.
     pub(crate) async fn check_session(&self, token: &Token) -> Result<Timestamp, Error> {
         let (partition, (reply, answer)) = (self.node.partition_of_slot(token.slot).number(), oneshot::channel());
-        let queued = self.users.checks[partition as usize].0.try_send((token.text.clone(), reply));
+        let queued = self.memory.checks[partition as usize].0.try_send((token.text.clone(), reply));
         queued.map_err(|_| Error::Overloaded {
             what: "the queue of sessions to check",
             retry_after: Duration::from_secs(1),
@@ -72,14 +74,6 @@ impl Services {
             // Not the error as it came: the call itself was not tried, and may be about another partition.
             Err(why) => Err(Error::NoQuorum { partition, reason: format!("the session cannot be checked: {why}") }),
         }
-    }
-
-    /// Refuses one more stream of a user who has too many on this node.
-    pub(crate) fn check_room_for_stream(&self, token: &Token) -> Result<(), Error> {
-        if self.wait_for_user(token).others() < STREAMS_PER_USER_MAX {
-            return Ok(());
-        }
-        Err(Error::Overloaded { what: "the number of streams of this user", retry_after: Duration::from_secs(1) })
     }
 
     /// Resolves when a session has ended, or can no longer be checked.
@@ -97,7 +91,7 @@ impl Services {
         }
     }
 
-    fn wait_for_user(&self, token: &Token) -> Waiting {
+    pub(super) fn wait_for_user(&self, token: &Token) -> Waiting {
         self.node
             .partition_of_slot(token.slot)
             .feed()
@@ -106,7 +100,7 @@ impl Services {
     }
 }
 
-impl Anywhere<v1::CheckSessionsRequest> for Services {
+impl Anywhere<v1::CheckSessionsRequest> for UserHandler {
     async fn anywhere(
         &self,
         _: &str,
@@ -114,7 +108,7 @@ impl Anywhere<v1::CheckSessionsRequest> for Services {
         call: Call,
     ) -> Result<v1::CheckSessionsResponse, Error> {
         let partition = self.node.partition(message.partition)?;
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         partition.barrier().await?;
@@ -125,7 +119,7 @@ impl Anywhere<v1::CheckSessionsRequest> for Services {
     }
 }
 
-impl Anywhere<v1::CheckSessionRequest> for Services {
+impl Anywhere<v1::CheckSessionRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -140,7 +134,7 @@ impl Anywhere<v1::CheckSessionRequest> for Services {
     }
 }
 
-impl Anywhere<v1::LogOutRequest> for Services {
+impl Anywhere<v1::LogOutRequest> for UserHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -149,7 +143,7 @@ impl Anywhere<v1::LogOutRequest> for Services {
     ) -> Result<v1::LogOutResponse, Error> {
         let token = token_of(namespace, &message.token)?;
         let partition = self.node.partition_of_slot(token.slot);
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         if partition.find(|rows| users::get(rows, namespace, &token.user)).await?.is_some() {

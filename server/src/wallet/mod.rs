@@ -8,48 +8,49 @@ use scheduler::store::Read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_CONTROL;
 
-use crate::business::require_level;
 use crate::calls::{At, Lead};
 use crate::convert::moment;
 use crate::error::{Error, invalid};
+use crate::gauges::Page;
+use crate::node::Node;
 use crate::partition::Partition;
-use crate::scrape::Page;
-use crate::services::Services;
+use crate::partition::commands::require_level;
 use crate::validate::Violations;
+
+/// Answers the calls about wallets.
+#[derive(Clone)]
+pub(crate) struct WalletHandler {
+    pub(crate) node: Node,
+}
+
+crate::handler!(WalletHandler: WalletService);
 
 /// Won in wallets, by `namespace`.
 const WON: &str = "bosingak_wallet_won";
 
-impl Services {
-    /// Refuses unless wallets are turned on. Steps do not ask: money that is owed to a wallet always arrives.
-    pub(crate) fn require_wallets(&self) -> Result<(), Error> {
-        if self.node.config().wallet_enabled { Ok(()) } else { Err(Error::NotConfigured { what: "wallet.enabled" }) }
-    }
-}
-
-impl Lead<v1::ChargeWalletRequest> for Services {
+impl Lead<v1::ChargeWalletRequest> for WalletHandler {
     async fn lead(&self, at: At<'_>, message: v1::ChargeWalletRequest) -> Result<v1::ChargeWalletResponse, Error> {
-        self.require_wallets()?;
+        require_wallets(&self.node)?;
         let v1::ChargeWalletRequest { user_id: user, charge_id: id, amount_won: won, .. } = message;
         let command = Command { kind: Kind::Charge.into(), user, reference: id.clone(), id, part: 0, won };
         wallet::check(&command).map_err(invalid)?;
-        let answered = self.own::<Wallets>(at.partition, at.namespace, command).await?;
+        let answered = at.partition.commit_as::<Wallets>(at.namespace, command).await?;
         Ok(v1::ChargeWalletResponse { wallet: Some(shown(answered.answer.wallet)), replayed: answered.replayed })
     }
 }
 
-impl Lead<v1::GetWalletRequest> for Services {
+impl Lead<v1::GetWalletRequest> for WalletHandler {
     async fn lead(&self, at: At<'_>, message: v1::GetWalletRequest) -> Result<v1::GetWalletResponse, Error> {
-        self.require_wallets()?;
+        require_wallets(&self.node)?;
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
         let found = at.partition.find(|rows| wallet::get(rows, at.namespace, &message.user_id)).await?;
         Ok(v1::GetWalletResponse { wallet: Some(shown(found)) })
     }
 }
 
-impl Lead<v1::DebitWalletRequest> for Services {
+impl Lead<v1::DebitWalletRequest> for WalletHandler {
     async fn lead(&self, at: At<'_>, message: v1::DebitWalletRequest) -> Result<v1::DebitWalletResponse, Error> {
-        self.require_wallets()?;
+        require_wallets(&self.node)?;
         require_level(at.partition, LEVEL_CONTROL)?;
         let mut v = Violations::new();
         // Only the audit log stores the reason and the operator.
@@ -61,14 +62,14 @@ impl Lead<v1::DebitWalletRequest> for Services {
         let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;
         let command = v.finish(Command { kind: kind.into(), user, reference, id, part: 0, won })?;
         wallet::check(&command).map_err(invalid)?;
-        let answered = self.own::<Wallets>(at.partition, at.namespace, command).await?;
+        let answered = at.partition.commit_as::<Wallets>(at.namespace, command).await?;
         Ok(v1::DebitWalletResponse { wallet: Some(shown(answered.answer.wallet)), replayed: answered.replayed })
     }
 }
 
-impl Lead<v1::ListMovementsRequest> for Services {
+impl Lead<v1::ListMovementsRequest> for WalletHandler {
     async fn lead(&self, at: At<'_>, message: v1::ListMovementsRequest) -> Result<v1::ListMovementsResponse, Error> {
-        self.require_wallets()?;
+        require_wallets(&self.node)?;
         domain::check_user("user_id", &message.user_id).map_err(invalid)?;
         let mut v = Violations::new();
         let size = v.page_size("page_size", message.page_size);
@@ -118,4 +119,9 @@ pub(crate) fn figures(page: &mut Page, led: &[&Partition]) {
     for (namespace, won) in sums {
         page.value(&[("namespace", namespace)], won as f64);
     }
+}
+
+/// Refuses unless wallets are turned on. Steps do not ask: money that is owed to a wallet always arrives.
+pub(crate) fn require_wallets(node: &Node) -> Result<(), Error> {
+    if node.config().wallet_enabled { Ok(()) } else { Err(Error::NotConfigured { what: "wallet.enabled" }) }
 }

@@ -10,10 +10,10 @@ use scheduler::dispatcher::Cause;
 use scheduler::time::{Delay, Timestamp};
 
 use super::delivery::Delivery;
+use crate::gauges::Page;
 use crate::metrics as m;
 use crate::node::Node;
 use crate::partition::Partition;
-use crate::scrape::Page;
 
 /// A partition that takes longer is left out of this scrape.
 const WITHIN: Duration = Duration::from_secs(1);

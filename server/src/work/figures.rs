@@ -9,8 +9,8 @@ use scheduler::record::Topic;
 
 use super::counts::{self, Counts};
 use super::pause;
+use crate::gauges::Page;
 use crate::node::Node;
-use crate::scrape::Page;
 
 /// Topics that are reported by name. The rest are added up as `other`.
 const NAMED_MAX: usize = 200;

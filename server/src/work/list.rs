@@ -13,17 +13,27 @@ use scheduler::time::Delay;
 
 use super::counts::{self, Counts};
 use super::pause;
+use crate::backlog;
+use crate::call::Call;
 use crate::calls::Anywhere;
+use crate::convert;
 use crate::dispatch::Standing;
 use crate::error::Error;
+use crate::node::Node;
 use crate::partition::Partition;
-use crate::services::{Call, Services};
-use crate::{backlog, convert, gift};
+use crate::services::topic_calls::TopicHandler;
+use domain::gift;
+use domain::gift::SendWork;
+use domain::gift::State;
+use domain::triggers::GIFT_SEND;
+use prost::Message;
+use scheduler::reply::Outcome;
+use scheduler::time::Timestamp;
 
 /// How long a leader has to answer.
 const WITHIN: Duration = Duration::from_secs(2);
 
-impl Anywhere<v1::ListBacklogRequest> for Services {
+impl Anywhere<v1::ListBacklogRequest> for TopicHandler {
     async fn anywhere(
         &self,
         namespace: &str,
@@ -63,7 +73,7 @@ impl Anywhere<v1::ListBacklogRequest> for Services {
     }
 }
 
-impl Services {
+impl TopicHandler {
     pub(crate) async fn backlog_at_leader(
         &self,
         partition: &Partition,
@@ -75,7 +85,7 @@ impl Services {
             topic: topic.into(),
             partition: Some(partition.number()),
         };
-        match self.elsewhere(partition, &request, Call::within(WITHIN)).await? {
+        match self.node.forward_to_leader(partition, &request, Call::within(WITHIN)).await? {
             Some(answer) => Ok(answer),
             None => self.backlog_here(partition, namespace, topic).await,
         }
@@ -97,13 +107,8 @@ impl Services {
         Ok(v1::ListBacklogResponse {
             topics: topics.collect::<Result<_, _>>()?,
             as_of: Some(convert::moment(partition.present())),
-            unconfirmed: Vec::from_iter((!self.knows_leases(&standing)).then_some(partition.number())),
+            unconfirmed: Vec::from_iter((!knows_leases(&self.node, &standing)).then_some(partition.number())),
         })
-    }
-
-    /// Whether executors have had the time to tell a new leader what they hold. On a virtual clock that time does not pass by itself.
-    pub(crate) fn knows_leases(&self, standing: &Standing) -> bool {
-        !standing.status.in_grace || self.node.clock().is_virtual()
     }
 }
 
@@ -123,7 +128,7 @@ fn of_topic(
     let outstanding = lanes().map(|lane| lane.held as u64).sum();
     let past_target = lanes().map(|lane| backlog::past_target(partition, standing, lane, now)).max();
     partition.read_local(|rows| {
-        let refused = gift::refused(rows, topic, now)?;
+        let refused = gift_troubles(rows, topic, now)?;
         Ok(v1::TopicBacklog {
             namespace: topic.namespace.clone(),
             topic: topic.name.clone(),
@@ -169,3 +174,34 @@ fn add(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
         sum.last_error.clone_from(&part.last_error);
     }
 }
+
+/// Whether executors have had the time to tell a new leader what they hold. On a virtual clock that time does not pass by itself.
+pub(crate) fn knows_leases(node: &Node, standing: &Standing) -> bool {
+    !standing.status.in_grace || node.clock().is_virtual()
+}
+
+/// Why no provider took them, for the gifts of this topic that are tried again next.
+fn gift_troubles(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Vec<String>, StoreError> {
+    let mut troubles = Vec::new();
+    if topic.name != GIFT_SEND {
+        return Ok(troubles);
+    }
+    let query = ListQuery {
+        namespace: topic.namespace.clone(),
+        topic: Some(topic.name.clone()),
+        states: vec![Outcome::Scheduled],
+        due_from: Some(now),
+        due_to: Some(now.after(NEXT.1)),
+        limit: NEXT.0,
+        ..ListQuery::default()
+    };
+    for view in read::list(rows, &query, None)?.items {
+        let Some(Ok(work)) = view.content.map(|trigger| SendWork::decode(trigger.payload)) else { continue };
+        let gift = gift::get(rows, &topic.namespace, &work.gift)?;
+        troubles.extend(gift.filter(|gift| gift.state() == State::Sending).map(|gift| gift.trouble));
+    }
+    Ok(troubles)
+}
+
+/// Refused gifts are looked for among so many that are sent next, within this time.
+const NEXT: (usize, Delay) = (200, Delay::from_secs(600));

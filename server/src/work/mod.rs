@@ -4,7 +4,7 @@ mod counts;
 mod delivery;
 mod delivery_metrics;
 mod figures;
-mod list;
+pub(crate) mod list;
 pub(crate) mod pause;
 pub mod target;
 

@@ -13,7 +13,7 @@ use crate::calls::At;
 use crate::convert;
 use crate::error::Error;
 use crate::partition::Partition;
-use crate::services::Services;
+use crate::services::topic_calls::TopicHandler;
 use crate::settings::Change;
 use crate::validate::Violations;
 
@@ -55,7 +55,7 @@ fn shown(Pause { reason, since, key }: Pause, namespace: String) -> v1::Pause {
     v1::Pause { reason, since: Some(convert::moment(Timestamp::from_millis(since))), key_id: key, namespace }
 }
 
-impl Services {
+impl TopicHandler {
     /// Brings a pause to every partition and waits until its leader has stopped. An empty `topic` stands for the whole namespace.
     ///
     /// Returns the number of triggers that executors still hold, and the partitions that did not confirm.

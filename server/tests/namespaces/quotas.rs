@@ -59,7 +59,7 @@ async fn quota_to_the_last() {
     let mut namespaces = NamespaceServiceClient::new(one.channel.clone());
     namespaces.pause_namespace(v1::PauseNamespaceRequest::default()).await.unwrap();
     let one = One::open(one.stop().await, Clock::real(), four_quiet_partitions).await;
-    until(async || (server::quota::pending(one.server.node(), "default") == 100).then_some(())).await;
+    until(async || (server::quota::pending(one.server.node().partitions(), "default") == 100).then_some(())).await;
     for number in 0..8 {
         let refused = schedule(&one, after(&format!("anywhere-{number}"), "t", HOUR)).await;
         assert_eq!(exceeded(refused), "pending_max: 100 of 100");

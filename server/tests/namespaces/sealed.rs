@@ -142,12 +142,12 @@ async fn work_without_its_key_waits_among_the_dead_letters() {
     site.write_key("b");
     assert!(site.get("w-0").await.unreadable);
     assert!(site.schedule("new", PHONE).await.unwrap_err().message().contains("is not the key"));
-    assert!(server::warnings::of(site.one.server.node()).iter().any(|text| text.contains("default.key")));
+    assert!(server::warnings::of(site.one.server.node(), Vec::new()).iter().any(|text| text.contains("default.key")));
 
     site.write_key("a");
     letters.requeue_dead_letter(v1::RequeueDeadLetterRequest { id: "w-0".into(), ..Default::default() }).await.unwrap();
     assert_eq!(work.deliveries().await[0].payload, PHONE);
-    assert!(server::warnings::of(site.one.server.node()).iter().all(|text| !text.contains("default.key")));
+    assert!(server::warnings::of(site.one.server.node(), Vec::new()).iter().all(|text| !text.contains("default.key")));
 
     // After a key is destroyed the namespace can go on with a new one.
     site.write_key("b");

@@ -5,11 +5,12 @@ use scheduler::time::Delay;
 use serde_json::{Value, json};
 use server::clock::Clock;
 use server::config::{Config, MemberAddress, Origin, Values};
-use server::node::{Listeners, Server};
 
 use super::SALES;
 use crate::http::support::Http;
 use crate::support::{until, within};
+use server::start::Listeners;
+use server::start::Server;
 
 const DAY: Delay = Delay::from_secs(86_400);
 const BEHIND: Delay = Delay::from_secs(10 * 86_400);

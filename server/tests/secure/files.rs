@@ -73,26 +73,34 @@ async fn every_node_tells_of_files_that_differ_for_a_minute() {
     };
     let advance = |seconds: u64| nodes.clock.advance_to(nodes.clock.wall().after(Delay::from_millis(seconds * 1_000)));
     // Then each has the reports of all.
-    until(async || (all(warnings::of, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
+    until(async || (all(warnings, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
     advance(59);
-    assert_eq!([all(warnings::of, "differs"), all(alarms::of, "differs")].concat(), [""; 0]);
+    assert_eq!([all(warnings, "differs"), all(alarms::of, "differs")].concat(), [""; 0]);
     advance(1);
     for (found, parts) in [
-        (all(warnings::of, "differs"), ["api.keys_file", "node 3"]),
+        (all(warnings, "differs"), ["api.keys_file", "node 3"]),
         (all(alarms::of, "differs"), ["gift.key_file", "node 2"]),
     ] {
         assert_eq!(found.len(), 4, "{found:?}");
         found.iter().for_each(|text| assert_says(text, &parts));
     }
     fs::write(files.path("node-3/keys.toml"), format!("\u{feff}# copied\n{keys}").replace('\n', "\r\n")).unwrap();
-    until(async || all(warnings::of, "differs").is_empty().then_some(())).await;
+    until(async || all(warnings, "differs").is_empty().then_some(())).await;
     nodes.stop().await;
 }
 
 /// Nodes of different builds exchange these bytes.
 #[test]
 fn a_report_keeps_its_bytes() {
-    let report =
-        warnings::Report { keys: "k".into(), gift_key: "g".into(), warnings: vec!["w".into()], zone_data: "z".into() };
+    let report = server::cluster::reports::Report {
+        keys: "k".into(),
+        gift_key: "g".into(),
+        warnings: vec!["w".into()],
+        zone_data: "z".into(),
+    };
     assert_eq!(report.encode_to_vec(), b"\x0a\x01k\x12\x01g\x1a\x01w\x92\x03\x01z");
+}
+
+fn warnings(node: &server::node::Node) -> Vec<String> {
+    warnings::of(node, Vec::new())
 }

@@ -12,7 +12,6 @@ use std::time::SystemTime;
 use client::{Access, Builder, Client};
 use server::clock::Clock;
 use server::config::{Config, MemberAddress, Origin, Values};
-use server::node::{Listeners, Server};
 use tls::folder::{Folder, GIFT_KEY, KEYS, OPERATOR, TLS_FILES};
 use tls::{Authority, Connector, Pair, Pem};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -20,6 +19,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::support::within;
+use server::start::Listeners;
+use server::start::Server;
 
 /// The files of three nodes, with a public certificate of another CA for `localhost`.
 struct Files {

@@ -119,9 +119,9 @@ async fn a_series_lives_over_http() {
         |line: &str| line.starts_with("bosingak_series_not_run_total{") && line.ends_with("\"overlap\"} 1");
     assert!(metrics.lines().any(is_counted), "{metrics}");
 
-    let services = server::services::Services::new(one.server.node().clone());
+    let node = one.server.node();
     let partition = one.server.node().partition_of("default", "nightly");
-    assert!(!services.recalculate_series(partition, "default", "nightly").await.expect("calculated"));
+    assert!(!server::series::recalculate(node, partition, "default", "nightly").await.expect("calculated"));
 
     assert_eq!(http.send(http.request(reqwest::Method::DELETE, &path)).await.json["deleted"], true);
     assert_eq!(http.get(&path).await.reason(), (404, "NOT_FOUND"));

@@ -43,7 +43,7 @@ pub fn report(trigger: &TriggerView) -> Option<Report> {
 
 fn body(kind: Kind) -> bytes::Bytes {
     let command = Command { series: "job".into(), kind: Some(kind) };
-    server::business::encode(domain::Kind::Own(Own::of::<Recurring>(&command)))
+    server::partition::commands::encode(domain::Kind::Own(Own::of::<Recurring>(&command)))
 }
 
 impl World {

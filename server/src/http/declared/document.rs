@@ -10,9 +10,9 @@ use serde_json::{Map, Value, json};
 use utoipa::openapi::OpenApi;
 
 use super::required::Required;
-use super::{fields_in_path, name_in_path, route, served};
-use crate::calls::Served;
+use super::{fields_in_path, name_in_path, over_http, route};
 use crate::http::exchange::Deadline;
+use proto::calls::Call;
 
 /// What calls that are written by hand answer and refer to.
 const BY_HAND: &[&str] = &[
@@ -31,22 +31,22 @@ const BY_HAND: &[&str] = &[
 pub(in crate::http) fn document() -> OpenApi {
     let describe = |name: &str| POOL.get_message_by_name(name).expect("described");
     let by_hand = BY_HAND.iter().copied().filter(|name| name.ends_with("Request"));
-    let requests = served().map(|served| served.call.request).chain(by_hand).map(describe).collect();
+    let requests = over_http().map(|call| call.request).chain(by_hand).map(describe).collect();
     let mut schemas = Schemas { written: Map::new(), seen: BTreeSet::new(), required: Required::new(requests) };
     for message in BY_HAND {
         schemas.refer(&describe(message));
     }
     let (mut paths, mut tags) = (Map::new(), Vec::new());
-    for served in served() {
-        let service = POOL.get_service_by_name(served.call.service).expect("described");
-        let method = service.methods().find(|method| method.name() == served.call.name).expect("described");
-        let tag = tag(served.call.service);
+    for call in over_http() {
+        let service = POOL.get_service_by_name(call.service).expect("described");
+        let method = service.methods().find(|method| method.name() == call.name).expect("described");
+        let tag = tag(call.service);
         if !tags.iter().any(|known: &Value| known["name"] == tag) {
             let about = comment(service.parent_file().file_descriptor_proto(), service.path());
             tags.push(json!({ "name": tag, "description": first_sentence(&about) }));
         }
-        let path = paths.entry(route(served.call)).or_insert_with(|| json!({}));
-        path[served.call.verb.to_lowercase()] = operation(served, &method, tag, &mut schemas);
+        let path = paths.entry(route(call)).or_insert_with(|| json!({}));
+        path[call.verb.to_lowercase()] = operation(call, &method, tag, &mut schemas);
     }
     let document = json!({
         "openapi": "3.1.0",
@@ -68,8 +68,7 @@ fn tag(service: &str) -> String {
     }
 }
 
-fn operation(served: &Served, method: &MethodDescriptor, tag: String, schemas: &mut Schemas) -> Value {
-    let call = served.call;
+fn operation(call: &Call, method: &MethodDescriptor, tag: String, schemas: &mut Schemas) -> Value {
     let (request, response) = (method.input(), method.output());
     let about = comment(method.parent_file().file_descriptor_proto(), method.path());
     let mut parameters = Vec::new();

@@ -15,7 +15,6 @@ use proto::calls::Call;
 use protojson::prost_reflect::{DynamicMessage, MessageDescriptor, Value as Field};
 use protojson::{Wrong, called, form};
 use serde_json::{Map, Value};
-use utoipa_axum::router::OpenApiRouter;
 
 pub(super) use document::document;
 
@@ -23,10 +22,15 @@ use super::exchange::Deadline;
 use super::idempotency::{IdempotencyKey, REPLAYED};
 use super::json::{Json, Path, Query};
 use super::{Api, LineToken, Problem};
-use crate::calls::{SERVED, Served};
+use crate::address::address_of;
+use crate::calls::Served;
 use crate::error::Error;
+use crate::gateway::Gateway;
 use crate::keys::Caller;
 use crate::trace::TraceParent;
+use axum::Router;
+use proto::calls::CALLS;
+use std::sync::Arc;
 
 /// Names in a path, and what they are.
 type Names = BTreeMap<String, String>;
@@ -46,7 +50,7 @@ impl FromRequestParts<Api> for Head {
 
     async fn from_request_parts(parts: &mut Parts, state: &Api) -> Result<Head, Problem> {
         Ok(Head {
-            address: state.services.address_of(&parts.extensions, &parts.headers),
+            address: address_of(&state.gateway.node, &parts.extensions, &parts.headers),
             caller: Caller::of(&parts.extensions),
             deadline: Deadline::from_request_parts(parts, state).await?,
             token: LineToken::of(&parts.headers, &parts.uri),
@@ -57,14 +61,15 @@ impl FromRequestParts<Api> for Head {
 }
 
 /// The declared calls that are not for gRPC alone.
-fn served() -> impl Iterator<Item = &'static Served> {
-    SERVED.iter().filter(|served| !served.call.verb.is_empty())
+fn over_http() -> impl Iterator<Item = &'static Call> {
+    CALLS.iter().filter(|call| !call.verb.is_empty())
 }
 
 /// A route for each of them. [`document`] describes them.
-pub(super) fn routes() -> OpenApiRouter<Api> {
-    served().fold(OpenApiRouter::new(), |router, served| {
-        let verb = match served.call.verb {
+pub(super) fn routes(gateway: &Gateway) -> Router<Api> {
+    gateway.calls.iter().filter(|served| !served.call.verb.is_empty()).fold(Router::new(), |router, served| {
+        let (call, served, again) = (served.call, served.clone(), served.clone());
+        let verb = match call.verb {
             "GET" => MethodFilter::GET,
             "PUT" => MethodFilter::PUT,
             "PATCH" => MethodFilter::PATCH,
@@ -82,10 +87,10 @@ pub(super) fn routes() -> OpenApiRouter<Api> {
                             head: Head,
                             Path(names): Path<Names>,
                             Query(query): Query<Vec<(String, String)>>| {
-            answer(api, served, head, names, query, IdempotencyKey::default(), Map::new())
+            answer(api, again, head, names, query, IdempotencyKey::default(), Map::new())
         };
-        let handler = if served.call.body.is_empty() { on(verb, without) } else { on(verb, with_body) };
-        router.route(&route(served.call), handler)
+        let handler = if call.body.is_empty() { on(verb, without) } else { on(verb, with_body) };
+        router.route(&route(call), handler)
     })
 }
 
@@ -118,7 +123,7 @@ fn fields_in_path(declared: &str) -> impl Iterator<Item = &str> {
 
 async fn answer(
     api: Api,
-    served: &'static Served,
+    served: Arc<Served>,
     head: Head,
     names: Names,
     mut query: Vec<(String, String)>,
@@ -128,17 +133,17 @@ async fn answer(
     let call = served.call;
     let token = head.token.0.filter(|_| call.line_token);
     query.retain(|(name, _)| token.is_none() || name != "token");
-    let mut request = request(served, &names, query, body)?;
-    if api.services.node.levels().has_first_release() {
+    let mut request = request(call, &names, query, body)?;
+    if api.gateway.node.levels().has_first_release() {
         protojson::unset_nones(&mut request);
     }
     if let Some(token) = token {
         // Last, so that nothing else in the request takes the place of what let it in.
         request.set_field_by_name("token", Field::String(token));
     }
-    let id = identified(served, &mut request, key)?;
-    let handle = async |message, call: crate::services::Call| {
-        served.answer(&api.services, &head.caller, head.address, message, call.traced(head.trace)).await
+    let id = identified(call, &mut request, key)?;
+    let handle = async |message, call: crate::call::Call| {
+        api.gateway.answer(&served, &head.caller, head.address, message, call.traced(head.trace)).await
     };
     let answer = api.call(call.name, head.deadline, request.encode_to_vec().into(), handle).await;
     let answer = answer.map_err(|problem| problem.with_fields(|field| as_said(call, field)))?;
@@ -199,12 +204,11 @@ fn path_segment(text: &str) -> String {
 
 /// The message that a request over HTTP is.
 fn request(
-    served: &Served,
+    call: &Call,
     names: &Names,
     query: Vec<(String, String)>,
     body: Map<String, Value>,
 ) -> Result<DynamicMessage, Problem> {
-    let call = served.call;
     let descriptor = protojson::describe(call.request)?;
     let mut request = match call.body {
         "" => DynamicMessage::new(descriptor.clone()),
@@ -254,8 +258,8 @@ fn request(
 /// Where GET answers a record among other things, as a shop with its terminals, that answer may be sent back: the record is meant.
 fn unwrapped(call: &Call, mut body: Map<String, Value>) -> Map<String, Value> {
     let Some(Value::Object(record)) = body.get(call.body).cloned() else { return body };
-    let get = served().find(|other| other.call.verb == "GET" && route(other.call) == route(call));
-    if let Some(answer) = get.and_then(|get| protojson::describe(get.call.response).ok()) {
+    let get = over_http().find(|other| other.verb == "GET" && route(other) == route(call));
+    if let Some(answer) = get.and_then(|get| protojson::describe(get.response).ok()) {
         body.retain(|name, _| called(&answer, name).is_none());
         // What stands beside the record was added by the caller, and wins.
         return record.into_iter().chain(body).collect();
@@ -264,11 +268,11 @@ fn unwrapped(call: &Call, mut body: Map<String, Value>) -> Map<String, Value> {
 }
 
 /// Puts the header Idempotency-Key where it belongs, and says the id of what is created; empty: nothing is.
-fn identified(served: &Served, request: &mut DynamicMessage, key: IdempotencyKey) -> Result<String, Problem> {
+fn identified(call: &Call, request: &mut DynamicMessage, key: IdempotencyKey) -> Result<String, Problem> {
     // The id of a trigger that is replaced is the same in many requests.
     let if_exists = request.get_field_by_name("if_exists").and_then(|field| field.as_enum_number());
     let replaces = [proto::v1::IfExists::Replace, proto::v1::IfExists::Restart].map(|rule| Some(rule.into()));
-    let creates = if replaces.contains(&if_exists) { "" } else { served.call.creates };
+    let creates = if replaces.contains(&if_exists) { "" } else { call.creates };
     let field = if creates.is_empty() { "request_id" } else { creates };
     let Some(given) = request.get_field_by_name(field).and_then(|field| field.as_str().map(str::to_owned)) else {
         return Ok(String::new());
@@ -326,7 +330,7 @@ mod tests {
 
     #[test]
     fn fields_are_called_as_in_the_request() {
-        let call = |name: &str| SERVED.iter().find(|served| served.call.name == name).expect("declared").call;
+        let call = |name: &str| CALLS.iter().find(|call| call.name == name).expect("declared");
         for (name, field, said) in [
             ("PutProduct", "product.priceWon", "priceWon"),
             ("Reserve", "giftId", "id"),

@@ -4,9 +4,7 @@
 //! GET and HEAD change nothing: messengers fetch links to draw previews of them. What changes something is a POST with the nonce of
 //! the page. Links are secrets, so nothing here logs a path. Errors are pages too, and so is what is asked too often.
 
-mod client;
 mod forms;
-mod limit;
 mod view;
 
 use std::num::NonZeroU32;
@@ -29,11 +27,13 @@ use proto::gift::v1;
 use tonic::transport::server::TcpConnectInfo;
 
 use super::Problem;
+use crate::address;
+use crate::address_limit::AddressLimit;
+use crate::call::Call;
 use crate::calls::Lead;
+use crate::gift::GiftHandler;
 use crate::gift::take_apart;
-use crate::services::{Call, Services};
 use crate::status::Reason;
-pub(crate) use limit::Limit;
 
 /// Largest form in bytes: a name and an address, every character escaped, and much room.
 const FORM_BYTES_MAX: usize = 16 << 10;
@@ -45,16 +45,16 @@ const RETRY_AFTER_S: u32 = 5;
 /// What the handlers share; cheap to clone.
 #[derive(Clone)]
 struct Pages {
-    services: Services,
-    limit: Option<Arc<Limit>>,
+    gifts: GiftHandler,
+    limit: Option<Arc<AddressLimit>>,
     began: Instant,
     warned: Arc<AtomicBool>,
 }
 
 /// The pages, without a fallback.
-pub(super) fn router(services: Services) -> Router {
-    let limit = services.node.config().gift_page_rate.map(|rate: NonZeroU32| Arc::new(Limit::new(rate)));
-    let pages = Pages { services, limit, began: Instant::now(), warned: Arc::default() };
+pub(crate) fn router(gifts: GiftHandler) -> Router {
+    let limit = gifts.node.config().gift_page_rate.map(|rate: NonZeroU32| Arc::new(AddressLimit::new(rate)));
+    let pages = Pages { gifts, limit, began: Instant::now(), warned: Arc::default() };
     Router::new()
         .route(paths::GIFT, get(show))
         .route(&slashed(paths::GIFT), get(show))
@@ -81,10 +81,10 @@ async fn bounded(State(pages): State<Pages>, request: Request, next: Next) -> Re
     let connection = request.extensions().get::<TcpConnectInfo>().and_then(TcpConnectInfo::remote_addr);
     // There is always one on a TCP port.
     if let (Some(limit), Some(connection)) = (&pages.limit, connection) {
-        let (headers, trusted) = (request.headers(), &pages.services.node.config().trusted_proxies);
-        let client = client::address(connection.ip(), headers, trusted);
+        let (headers, trusted) = (request.headers(), &pages.gifts.node.config().trusted_proxies);
+        let client = address::address(connection.ip(), headers, trusted);
         if let Err(wait) = limit.take(client, pages.began.elapsed()) {
-            let stranger = client::is_forwarded_by_a_stranger(connection.ip(), headers, trusted);
+            let stranger = address::is_forwarded_by_a_stranger(connection.ip(), headers, trusted);
             if stranger && !pages.warned.swap(true, Ordering::Relaxed) {
                 tracing::warn!(
                     %client,
@@ -199,11 +199,11 @@ impl Pages {
     /// The same call that gRPC and HTTP/JSON have, with the time that calls have.
     async fn call<R: Asked>(&self, message: R) -> Result<R::Response, Problem>
     where
-        Services: Lead<R>,
+        GiftHandler: Lead<R>,
     {
-        let call = Call::within(self.services.node.config().call_timeout);
-        let ask = async |message, call| self.services.ask(message, call).await;
-        self.services.answer_call(R::CALL.name, message, call, ask).await.map_err(Problem::from)
+        let call = Call::within(self.gifts.node.config().call_timeout);
+        let ask = async |message, call| self.gifts.ask(message, call).await;
+        crate::calls::answer_call(R::CALL.name, message, call, ask).await.map_err(Problem::from)
     }
 
     async fn open(&self, visit: &Visit) -> Result<v1::OpenGiftResponse, Problem> {
@@ -246,7 +246,7 @@ async fn show(State(pages): State<Pages>, visit: Visit) -> Response {
 async fn show_with(pages: &Pages, visit: &Visit, notice: Option<pages::Notice>) -> Response {
     match pages.open(visit).await {
         Ok(opened) => {
-            let now = pages.services.node.clock().wall();
+            let now = pages.gifts.node.clock().wall();
             visit.answer(pages::gift(&view::gift(visit, opened, now, notice)))
         }
         Err(problem) => visit.problem(&problem),

@@ -11,29 +11,18 @@ use domain::shop::{self, Count, Forget, VerdictKind};
 use domain::{Kind, Reason, Refusal};
 use proto::gift::v1;
 
+use crate::call::Call;
 use crate::error::Error;
+use crate::gift::GiftHandler;
 use crate::gift::code_hash;
-use crate::hex;
 use crate::metrics::{self, Attempt};
 use crate::partition::Partition;
-use crate::services::{Call, Services};
+use crate::shop::secret::secret_hash;
 use crate::validate::Violations;
 use crate::vault::Vault;
 
-/// Bytes of a secret that are drawn.
-const DRAWN_BYTES: usize = 16;
 /// Longest secret that is looked at, in bytes.
 const SECRET_BYTES_MAX: usize = 64;
-
-/// Draws a secret: 32 hexadecimal digits.
-pub(super) fn draw() -> String {
-    hex::encode(&rand::random::<[u8; DRAWN_BYTES]>())
-}
-
-/// What a secret is known by.
-pub(super) fn secret_hash(vault: &Vault, namespace: &str, shop: &str, terminal: &str, secret: &str) -> Bytes {
-    vault.hash(&["terminal", namespace, shop, terminal], secret)
-}
 
 /// Checks what a request says about the terminal, and whether a node of the cluster says that it was counted.
 pub(crate) fn check(v: &mut Violations, vault: &Vault, message: &v1::RedeemGiftRequest, code: &Code) -> bool {
@@ -60,7 +49,7 @@ fn names<'a>(message: &'a v1::RedeemGiftRequest, code: &'a Code) -> [&'a str; 6]
     ["counted", &message.namespace, &message.shop, &message.terminal, &code.text, &message.request_id]
 }
 
-impl Services {
+impl GiftHandler {
     /// Redeems at a terminal: checked and counted by the leader of the shop.
     pub(crate) async fn redeem_at_terminal(
         &self,
@@ -72,7 +61,7 @@ impl Services {
     ) -> Result<v1::RedeemGiftResponse, Error> {
         let vault = &self.gifts()?.vault;
         let partition = self.node.partition_of(namespace, &message.shop);
-        if let Some(answer) = self.elsewhere(partition, &message, call).await? {
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
             return Ok(answer);
         }
         let number = self.admitted(partition, vault, namespace, &message, &request, &code).await?;
@@ -89,7 +78,7 @@ impl Services {
         metrics::attempted(if failed { Attempt::WrongCode } else { Attempt::Right });
         if let Some(number) = number.filter(|_| !failed) {
             let forget = Kind::Forget(Forget { shop: shop.clone(), terminal: terminal.clone(), number });
-            if let Err(error) = self.business(partition, namespace, forget).await {
+            if let Err(error) = partition.commit(namespace, forget).await {
                 tracing::warn!(shop, terminal, %error, "an attempt that was no failure stays counted for an hour");
             }
         }
@@ -134,7 +123,7 @@ impl Services {
             code: code_hash(vault, namespace, &code.text),
             request: request.clone(),
         };
-        let answer = self.business(partition, namespace, Kind::Count(count)).await;
+        let answer = partition.commit(namespace, Kind::Count(count)).await;
         let answer = answer.inspect_err(|error| match error {
             Error::Domain { refusal, .. } if refusal.reason() == Reason::Locked => metrics::attempted(Attempt::Locked),
             Error::Domain { refusal, .. } if refusal.reason() == Reason::NotAuthenticated => {
@@ -182,13 +171,5 @@ mod tests {
         }
         assert!(!is_no_such_code(&Error::OutcomeUnknown { reason: "x".into() }));
         assert!(!is_no_such_code(&Error::ShuttingDown));
-    }
-
-    #[test]
-    fn secrets_are_32_digits_and_never_the_same() {
-        let drawn: std::collections::BTreeSet<String> = (0..64).map(|_| draw()).collect();
-        assert!(
-            drawn.len() == 64 && drawn.iter().all(|one| one.len() == 32 && one.bytes().all(|b| b.is_ascii_hexdigit()))
-        );
     }
 }

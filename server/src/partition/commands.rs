@@ -8,51 +8,50 @@ use scheduler::reply::{Refusal as Refused, Reply as Answer};
 
 use crate::error::Error;
 use crate::partition::Partition;
-use crate::services::Services;
 use crate::validate::Violations;
 
-impl Services {
-    /// Proposes one command and waits for its reply; a refusal is an error. The command is durable on a majority when this answers.
-    pub(crate) async fn business(&self, partition: &Partition, namespace: &str, kind: Kind) -> Result<Reply, Error> {
+impl Partition {
+    /// Proposes a command of the scheduler, and waits until a majority has stored it. A rejection is an error.
+    pub(crate) async fn decide(&self, command: Proposed) -> Result<Answer, Error> {
+        self.proposer().propose(command)?.answer().await?.accepted(self.number())
+    }
+
+    /// Proposes a command of gifts, products, shops or payments, and waits until a majority has stored it. A rejection
+    /// is an error.
+    pub(crate) async fn commit(&self, namespace: &str, kind: Kind) -> Result<Reply, Error> {
         let mut v = Violations::new();
         v.not_reserved_namespace("namespace", namespace);
         v.finish(())?;
         let command = Proposed::Business(Wrapped { namespace: namespace.to_owned(), body: encode(kind) });
-        let number = partition.number();
-        let answer = partition.proposer().propose(command)?.answer().await?.accepted(number);
-        reply_of(answer)
+        reply_of(self.decide(command).await)
+    }
+
+    /// Like [`commit`](Self::commit), for a business that has its own command and answer types.
+    pub(crate) async fn commit_as<B: Business>(
+        &self,
+        namespace: &str,
+        command: B::Command,
+    ) -> Result<Answered<B::Answer>, Error> {
+        require_level(self, B::LEVEL)?;
+        self.commit(namespace, Kind::Own(Own::of::<B>(&command))).await?.own::<B>().map_err(unreadable)
+    }
+
+    /// Like [`commit_as`](Self::commit_as), for small commands that must succeed while the disk is low, such as an audit
+    /// entry or the end of a session.
+    pub(crate) async fn commit_despite_disk<B: Business>(
+        &self,
+        namespace: &str,
+        command: B::Command,
+    ) -> Result<Answered<B::Answer>, Error> {
+        require_level(self, B::LEVEL)?;
+        let answer = self.proposer().propose_internal(wrapped::<B>(namespace, &command))?.answer().await?;
+        reply_of(answer.accepted(self.number()))?.own::<B>().map_err(unreadable)
     }
 }
 
-impl Services {
-    /// As [`business`](Self::business), for a business with commands and answers of its own.
-    pub(crate) async fn own<B: Business>(
-        &self,
-        partition: &Partition,
-        namespace: &str,
-        command: B::Command,
-    ) -> Result<Answered<B::Answer>, Error> {
-        if partition.writes_at() < B::LEVEL {
-            return Err(Error::UpgradeUnfinished { partition: partition.number() });
-        }
-        let reply = self.business(partition, namespace, Kind::Own(Own::of::<B>(&command))).await?;
-        reply.own::<B>().map_err(unreadable)
-    }
-
-    /// As [`own`](Self::own), for small commands that must not wait for room on the disk: an audit entry, the end of a session.
-    pub(crate) async fn own_despite_disk<B: Business>(
-        &self,
-        partition: &Partition,
-        namespace: &str,
-        command: B::Command,
-    ) -> Result<Answered<B::Answer>, Error> {
-        if partition.writes_at() < B::LEVEL {
-            return Err(Error::UpgradeUnfinished { partition: partition.number() });
-        }
-        let command = Wrapped { namespace: namespace.to_owned(), body: encode(Kind::Own(Own::of::<B>(&command))) };
-        let answer = partition.proposer().propose_internal(Proposed::Business(command))?.answer().await?;
-        reply_of(answer.accepted(partition.number()))?.own::<B>().map_err(unreadable)
-    }
+/// Wraps the command of a business for a log entry.
+pub(crate) fn wrapped<B: Business>(namespace: &str, command: &B::Command) -> Proposed {
+    Proposed::Business(Wrapped { namespace: namespace.to_owned(), body: encode(Kind::Own(Own::of::<B>(command))) })
 }
 
 /// Rejects a request until the feature level that it needs is in force in the partition.

@@ -6,9 +6,13 @@ use scheduler::read::TriggerView;
 use scheduler::reply::Outcome;
 use scheduler::time::Delay;
 
-use super::scalars::{delay, moment};
-use super::views::{local_time, receipt, state};
+use crate::convert::{delay, moment};
+use crate::convert::{local_time, receipt, state};
+use crate::dispatch;
 use crate::partition::Partition;
+use scheduler::lane::LaneId;
+use scheduler::lane::Position;
+use tokio::sync::oneshot;
 
 /// A trigger as it is read, with its payload opened. Whether it is handed out is not known to the rows: `delivered` is false.
 pub fn trigger(partition: &Partition, view: TriggerView) -> v1::Trigger {
@@ -62,5 +66,31 @@ pub(crate) fn priority(class: Class) -> v1::Priority {
         Class::High => v1::Priority::High,
         Class::Low => v1::Priority::Low,
         Class::Normal | Class::Retry | Class::Dead => v1::Priority::Normal,
+    }
+}
+
+impl Partition {
+    /// Triggers as clients see them, `delivered` with what the dispatcher knows; without one, nothing is handed out.
+    pub async fn shown(&self, views: Vec<TriggerView>) -> Vec<v1::Trigger> {
+        let may_be_held = |view: &TriggerView| matches!(view.state, Outcome::Fired | Outcome::Retrying);
+        let rows: Vec<_> =
+            views.iter().filter(|view| may_be_held(view)).map(|view| (view.lane, view.position)).collect();
+        let fired: Vec<bool> = views.iter().map(may_be_held).collect();
+        let mut held = self.held(rows).await.into_iter();
+        let triggers = views.into_iter().map(|view| trigger(self, view));
+        triggers
+            .zip(fired)
+            .map(|(trigger, fired)| v1::Trigger { delivered: fired && held.next().unwrap_or(false), ..trigger })
+            .collect()
+    }
+
+    async fn held(&self, rows: Vec<(LaneId, Position)>) -> Vec<bool> {
+        let Some(dispatcher) = self.dispatcher().filter(|_| !rows.is_empty()) else { return Vec::new() };
+        let (reply, held) = oneshot::channel();
+        match dispatcher.tell(self.0.number, dispatch::Event::Holds { rows, reply }).await {
+            Ok(()) => held.await.unwrap_or_default(),
+            // The term is over: nobody is sure to hold anything.
+            Err(_) => Vec::new(),
+        }
     }
 }

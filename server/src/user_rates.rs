@@ -8,11 +8,11 @@ use prost::Message;
 use proto::gift::v1::ReserveResponse;
 use proto::sale::v1::{PayOrderResponse, PlaceOrderResponse};
 
-use super::Token;
 use crate::config::Config;
 use crate::error::Error;
 use crate::keys::Caller;
 use crate::limit::Limit;
+use crate::session_token::Token;
 use crate::status::Reason;
 
 const CALL_BURST: Duration = Duration::from_secs(10);

@@ -6,22 +6,20 @@ use axum::http::{Extensions, HeaderMap};
 use tonic::transport::server::TcpConnectInfo;
 
 use crate::config::Networks;
-use crate::services::Services;
+use crate::node::Node;
 
 /// Where a proxy says for whom it asks. Each adds the address it was asked from at the end.
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
-impl Services {
-    /// The address of whoever sent a request.
-    pub(crate) fn address_of(&self, extensions: &Extensions, headers: &HeaderMap) -> Option<IpAddr> {
-        let connection = extensions.get::<TcpConnectInfo>()?.remote_addr()?;
-        Some(address(connection.ip(), headers, &self.node.config().trusted_proxies))
-    }
+/// The address of whoever sent a request.
+pub(crate) fn address_of(node: &Node, extensions: &Extensions, headers: &HeaderMap) -> Option<IpAddr> {
+    let connection = extensions.get::<TcpConnectInfo>()?.remote_addr()?;
+    Some(address(connection.ip(), headers, &node.config().trusted_proxies))
 }
 
 /// The address of the client: that of the connection, unless it is a proxy that is trusted. Of what trusted proxies say the last address
 /// that is not one of them counts: what stands before it, anybody may have written.
-pub(super) fn address(connection: IpAddr, headers: &HeaderMap, trusted: &Networks) -> IpAddr {
+pub(crate) fn address(connection: IpAddr, headers: &HeaderMap, trusted: &Networks) -> IpAddr {
     let mut found = connection;
     let said = headers.get_all(FORWARDED_FOR).iter().rev().filter_map(|value| value.to_str().ok());
     for hop in said.flat_map(|value| value.rsplit(',')) {
@@ -36,7 +34,7 @@ pub(super) fn address(connection: IpAddr, headers: &HeaderMap, trusted: &Network
 }
 
 /// Whether somebody who is not trusted says for whom it asks: a proxy that nobody named, or somebody who tries.
-pub(super) fn is_forwarded_by_a_stranger(connection: IpAddr, headers: &HeaderMap, trusted: &Networks) -> bool {
+pub(crate) fn is_forwarded_by_a_stranger(connection: IpAddr, headers: &HeaderMap, trusted: &Networks) -> bool {
     headers.contains_key(FORWARDED_FOR) && !trusted.contain(connection)
 }
 

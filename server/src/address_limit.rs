@@ -10,12 +10,12 @@ const CELLS: usize = 1 << 15;
 const BURST: Duration = Duration::from_secs(10);
 
 /// See the module.
-pub(crate) struct Limit(crate::limit::Limit);
+pub(crate) struct AddressLimit(crate::limit::Limit);
 
-impl Limit {
+impl AddressLimit {
     /// So many in a second, ten seconds' worth of them at once.
-    pub(crate) fn new(per_second: NonZeroU32) -> Limit {
-        Limit(crate::limit::Limit::new(per_second, BURST, CELLS))
+    pub(crate) fn new(per_second: NonZeroU32) -> AddressLimit {
+        AddressLimit(crate::limit::Limit::new(per_second, BURST, CELLS))
     }
 
     /// Counts one, or says how long it takes until one more is fine.
@@ -40,11 +40,11 @@ mod tests {
         IpAddr::V4(std::net::Ipv4Addr::from_bits(number))
     }
 
-    fn limit(per_second: u32) -> Limit {
-        Limit::new(NonZeroU32::new(per_second).expect("not 0"))
+    fn limit(per_second: u32) -> AddressLimit {
+        AddressLimit::new(NonZeroU32::new(per_second).expect("not 0"))
     }
 
-    fn taken(limit: &Limit, client: IpAddr, now: Duration) -> usize {
+    fn taken(limit: &AddressLimit, client: IpAddr, now: Duration) -> usize {
         (0..1_000).take_while(|_| limit.take(client, now).is_ok()).count()
     }
 

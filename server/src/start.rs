@@ -1,0 +1,199 @@
+//! Starts and stops a server: a node with its request handlers and its ports.
+
+use std::net::SocketAddr;
+
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use crate::clock::Clock;
+use crate::commerce::Commerce;
+use crate::config::{Config, MemberAddress};
+use crate::node::Node;
+use crate::scheduling::Scheduling;
+use crate::{admin, grpc, tasks};
+
+/// The ports of a node, bound before anything else so that port 0 becomes a number that others can be told.
+pub struct Listeners {
+    /// For clients and executors.
+    pub client: TcpListener,
+    /// For the other nodes.
+    pub peers: TcpListener,
+    /// For metrics and health.
+    pub admin: TcpListener,
+}
+
+/// Where a node listens.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Addresses {
+    /// For clients and executors.
+    pub client: SocketAddr,
+    /// For the other nodes.
+    pub peers: SocketAddr,
+    /// For metrics and health.
+    pub admin: SocketAddr,
+}
+
+impl Listeners {
+    /// Binds the ports of a configuration.
+    ///
+    /// # Errors
+    ///
+    /// A port is taken or an address is not ours; the message names the option.
+    pub async fn bind(config: &Config) -> anyhow::Result<Listeners> {
+        let bind = async |key: &str, address: SocketAddr| {
+            TcpListener::bind(address).await.map_err(|error| anyhow::anyhow!("{key} = {address}: {error}"))
+        };
+        Ok(Listeners {
+            client: bind("listen.client", config.listen_client).await?,
+            peers: bind("listen.peers", config.listen_peers).await?,
+            admin: bind("listen.admin", config.listen_admin).await?,
+        })
+    }
+
+    /// Where they are bound.
+    ///
+    /// # Errors
+    ///
+    /// The system does not say.
+    pub fn addresses(&self) -> std::io::Result<Addresses> {
+        Ok(Addresses {
+            client: self.client.local_addr()?,
+            peers: self.peers.local_addr()?,
+            admin: self.admin.local_addr()?,
+        })
+    }
+}
+
+/// A node that serves.
+pub struct Server {
+    node: Node,
+    commerce: Commerce,
+    addresses: Addresses,
+    /// The ports, and what ends them.
+    serving: (TaskTracker, CancellationToken),
+    /// Everything that answers calls, and what ends it; after the ports.
+    working: (TaskTracker, CancellationToken),
+}
+
+impl Server {
+    /// Opens the data directory and serves.
+    ///
+    /// Returns when the ports answer; [`Node::is_ready`] says when every partition has a leader.
+    ///
+    /// # Errors
+    ///
+    /// The data directory is another's or damaged, a port does not work, or the founding members cannot be reached.
+    pub async fn start(config: Config, listeners: Listeners, clock: Clock) -> anyhow::Result<Server> {
+        let metrics = crate::metrics::install(&config.cluster, config.node).map_err(anyhow::Error::msg)?;
+        let addresses = listeners.addresses()?;
+        let me = raft::Member {
+            node: config.node,
+            endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
+            peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
+        };
+        let node = tasks::open(config, me.clone(), listeners.peers, clock).await?;
+        let (scheduling, commerce) = (Scheduling::new(&node), Commerce::new(&node)?);
+
+        let serving = (TaskTracker::new(), CancellationToken::new());
+        let working = (TaskTracker::new(), CancellationToken::new());
+        for task in [tasks::background(&node), scheduling.tasks(), commerce.tasks()].into_iter().flatten() {
+            working.0.spawn(working.1.clone().run_until_cancelled_owned(task));
+        }
+        let sockets = TaskTracker::new();
+        let router = grpc::router(&node, &scheduling, &commerce, metrics.clone(), sockets.clone());
+        serving.0.spawn(grpc::serve(node.clone(), router, listeners.client, sockets, serving.1.clone()));
+        serving.0.spawn(admin::serve(node.clone(), listeners.admin, metrics, serving.1.clone()));
+
+        let server = Server { node: node.clone(), commerce, addresses, serving, working };
+        if !node.config().join {
+            server.found(me).await?;
+        }
+        Ok(server)
+    }
+
+    /// Founds the cluster, unless the data directory was founded before.
+    async fn found(&self, me: raft::Member) -> anyhow::Result<()> {
+        let member = |one: &MemberAddress| raft::Member {
+            node: one.node,
+            endpoint: one.endpoint.clone(),
+            peer_endpoint: one.peer_endpoint.clone(),
+        };
+        let config = self.node.config();
+        let members = match config.members.is_empty() {
+            true => vec![me],
+            false => config.members.iter().map(member).collect(),
+        };
+        Ok(self.node.raft().init(&members).await?)
+    }
+
+    /// What the services share.
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// Reloads the files that can change at run time, on another thread. A wrong file is logged, and its previous
+    /// content stays in use.
+    pub fn reload(&self) {
+        let (node, commerce) = (self.node.clone(), self.commerce.clone());
+        tokio::task::spawn_blocking(move || {
+            node.tls().reload();
+            node.keys().reload();
+            commerce.reload();
+            tracing::info!("SIGHUP: the reload has finished; changed options need a restart");
+        });
+    }
+
+    /// Where it listens.
+    pub fn addresses(&self) -> &Addresses {
+        &self.addresses
+    }
+
+    /// Waits until the node cannot go on; says why. The process must end then: a log that could not be synced has
+    /// promised what it may not keep.
+    pub async fn fatal(&self) -> String {
+        let mut fatal = self.node.raft().fatal();
+        loop {
+            let reason = fatal.borrow_and_update().clone();
+            if let Some(reason) = reason {
+                return reason;
+            }
+            if fatal.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Stops: hands leadership over, refuses new commands, finishes calls, closes the log. Takes at most
+    /// `shutdown.grace` for the hand-over, and again for the calls.
+    pub async fn shutdown(self) {
+        let grace = self.node.config().shutdown_grace;
+        self.node.begin_leaving();
+        tracing::info!("stops: hands leadership over");
+        let alone = self.node.raft().members().len() <= 1;
+        if !alone && !grace.is_zero() {
+            match tokio::time::timeout(grace, self.node.raft().drain()).await {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => tracing::warn!(%error, "leadership could not be handed over"),
+                Err(_) => tracing::warn!("leadership was not handed over in time"),
+            }
+        }
+        self.stop().await;
+    }
+
+    /// Stops without handing leadership over.
+    pub async fn stop(self) {
+        let grace = self.node.config().shutdown_grace;
+        self.node.begin_stopping();
+        // Streams end by themselves now; calls under way are answered.
+        for (what, (tasks, closing)) in [("calls", &self.serving), ("tasks", &self.working)] {
+            tasks.close();
+            closing.cancel();
+            if tokio::time::timeout(grace, tasks.wait()).await.is_err() {
+                tracing::info!("{what} were still under way");
+            }
+        }
+        self.node.raft().shutdown().await;
+        tracing::info!("stopped");
+    }
+}
