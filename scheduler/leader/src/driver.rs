@@ -1,4 +1,5 @@
-//! Drives the dispatcher of a term: tells it of topics, applied entries and decisions, and has it raise floors when work has ended.
+//! Drives the dispatcher of one term: passes it topics, applied entries and the results of its proposals, and makes it
+//! raise floors after work has ended.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,11 +16,12 @@ use scheduler::time::{Now, Timestamp};
 use crate::dues::Fed;
 use crate::rows::Source;
 
-/// Floors are raised unasked this long after something ended, so that a partition falls silent soon after its last completion,
+/// Delay from the end of a trigger to the raising of floors. It is short, so that a partition becomes idle soon after
+/// its last completion.
 const FLOORS_AFTER: Duration = Duration::from_millis(300);
-/// but no oftener than this.
+/// Minimum interval between two raisings of all floors.
 const FLOORS_EVERY: Duration = Duration::from_secs(10);
-/// How long to wait for a leader's lease that has run out to be acknowledged again.
+/// Pause before checking again whether a majority has renewed the leader's expired lease.
 pub const LEASE_PAUSE: Duration = Duration::from_millis(5);
 
 /// A command that the dispatcher has proposed.
@@ -30,17 +32,17 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    /// Of this command.
     pub fn of(ticket: Ticket, command: &Kind) -> Proposal {
-        // Raising a floor ends nothing, and must not be a reason to raise it again.
+        // These commands end no trigger, so they must not cause floors to be raised again.
         Proposal { ticket, may_end: !matches!(command, Kind::RaiseFloor(_) | Kind::Clear(_) | Kind::Release(_)) }
     }
 }
 
-/// See the module. Floors are timed by `elapsed`, a monotonic clock that runs also while a virtual one stands.
+/// The dispatcher of one term, with its timer for raising floors. The timer uses `elapsed`, a monotonic clock that also
+/// runs while a virtual clock is stopped.
 #[derive(Debug)]
 pub struct Driver {
-    /// For sessions and polls, which need nothing of the driver.
+    /// Public for sessions and polls, which need nothing from the driver.
     pub dispatcher: Dispatcher,
     known: BTreeSet<TopicId>,
     floors_at: Option<Duration>,
@@ -48,24 +50,22 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Of a term, knowing no topic yet.
+    /// Creates the driver of a term. It knows no topics until [`begin`](Self::begin).
     pub fn new(config: Config, term: Term, now: Now, elapsed: Duration) -> Driver {
-        // What an earlier leader left behind counts as something that ended.
+        // An earlier leader may have left ended rows above the floors.
         let floors_at = Some(elapsed + FLOORS_AFTER);
         Driver { dispatcher: Dispatcher::new(config, term, now), known: BTreeSet::new(), floors_at, raised: None }
     }
 
-    /// Begins with the replica at this watermark. Entries that were applied before are told to nobody: their rows are there to be read.
+    /// Starts from the replica's current watermark and topics. Entries applied earlier need not be passed in, because
+    /// the dispatcher reads their rows.
     pub fn begin(&mut self, now: Now, watermark: Timestamp, topics: impl IntoIterator<Item = record::Topic>) {
         self.dispatcher.advance(watermark, []);
         topics.into_iter().for_each(|topic| self.set_topic(now, topic));
     }
 
-    /// Tells it an applied entry. `read_topic` reads a topic with the marks of its lanes, as it is now.
-    ///
-    /// # Errors
-    ///
-    /// A topic cannot be read.
+    /// Passes an applied entry to the dispatcher. `read_topic` must return the current state of a topic, with the marks
+    /// of its lanes.
     pub fn take_in(
         &mut self,
         now: Now,
@@ -78,7 +78,7 @@ impl Driver {
             Effect::Inserted { lane, .. } if !self.known.contains(&lane.topic()) => Some(lane.topic()),
             _ => None,
         });
-        // Known before anything of it can be due.
+        // The dispatcher must know a topic before it learns that triggers of that topic are due.
         for id in changed.collect::<BTreeSet<TopicId>>() {
             if let Some(topic) = read_topic(id)? {
                 self.set_topic(now, topic);
@@ -89,7 +89,8 @@ impl Driver {
         Ok(())
     }
 
-    /// Tells it what became of a proposal; after the entry that held it.
+    /// Passes the result of a proposal to the dispatcher. Call it after [`take_in`](Self::take_in) for the entry that
+    /// contained the proposal.
     pub fn decided(&mut self, now: Now, elapsed: Duration, proposal: Proposal, decision: Decision) {
         if proposal.may_end && self.floors_at.is_none() {
             let soon = elapsed + FLOORS_AFTER;
@@ -98,12 +99,12 @@ impl Driver {
         self.dispatcher.decided(now, proposal.ticket, decision);
     }
 
-    /// When [`raise_floors`](Self::raise_floors) has something to do.
+    /// Returns when to call [`raise_floors`](Self::raise_floors) next.
     pub fn floors_at(&self) -> Option<Duration> {
         self.floors_at
     }
 
-    /// Has floors raised at the feature level in force, if it is time.
+    /// Makes the dispatcher raise floors if the timer has expired. `level` is the feature level in force.
     pub fn raise_floors(&mut self, elapsed: Duration, level: u32) {
         if self.floors_at.is_some_and(|at| at <= elapsed) {
             (self.floors_at, self.raised) = (None, Some(elapsed));
@@ -112,11 +113,7 @@ impl Driver {
         }
     }
 
-    /// Extends the leases of an executor that has no stream. They may be of an earlier term.
-    ///
-    /// # Errors
-    ///
-    /// The rows cannot be read.
+    /// Extends the leases of an executor that has no stream. The leases may come from an earlier term.
     pub fn extend_by_call(
         &mut self,
         now: Now,
@@ -127,7 +124,7 @@ impl Driver {
     ) -> Result<Extended, StoreError> {
         let mut answer = self.dispatcher.extend(now, leases);
         if !answer.lost.is_empty() {
-            // A session without topics adopts leases, and is handed nothing.
+            // A session without topics can adopt leases, but receives no deliveries.
             let (held, topics) = (answer.lost.clone(), Vec::new());
             let hello = Hello { executor, namespace, topics, in_flight_max: 1, held, poll: true, ..Hello::default() };
             let welcome = self.dispatcher.open(now, hello, &Source(rows))?;

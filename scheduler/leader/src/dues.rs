@@ -1,4 +1,4 @@
-//! When something is due in a replica: its wheel, kept up to date from the entries that it applies.
+//! Tracks when triggers are due in a replica, by updating its timing wheel from the entries that it applies.
 
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::machine::Applied;
@@ -9,50 +9,48 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use scheduler::wheel::{Drift, Level, Split, Wheel};
 
-/// Exact slots looked through one by one when time moves on; beyond that every lane with anything pending counts as touched.
+/// Maximum number of millisecond slots inspected when time advances. Beyond that, every lane with pending triggers is
+/// assumed to have new due triggers.
 const SLOTS_LOOKED_THROUGH_MAX: usize = 64;
 
-/// One applied entry, as the dispatcher needs it.
+/// An applied entry, in the form that the dispatcher needs.
 #[derive(Debug)]
 pub struct Fed {
-    /// Its index.
     pub index: u64,
-    /// The watermark it moved to.
     pub watermark: Timestamp,
-    /// Lanes in which something became due; may name too many.
+    /// Lanes in which triggers became due. May include other lanes too.
     pub lanes: Vec<LaneId>,
-    /// What it changed, but for what only the wheel and watchers want to know.
+    /// The entry's effects, except those that concern only the wheel and watchers.
     pub effects: Vec<Effect>,
 }
 
-/// When the leader has to propose an entry though nobody asks for one.
+/// When the leader must propose an entry even if there are no commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextEntry {
-    /// Internal work is left over: soon.
+    /// Soon, because a sweep is unfinished.
     Owed,
-    /// When time is here.
+    /// At this time.
     At(Timestamp),
     /// Nothing is pending.
     Never,
 }
 
-/// Rows that wait, by lane and due time.
+/// Numbers of pending rows, by lane and due time.
 pub type Counts = Vec<(LaneId, Timestamp, i64)>;
 
-/// A coarse slot of the wheel whose rows are to be counted.
+/// A coarse slot of the wheel whose rows must be counted.
 #[derive(Clone, Copy, Debug)]
 pub struct Counting {
-    /// Which slot.
     pub split: Split,
-    /// Of which wheel.
+    /// The value of `Dues::wheels` when the split began.
     wheel: u64,
 }
 
-/// The wheel of one replica.
+/// The timing wheel of one replica.
 #[derive(Debug)]
 pub struct Dues {
     wheel: Wheel,
-    /// Counts the wheels there have been: what was counted for one says nothing about the next.
+    /// Incremented whenever the wheel is rebuilt. Counts made for an earlier wheel are invalid.
     wheels: u64,
     owed: bool,
 }
@@ -64,11 +62,7 @@ impl Default for Dues {
 }
 
 impl Dues {
-    /// Begins again from these rows: after a start or a snapshot.
-    ///
-    /// # Errors
-    ///
-    /// They cannot be read.
+    /// Rebuilds the wheel from the rows, after a start or after installing a snapshot.
     pub fn restore(&mut self, rows: &dyn Read) -> Result<(), StoreError> {
         let mut wheel = Wheel::new(read::status(rows)?.watermark());
         for row in read::minute_counts(rows)? {
@@ -78,12 +72,12 @@ impl Dues {
         Ok(())
     }
 
-    /// The wheel.
     pub fn wheel(&self) -> &Wheel {
         &self.wheel
     }
 
-    /// An entry was applied. `changed` is called with the namespace and id of everything that watchers are told about.
+    /// Updates the wheel from an applied entry. Calls `changed` with the namespace and id of each record whose watchers
+    /// must be notified.
     pub fn take_in(&mut self, applied: Applied, mut changed: impl FnMut(String, String)) -> Fed {
         self.owed = applied.owed;
         let lanes = self.advance(applied.watermark);
@@ -95,7 +89,8 @@ impl Dues {
                     if waits(lane, position) {
                         self.wheel.insert(lane, position.due);
                     }
-                    // By it a dispatcher hears of topics that are new, and of what was due when it came.
+                    // From this effect the dispatcher learns of new topics, and of triggers that were already due when
+                    // inserted.
                     effects.push(effect);
                 }
                 Effect::Removed { lane, position } => {
@@ -110,7 +105,7 @@ impl Dues {
         Fed { index: applied.index, watermark: applied.watermark, lanes, effects }
     }
 
-    /// When an entry is needed to move time.
+    /// Returns when an entry is needed to advance the watermark.
     pub fn next_entry(&self) -> NextEntry {
         if self.owed {
             return NextEntry::Owed;
@@ -122,22 +117,24 @@ impl Dues {
         }
     }
 
-    /// Begins the splits that are owed. Each is to be counted in the rows as they are now, and then finished.
+    /// Begins all pending splits. The caller must count each one in a snapshot of the current rows, and then call
+    /// [`finish_split`](Self::finish_split).
     pub fn begin_splits(&mut self) -> Vec<Counting> {
         let owed: Vec<Split> = self.wheel.splits_owed().collect();
         let begun = owed.into_iter().filter(|split| self.wheel.begin_split(*split));
         begun.map(|split| Counting { split, wheel: self.wheels }).collect()
     }
 
-    /// A slot has been counted. Returns what the wheel and the rows did not agree on.
+    /// Finishes a split, and returns the differences between the wheel and the rows.
     ///
-    /// `None`: the rows were replaced meanwhile, and nothing happens. The wheel of now may be counting the same slot, from other rows.
+    /// Returns `None` and does nothing if the wheel was rebuilt meanwhile. The new wheel may be splitting the same
+    /// slot, but from different rows.
     pub fn finish_split(&mut self, counting: Counting, counts: Counts) -> Option<Drift> {
         let is_current = counting.wheel == self.wheels || planted::is(Bug::CountsForNextWheel);
         is_current.then(|| self.wheel.finish_split(counting.split, counts))
     }
 
-    /// Moves the wheel; returns the lanes in which something became due.
+    /// Advances the wheel, and returns the lanes in which triggers became due.
     fn advance(&mut self, watermark: Timestamp) -> Vec<LaneId> {
         let mut lanes = Vec::new();
         for looked_through in 0.. {
@@ -157,15 +154,11 @@ impl Dues {
 }
 
 impl Counting {
-    /// Counts the slot in the rows as they were when it was begun.
-    ///
-    /// # Errors
-    ///
-    /// They cannot be read.
+    /// Counts the slot. `rows` must be the snapshot that was taken when the split began.
     pub fn count(&self, rows: &dyn Read) -> Result<Counts, StoreError> {
         let Split { level, from, to, .. } = self.split;
         Ok(if level == Level::Hour {
-            // Minutes are counted as they are written.
+            // Apply maintains a counter per minute, so no scan of triggers is needed.
             let minutes = read::minute_counts(rows)?.into_iter().filter(|row| (from..to).contains(&row.minute));
             minutes.map(|row| (row.lane, row.minute, signed(row.count))).collect()
         } else {
@@ -189,7 +182,8 @@ mod tests {
 
     const DUE: Timestamp = Timestamp::from_millis(1_000);
 
-    /// Red when `take_in` keeps it to itself: a dispatcher then knows no topic that is newer than its term, and delivers nothing of it.
+    /// Fails if `take_in` drops the effect. A dispatcher would then deliver nothing from topics created during its
+    /// term.
     #[test]
     fn a_dispatcher_is_told_what_came_in() {
         let position = Position { due: DUE, ..Position::default() };
@@ -198,7 +192,8 @@ mod tests {
         assert_eq!(fed.effects, [inserted]);
     }
 
-    /// A snapshot replaces the rows while a slot of the wheel is counted. Red when `finish_split` does not look which wheel was counted for.
+    /// A snapshot replaces the rows while a slot is being counted. Fails if `finish_split` does not check which wheel
+    /// the count was made for.
     #[test]
     fn a_count_for_a_wheel_that_was_replaced_is_not_believed() {
         let lane = LaneId::new(TopicId(1), Class::Normal);

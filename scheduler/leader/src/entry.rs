@@ -1,4 +1,4 @@
-//! How commands become the bytes of a log entry.
+//! Encodes commands into log entries.
 
 use bytes::Bytes;
 use prost::Message;
@@ -6,11 +6,12 @@ use scheduler::command::{Change, Command, Kind, When};
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 
-/// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. None schedules more than three.
+/// Generation numbers reserved for a business command: its own, and one for each trigger that it schedules. None
+/// schedules more than three.
 const BUSINESS_PLACES: usize = 4;
 
-/// How many of the entry's numbers the command may need. Those that may end in a dead letter are told to the business, which may
-/// schedule something in turn.
+/// Returns how many of the entry's generation numbers the command may need. A command that can create a dead letter
+/// notifies the business domain, which may schedule triggers in response.
 fn places(kind: &Kind) -> usize {
     match kind {
         Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) | Kind::Skip(_) => BUSINESS_PLACES,
@@ -20,7 +21,7 @@ fn places(kind: &Kind) -> usize {
     }
 }
 
-/// Whether the command counts from the time of its entry.
+/// Returns whether the command has a due time relative to the time of its entry.
 fn is_relative(kind: &Kind) -> bool {
     match kind {
         Kind::Schedule(command) => matches!(command.when, Some(When::After(_))),
@@ -34,10 +35,10 @@ fn is_relative(kind: &Kind) -> bool {
     }
 }
 
-/// Commands that go into one entry together. They are encoded by whoever asks, so that the proposer only joins bytes.
+/// Commands that must go into the same entry. The caller encodes them, so that the proposer only concatenates bytes.
 #[derive(Debug, Default)]
 pub struct Commands {
-    /// Each as a field of the entry, with tag and length.
+    /// Each command encoded as a field of the entry, with tag and length.
     fields: Vec<u8>,
     count: usize,
     places: usize,
@@ -45,16 +46,18 @@ pub struct Commands {
 }
 
 impl Commands {
-    /// One command.
+    /// Encodes a single command.
     pub fn of(kind: Kind) -> Commands {
         let mut commands = Commands::default();
         commands.push(&Command { kind: Some(kind) }, 0);
         commands
     }
 
-    /// Adds a command, unless that makes more than `bytes_max` bytes or than an entry can number. The first always fits.
+    /// Adds a command. Returns false if it would exceed `bytes_max` or the generation numbers of one entry. The first
+    /// command always fits.
     ///
-    /// A held clock refuses all commands together. So those that count from now do not join those that name a moment.
+    /// Also returns false if relative and absolute due times would be mixed. While the leader's clock is on hold,
+    /// relative commands are rejected together with their whole group.
     pub fn push(&mut self, command: &Command, bytes_max: usize) -> bool {
         let (places, is_relative) = command.kind.as_ref().map_or((1, false), |kind| (places(kind), is_relative(kind)));
         let length = command.encoded_len();
@@ -71,28 +74,27 @@ impl Commands {
         true
     }
 
-    /// How many there are.
     pub fn count(&self) -> usize {
         self.count
     }
 
-    /// Their size in an entry.
+    /// Returns their encoded size in an entry.
     pub fn bytes(&self) -> usize {
         self.fields.len()
     }
 
-    /// Whether they count from the time of their entry.
+    /// Returns whether their due times are relative to the time of their entry.
     pub fn is_relative(&self) -> bool {
         self.is_relative
     }
 
-    /// How many of the entry's generation numbers they may need.
+    /// Returns how many of the entry's generation numbers they may need.
     pub(crate) fn places(&self) -> usize {
         self.places
     }
 }
 
-/// The entry of these commands, byte for byte as prost encodes [`scheduler::command::Entry`].
+/// Encodes an entry. The bytes are identical to prost's encoding of [`scheduler::command::Entry`].
 pub fn encode<'a>(time: Timestamp, commands: impl Iterator<Item = &'a Commands> + Clone, level: u32) -> Bytes {
     let bytes: usize = commands.clone().map(Commands::bytes).sum();
     let mut payload = Vec::with_capacity(bytes + 24);

@@ -1,7 +1,28 @@
-//! What the leader of a partition decides: which entry to propose and when, its time, and what its dispatcher is told.
+//! The decisions of a partition's leader: when to propose a log entry, which commands and which time it carries, and
+//! what the dispatcher learns from applied entries.
 //!
-//! The server runs this on its threads, and the simulation on its events. So nothing here is asynchronous, does I/O or reads a clock.
-//! A `Duration` that is called `now` is a reading of the caller's monotonic clock, from any origin.
+//! The server runs this code on its threads, and the simulation runs the same code on simulated events. The `scheduler`
+//! crate defines the terms used here.
+//!
+//! # Invariants
+//!
+//! - There is no async code and no I/O, and no clock is read. A `Duration` named `now` is a reading of the caller's
+//!   monotonic clock, from any origin.
+//! - Entry times never decrease. Without the agreement of a majority or an operator, they advance only a little faster
+//!   than the monotonic clock.
+//! - Commands are proposed in the order in which they were queued. The queue is bounded in bytes. An entry is bounded
+//!   in bytes and in generation numbers.
+//! - A due trigger never waits for a batch of commands to fill.
+//! - The dispatcher sees an entry's effects before the replies to the commands of that entry.
+//!
+//! # Modules, in reading order
+//!
+//! 1. [`entry`]: encodes commands into a log entry.
+//! 2. [`queue`]: batches waiting commands, and decides when to propose the next entry.
+//! 3. [`time_rules`]: chooses the time of an entry, and guards against wrong clocks.
+//! 4. [`dues`]: updates the timing wheel from applied entries, and finds the next due time.
+//! 5. [`driver`]: passes applied entries and replies to the dispatcher.
+//! 6. [`rows`]: gives the dispatcher read access to the store.
 
 pub mod driver;
 pub mod dues;

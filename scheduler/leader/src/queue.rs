@@ -1,7 +1,8 @@
-//! What waits to be proposed, and when it is worth an entry.
+//! Queues commands, and decides when to propose them as an entry.
 //!
-//! While entries are under way commands pile up, and what has piled up becomes the next entry. A lone command waits for nobody. After a
-//! busy entry the next one lingers for the callers that were just answered, so that they share one Raft round (docs/adr/0030).
+//! Commands accumulate while entries are in flight, and then form the next entry. A single command on an idle partition
+//! is proposed at once. After a busy entry, the next one lingers: it waits briefly for further commands from the
+//! callers that were just answered, so that they share one Raft round (docs/adr/0030).
 
 #[cfg(test)]
 mod tests;
@@ -13,55 +14,54 @@ use scheduler::lane::Generation;
 
 use crate::entry::Commands;
 
-/// This many commands are worth an entry at once, also while others are under way.
+/// Number of waiting commands that causes an entry at once, even while other entries are in flight.
 const GATHER_COMMANDS: usize = 128;
-/// Or this many bytes.
+/// Size of waiting commands that causes an entry at once, even while other entries are in flight.
 pub const GATHER_BYTES: usize = 32 * 1024;
-/// Bare entries are never closer to the entry before than this.
+/// Minimum time between an entry and an empty entry that follows it.
 const BARE_PAUSE: Duration = Duration::from_millis(2);
-/// After an entry of this many commands, the next one lingers.
+/// Number of commands from which an entry counts as busy, so that the next one lingers.
 pub const BUSY_COMMANDS: usize = 4;
-/// No entry lingers longer.
+/// Maximum time for which an entry lingers.
 const LINGER_MAX: Duration = Duration::from_millis(10);
 
-/// The bounds of a queue.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// An entry takes no further command at this size.
+    /// Maximum size of an entry, unless its first group of commands alone is larger.
     pub entry_bytes_max: usize,
-    /// Entries under way at once.
+    /// Maximum number of entries in flight.
     pub outstanding_max: usize,
-    /// Bytes of commands that wait.
+    /// Maximum size of all waiting commands.
     pub queue_bytes_max: usize,
-    /// [`BUSY_COMMANDS`], or fewer where lingering is to be tested under little load.
+    /// [`BUSY_COMMANDS`], or fewer to test lingering under light load.
     pub busy_commands: usize,
 }
 
-/// Commands that wait, and who is told what became of them.
+/// A group of waiting commands, and the receiver of their replies.
 #[derive(Debug)]
 pub struct Waiting<R> {
-    /// They go into one entry.
+    /// Commands that go into the same entry.
     pub commands: Commands,
-    /// Gets one reply for each.
+    /// Receives one reply per command.
     pub reply: R,
 }
 
-/// The commands of one partition, in their order.
+/// The waiting commands of one partition, in arrival order.
 #[derive(Debug)]
 pub struct Queue<R> {
     limits: Limits,
     waiting: VecDeque<Waiting<R>>,
     count: usize,
     bytes: usize,
-    /// The proposer is woken when this many commands wait; `None`: it is at work and will look again. Waking it for every command would
-    /// cost more than the command itself.
+    /// Number of waiting commands at which to wake the proposer; `None` while it is busy and will check again by
+    /// itself. Waking it for every command would cost more than the command.
     wanted: Option<usize>,
     linger: Option<Linger>,
-    /// When the newest entry was made.
+    /// When the latest entry was created.
     newest: Option<Duration>,
 }
 
-/// The next entry waits until a moment, or for a number of commands.
+/// Delays the next entry until `until`, or until `count` commands are waiting.
 #[derive(Clone, Copy, Debug)]
 struct Linger {
     until: Duration,
@@ -69,22 +69,22 @@ struct Linger {
 }
 
 impl<R> Queue<R> {
-    /// An empty one.
     pub fn new(limits: Limits) -> Queue<R> {
         Queue { limits, waiting: VecDeque::new(), count: 0, bytes: 0, wanted: None, linger: None, newest: None }
     }
 
-    /// Bytes of the commands.
+    /// Returns the size of all waiting commands.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Whether these commands have to be refused. The first always fit, so that none is too large for ever.
+    /// Returns whether `more` must be rejected. An empty queue accepts any size, so that no command is rejected
+    /// forever.
     pub fn is_full(&self, more: &Commands) -> bool {
         self.bytes + more.bytes() > self.limits.queue_bytes_max && !self.waiting.is_empty()
     }
 
-    /// Adds commands; whether the proposer is to be woken.
+    /// Adds commands, and returns whether the caller must wake the proposer.
     pub fn push(&mut self, commands: Commands, reply: R) -> bool {
         self.count += commands.count();
         self.bytes += commands.bytes();
@@ -96,13 +96,13 @@ impl<R> Queue<R> {
         wake
     }
 
-    /// Leadership is lost: what waits is for the caller to refuse.
+    /// Empties the queue after leadership is lost. The caller must reject the returned commands.
     pub fn clear(&mut self) -> VecDeque<Waiting<R>> {
         std::mem::replace(self, Queue::new(self.limits)).waiting
     }
 
-    /// Drops the oldest commands as long as nobody waits for them, and returns their number. In an overload, work for nobody would
-    /// otherwise be all that is done.
+    /// Drops commands from the front of the queue as long as their callers have stopped waiting, and returns their
+    /// number. Otherwise an overloaded leader would only process abandoned requests.
     pub fn forget(&mut self, is_given_up: impl Fn(&R) -> bool) -> usize {
         let before = self.count;
         while self.waiting.front().is_some_and(|waiting| is_given_up(&waiting.reply)) {
@@ -111,9 +111,10 @@ impl<R> Queue<R> {
         before - self.count
     }
 
-    /// What makes the next entry, if one is to be proposed now while so many are under way.
+    /// Returns the commands of the next entry, if one should be proposed now with `under_way` entries in flight.
     ///
-    /// After `None`, look again when [`push`](Self::push) says so, when an entry is decided, and at [`lingers_until`](Self::lingers_until).
+    /// After `None`, call it again when [`push`](Self::push) returns true, when an entry is decided, and at
+    /// [`lingers_until`](Self::lingers_until).
     pub fn next(&mut self, now: Duration, under_way: usize) -> Option<Vec<Waiting<R>>> {
         self.linger = self.linger.filter(|linger| now < linger.until);
         if under_way >= self.limits.outstanding_max {
@@ -128,7 +129,8 @@ impl<R> Queue<R> {
         Some(self.take(now))
     }
 
-    /// As many commands as an entry has room for, however few. For an entry that time needs: a trigger that is due never waits for callers.
+    /// Takes as many commands as fit in an entry, even if there are few or none. Use it when the watermark must
+    /// advance: a due trigger never waits for a batch to fill.
     pub fn take(&mut self, now: Duration) -> Vec<Waiting<R>> {
         (self.wanted, self.linger, self.newest) = (None, None, Some(now));
         let (mut batch, mut bytes, mut places) = (Vec::with_capacity(self.waiting.len().min(GATHER_COMMANDS)), 0, 0);
@@ -144,9 +146,10 @@ impl<R> Queue<R> {
         batch
     }
 
-    /// An entry of so many commands, made at `began`, was applied.
+    /// Records that an entry with this many commands, created at `began`, was applied.
     ///
-    /// The next lingers for half as long as this one took. A caller that just missed it would wait for twice that.
+    /// After a busy entry, the next one lingers for half as long as this one took. A caller that just misses the next
+    /// entry would wait twice that time.
     pub fn decided(&mut self, now: Duration, began: Duration, commands: usize) {
         if commands >= self.limits.busy_commands {
             let until = now + (now.saturating_sub(began) / 2).min(LINGER_MAX);
@@ -154,12 +157,12 @@ impl<R> Queue<R> {
         }
     }
 
-    /// Until when the next entry lingers, if it does.
+    /// Returns until when the next entry lingers, if it does.
     pub fn lingers_until(&self) -> Option<Duration> {
         self.linger.map(|linger| linger.until)
     }
 
-    /// From when on an entry may be proposed only to move time.
+    /// Returns the earliest time for an empty entry, which only advances the watermark.
     pub fn bare_from(&self) -> Duration {
         self.newest.map_or(Duration::ZERO, |newest| newest + BARE_PAUSE)
     }

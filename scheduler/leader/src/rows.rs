@@ -1,4 +1,4 @@
-//! The rows of a partition as its dispatcher reads them.
+//! Gives the dispatcher read access to the rows of a partition.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use scheduler::read::{self, DueRow};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
-/// Reads through a store that has everything the dispatcher was told.
+/// A [`RowSource`] over a store. The store must include every entry that was passed to the dispatcher.
 pub struct Source<'a>(pub &'a dyn Read);
 
 impl RowSource for Source<'_> {
@@ -66,7 +66,7 @@ fn shard(row: &DueRow) -> u16 {
     shard_of(key.as_bytes())
 }
 
-/// The position just before this one; no trigger stands at the very first.
+/// Returns the position just before this one. No trigger is ever at [`Position::MIN`].
 fn before(position: Position) -> Position {
     match position.generation.number().checked_sub(1) {
         Some(number) => Position { due: position.due, generation: Generation::from_number(number) },

@@ -1,83 +1,74 @@
-//! What time a leader may stamp on an entry. Pure: clock readings in, a moment out.
+//! Chooses the time that a leader stamps on an entry, from clock readings that the caller passes in.
 //!
-//! Counted from the last agreement with a majority or from the start of the term, never from the last entry, time may
-//! advance by the monotonic clock's elapsed time × 1.1 + 50 ms. More than that needs a majority of all voters whose
-//! clocks, asked less than two seconds ago, are within 500 ms of the new time. So one wrong clock can neither fire a
-//! year's triggers nor stop the cluster: without agreement time goes on at the pace of the monotonic clock, the jump is
-//! held back, and an alarm says so until clocks agree or an operator accepts.
+//! Time may advance by the elapsed monotonic time × 1.1 + 50 ms. The elapsed time counts from the last agreement with a
+//! majority or from the start of the term, never from the last entry. A larger step needs a majority of all voters
+//! whose clocks were sampled less than two seconds ago and are within 500 ms of the new time.
 //!
-//! A cluster of one has nobody to ask: it trusts its clock and reports the jump.
+//! So one wrong clock can neither fire a year's triggers nor stop the cluster. Without agreement the jump is ignored,
+//! and time advances at the pace of the monotonic clock. An alarm is raised until the clocks agree or an operator
+//! accepts the new time.
+//!
+//! A single-node cluster trusts its clock and reports the jump.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use scheduler::time::{Delay, Timestamp};
 
-/// How far clocks that agree may be apart.
+/// Maximum difference between two clocks that agree.
 pub const AGREE_WITHIN: Delay = Delay::from_millis(500);
-/// How long a sample of another clock counts.
+/// Age at which a sample of another node's clock is no longer used.
 pub const SAMPLE_AGE_MAX: Duration = Duration::from_secs(2);
-/// What a clock may gain on the monotonic one at once.
+/// Fixed allowance by which the wall clock may run ahead of the monotonic clock.
 const SLACK: Delay = Delay::from_millis(50);
 
 /// One reading of this node's clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reading {
-    /// Wall clock.
     pub wall: Timestamp,
     /// Monotonic clock, from any origin.
     pub mono: Duration,
 }
 
-/// What another node's wall clock said when this node's monotonic clock said something.
+/// A reading of another node's wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sample {
-    /// The other's wall clock.
     pub wall: Timestamp,
-    /// Our monotonic clock halfway through the call.
+    /// This node's monotonic clock, halfway through the call that took the sample.
     pub mono: Duration,
 }
 
-/// The moment to stamp on an entry, and what is wrong with the clocks, if something is.
+/// The time to stamp on an entry, and any problem with the clocks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Never below an earlier stamp.
+    /// Never earlier than a previous stamp.
     pub time: Timestamp,
-    /// Set while this node's clock is not followed.
+    /// Set while replicated time does not follow this node's clock.
     pub alarm: Option<Alarm>,
-    /// Set when time was moved further than the monotonic clock explains, and from where.
+    /// The previous stamp, if time advanced further than the monotonic clock allows.
     pub jumped_from: Option<Timestamp>,
 }
 
-/// Why this node's clock is not followed.
+/// The reason why replicated time does not follow this node's clock.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Alarm {
-    /// It is ahead of replicated time, and no majority confirms it. Time goes on at the monotonic clock's pace.
-    Held {
-        /// How far ahead.
-        ahead: Delay,
-    },
-    /// It was set back, and no majority confirms that. Time goes on at the monotonic clock's pace.
-    SetBack {
-        /// How far back.
-        behind: Delay,
-    },
-    /// A majority agrees on another time than this node's clock says. Time follows the majority.
+    /// The clock is ahead of replicated time, and no majority confirms it. Time advances at the pace of the monotonic
+    /// clock.
+    Held { ahead: Delay },
+    /// The clock was set back, and no majority confirms it. Time advances at the pace of the monotonic clock.
+    SetBack { behind: Delay },
+    /// A majority agrees on a time that differs from this node's clock. Time follows the majority.
     Outvoted {
-        /// What this node's clock says.
+        /// This node's clock.
         wall: Timestamp,
-        /// What the majority says.
         majority: Timestamp,
     },
-    /// Clocks were set back behind what has been stamped. Time stands still until they catch up.
-    Waiting {
-        /// For how long.
-        until_caught_up: Delay,
-    },
+    /// The clocks were set back behind the latest stamp. Time stands still until they catch up.
+    Waiting { until_caught_up: Delay },
 }
 
 impl Alarm {
-    /// Whether the present moment is in doubt, so that a moment counted from now cannot be told.
+    /// Returns whether the current time is uncertain, so that relative due times cannot be resolved.
     pub fn is_hold(&self) -> bool {
         matches!(self, Alarm::Held { .. } | Alarm::SetBack { .. })
     }
@@ -102,41 +93,41 @@ impl std::fmt::Display for Alarm {
     }
 }
 
-/// The rules, for one partition and one term of its leader.
+/// The state of the time rules for one partition and one leader term.
 #[derive(Clone, Debug)]
 pub struct TimeRules {
-    /// Where advancing is counted from.
+    /// The reading from which elapsed time is counted.
     base: Reading,
-    /// The newest stamp.
+    /// The latest stamp.
     last: Timestamp,
     voters: usize,
     samples: BTreeMap<u64, Sample>,
 }
 
 impl TimeRules {
-    /// At the start of a term: `watermark` is the newest time in the log, `voters` counts this node too.
+    /// Creates the rules at the start of a term. `watermark` is the latest time in the log, and `voters` includes this
+    /// node.
     pub fn new(watermark: Timestamp, voters: usize, mono: Duration) -> TimeRules {
         TimeRules { base: Reading { wall: watermark, mono }, last: watermark, voters, samples: BTreeMap::new() }
     }
 
-    /// The number of voters changed.
     pub fn set_voters(&mut self, voters: usize) {
         self.voters = voters;
     }
 
-    /// What another voter's clock said. Replaces the node's older sample.
+    /// Records another voter's clock, replacing its previous sample.
     pub fn sample(&mut self, node: u64, sample: Sample) {
         self.samples.insert(node, sample);
     }
 
-    /// An operator vouches for this node's clock.
+    /// Accepts this node's clock as correct, on an operator's request. Returns the new time.
     pub fn accept(&mut self, now: Reading) -> Timestamp {
         self.base = now;
         self.last = self.last.max(now.wall);
         self.last
     }
 
-    /// The moment for an entry proposed now.
+    /// Returns the time for an entry that is proposed now.
     pub fn stamp(&mut self, now: Reading) -> Stamp {
         let elapsed = Delay::from_millis(millis(now.mono.saturating_sub(self.base.mono)));
         let pace = self.base.wall.after(elapsed);
@@ -163,7 +154,7 @@ impl TimeRules {
         Stamp { time: self.last, alarm, jumped_from: (self.last > limit).then_some(before) }
     }
 
-    /// The time that a majority of voters agrees on: this node's own if it can be, else another's.
+    /// Returns the time that a majority of voters agrees on, preferring this node's own clock.
     fn agreed(&self, now: Reading) -> Option<Timestamp> {
         let clocks: Vec<Timestamp> = std::iter::once(now.wall)
             .chain(self.samples.values().filter_map(|sample| {
@@ -209,16 +200,16 @@ mod tests {
         TimeRules::new(Timestamp::from_millis(watermark), 3, Duration::ZERO)
     }
 
-    /// Red when `None if now.wall > limit` stamps `now.wall` instead of `pace`, or when `agreed` needs one clock less
+    /// Fails if `None if now.wall > limit` stamps `now.wall` instead of `pace`, or if `agreed` needs one clock less
     /// than a majority.
     #[test]
     fn clock_one_hour_ahead_on_one_node() {
-        // The leader is the one that is wrong; nobody has been heard yet.
+        // The leader's clock is wrong, and there are no samples yet.
         let mut rules = three(T);
         let stamp = rules.stamp(at(T + HOUR + 1_000, 1_000));
         assert_eq!(stamp.time.as_millis(), T + 1_000);
         assert!(matches!(stamp.alarm, Some(Alarm::Held { ahead }) if ahead.as_millis() == HOUR));
-        // One of the two others answers: two clocks that differ are no majority of three.
+        // One of the other two nodes answers. Two clocks that differ are not a majority of three.
         heard(&mut rules, 2, T + 1_500, 1_500);
         assert_eq!(rules.stamp(at(T + HOUR + 2_000, 2_000)).time.as_millis(), T + 2_000);
         // Both answer, and outvote the leader. The cluster keeps the right time.
@@ -227,7 +218,7 @@ mod tests {
         assert_eq!(stamp.time.as_millis(), T + 3_000);
         assert!(matches!(stamp.alarm, Some(Alarm::Outvoted { .. })));
 
-        // A follower is wrong: nobody minds.
+        // A wrong clock on a follower has no effect.
         let mut rules = three(T);
         heard(&mut rules, 2, T + HOUR, 0);
         heard(&mut rules, 3, T + 10, 0);
@@ -235,7 +226,7 @@ mod tests {
         assert_eq!((stamp.time.as_millis(), stamp.alarm), (T + 100, None));
     }
 
-    /// Red when the base of the count is the last entry: a wrong clock then gains 50 ms with each.
+    /// Fails if elapsed time is counted from the last entry. A wrong clock would then gain 50 ms per entry.
     #[test]
     fn a_wrong_clock_gains_nothing_by_many_entries() {
         let mut rules = three(T);
@@ -246,28 +237,28 @@ mod tests {
         assert!(stamp.time.as_millis() <= T + 10_000, "{stamp:?}");
     }
 
-    /// Red when `stamp` returns `time` instead of the maximum with the last.
+    /// Fails if `stamp` returns `time` instead of the maximum of `time` and the last stamp.
     #[test]
     fn clock_stepped_back() {
-        // Nobody else to ask about it: time goes on at the monotonic pace and never back.
+        // Without samples, time advances at the monotonic pace and never goes back.
         let mut rules = three(T);
         assert_eq!(rules.stamp(at(T + 1_000, 1_000)).time.as_millis(), T + 1_000);
         let stamp = rules.stamp(at(T - HOUR + 2_000, 2_000));
         assert_eq!(stamp.time.as_millis(), T + 2_000);
         assert!(matches!(stamp.alarm, Some(Alarm::SetBack { .. })));
-        // The majority says that the step back was right: time stands until the clocks catch up.
+        // The majority confirms the step back, so time stands still until the clocks catch up.
         let stamp = {
             heard(&mut rules, 2, T - HOUR + 2_500, 2_500);
             rules.stamp(at(T - HOUR + 3_000, 3_000))
         };
         assert_eq!(stamp.time.as_millis(), T + 2_000);
         assert!(matches!(stamp.alarm, Some(Alarm::Waiting { .. })));
-        // A cluster of one believes its clock, and still never goes back.
+        // A single node trusts its clock, but time still never goes back.
         let mut rules = TimeRules::new(Timestamp::from_millis(T), 1, Duration::ZERO);
         assert_eq!(rules.stamp(at(T - HOUR, 1_000)).time.as_millis(), T);
     }
 
-    /// Red when `voters <= 1` does not take the clock at its word.
+    /// Fails if a single node does not trust its clock.
     #[test]
     fn lone_node_started_after_a_day_off() {
         let mut rules = TimeRules::new(Timestamp::from_millis(T), 1, Duration::ZERO);
@@ -311,7 +302,7 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever the clocks say: time never goes back, and without agreement never runs away.
+        /// For any clock readings, time never goes back, and without agreement it stays within the limit.
         #[test]
         fn time_is_monotone_and_bounded(
             walls in prop::collection::vec((0u64..3 * DAY, 0u64..5_000), 1..60),

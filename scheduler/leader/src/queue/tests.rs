@@ -1,4 +1,4 @@
-//! What is gathered, when the proposer is woken, and when it lingers.
+//! Tests of batching, of waking the proposer, and of lingering.
 
 use scheduler::command::{Business, Cancel, Kind};
 
@@ -12,7 +12,7 @@ fn queue(entry_bytes_max: usize) -> Queue<usize> {
     Queue::new(Limits { entry_bytes_max, outstanding_max: 3, queue_bytes_max: 64 << 20, busy_commands: BUSY_COMMANDS })
 }
 
-/// Adds so many commands, and returns those that woke the proposer, counted from 1.
+/// Adds `count` commands, and returns the numbers (from 1) of those that woke the proposer.
 fn push(queue: &mut Queue<usize>, count: usize) -> Vec<usize> {
     let cancel = || Commands::of(Kind::Cancel(Cancel { id: "abcdef".into(), ..Default::default() }));
     (1..=count).filter(|number| queue.push(cancel(), *number)).collect()
@@ -24,7 +24,7 @@ fn next(queue: &mut Queue<usize>, now: u64, under_way: usize) -> Option<usize> {
 
 #[test]
 fn commands_gather_while_entries_are_under_way() {
-    // Waiting commands, entries under way, commands of the next entry.
+    // Columns: waiting commands, entries in flight, commands in the next entry.
     for (waiting, under_way, expected) in
         [(0, 0, None), (1, 0, Some(1)), (127, 1, None), (128, 1, Some(128)), (128, 2, Some(128)), (500, 3, None)]
     {
@@ -45,7 +45,8 @@ fn entries_are_bounded_by_bytes_and_keep_the_order() {
     assert_eq!(queue.bytes(), 0);
 }
 
-/// Red when business commands are gathered as if none of them scheduled anything: the last of a full entry would be refused.
+/// Fails if no generation numbers are reserved for the triggers that business commands schedule. The last commands of a
+/// full entry would be rejected.
 #[test]
 fn an_entry_has_room_for_what_its_commands_schedule() {
     let mut queue = queue(1 << 20);
@@ -55,7 +56,7 @@ fn an_entry_has_room_for_what_its_commands_schedule() {
     assert_eq!(next(&mut queue, 0, 0), Some(Generation::COMMANDS_PER_ENTRY_MAX / 4));
 }
 
-/// Red when a command that should be proposed wakes nobody, or every command wakes the proposer.
+/// Fails if a command that should be proposed does not wake the proposer, or if every command wakes it.
 #[test]
 fn the_proposer_is_woken_once_for_what_it_lacks() {
     let mut queue = queue(1 << 20);
@@ -66,7 +67,8 @@ fn the_proposer_is_woken_once_for_what_it_lacks() {
 
 #[test]
 fn an_entry_lingers_after_a_busy_one_for_half_as_long_as_that_took() {
-    // Commands of the entry that was decided at 100 ms, when it began, and when one waiting command is proposed.
+    // Columns: commands in the entry that was decided at 100 ms, when that entry began, and when one waiting command is
+    // proposed.
     for (commands, began, expected) in [(1, 94, 100), (3, 94, 100), (4, 94, 103), (100, 94, 103), (100, 0, 110)] {
         let mut queue = queue(1 << 20);
         push(&mut queue, 1);
@@ -90,7 +92,7 @@ fn lingering_ends_when_the_callers_are_back_or_time_needs_an_entry() {
     assert_eq!((queue.lingers_until(), queue.bare_from()), (None, ms(113)));
 }
 
-/// Red when the end of lingering leaves the proposer asleep for the commands that it still wanted.
+/// Fails if, after lingering has ended, the proposer still waits for a full batch.
 #[test]
 fn after_lingering_for_nobody_the_first_command_wakes_the_proposer() {
     let mut queue = queue(1 << 20);
