@@ -1,5 +1,5 @@
-//! The seam for business domains: their commands are applied in the same entries as those of the scheduler, over the
-//! same rows, and may schedule and cancel triggers in the same step.
+//! The interface for business domains. Their commands are applied in the same entries and over the same store as the
+//! scheduler's, so they can schedule and cancel triggers atomically with their own changes.
 
 use std::ops::ControlFlow;
 
@@ -15,12 +15,14 @@ use crate::time::Timestamp;
 
 /// A business domain, or several composed into one.
 ///
-/// Like everything in apply: a function of its arguments and the rows, total over any bytes.
+/// Like all code in apply, it must depend only on its arguments and the rows, and must not panic on any input.
 pub trait Domain: Send + Sync + 'static {
-    /// Applies a command and answers it in the domain's own schema. When it fails, nothing it did remains.
+    /// Applies a command, and returns the reply in the domain's own schema. On an error, all its changes are rolled
+    /// back.
     fn apply(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, body: &Bytes) -> Result<Bytes, DomainError>;
 
-    /// As [`apply`](Self::apply), for a command that came with an executor's report: nobody reads its answer, so none has to be made.
+    /// Like [`apply`](Self::apply), for a command that came with an executor's report. The reply is unused, so it need
+    /// not be encoded.
     fn apply_reported(
         &self,
         cx: &mut DomainContext<'_, '_, '_>,
@@ -30,30 +32,28 @@ pub trait Domain: Send + Sync + 'static {
         self.apply(cx, namespace, body).map(|_| ())
     }
 
-    /// Calls with the keys of rows of the domain that applying this command will read, as far as its bytes tell them: read at once they cost
-    /// less. Nothing else depends on it.
+    /// Calls `call` with each domain key that the command is expected to read, so that the rows can be prefetched in
+    /// one batch. This affects only performance.
     fn reads(&self, namespace: &str, body: &Bytes, call: &mut dyn FnMut(Vec<u8>)) {
         let _ = (namespace, body, call);
     }
 
-    /// A trigger has just become a dead letter, in the same step: nobody will do what it was for unless the domain sees
-    /// to it. Called for every trigger, the domain's own or not.
+    /// Called atomically when any trigger becomes a dead letter, including triggers that the domain did not schedule.
+    /// The trigger's work will not be done unless the domain reacts.
     ///
-    /// # Errors
-    ///
-    /// Only [`DomainError::Halt`]: that a trigger was given up is a fact, and not for a domain to refuse. A refusal halts too.
+    /// A domain cannot reject a dead letter, so any error halts the replica.
     fn dead_lettered(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
         let _ = (cx, namespace, id);
         Ok(())
     }
 }
 
-/// Why a domain did not apply a command.
+/// The reason why a domain did not apply a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DomainError {
-    /// A rule of the domain, in its own schema. The answer of this command, equal on every replica.
+    /// A business rejection, in the domain's own schema. It is the command's reply, and is the same on every replica.
     Refused(Bytes),
-    /// A command or row that this build cannot interpret: the replica halts.
+    /// A command or row that this build cannot interpret. The replica halts.
     Halt(String),
 }
 
@@ -63,7 +63,7 @@ impl From<StoreError> for DomainError {
     }
 }
 
-/// No domain at all. A business command then is one that this build does not know.
+/// The empty domain. Any business command halts the replica.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoDomain;
 
@@ -73,7 +73,7 @@ impl Domain for NoDomain {
     }
 }
 
-/// What a domain can see and do while it applies one command.
+/// A domain's access to rows and triggers while it applies one command.
 pub struct DomainContext<'c, 's, 'o> {
     step: &'c mut Step<'s, 'o>,
 }
@@ -83,33 +83,34 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         DomainContext { step }
     }
 
-    /// Replicated time: that of the entry.
+    /// Returns the replicated time, which is the time of the entry.
     pub fn now(&self) -> Timestamp {
         self.step.now
     }
 
-    /// Index of the entry.
+    /// Returns the log index of the entry.
     pub fn index(&self) -> u64 {
         self.step.index
     }
 
-    /// The feature level in force. Behaviour that changed looks at this and never at its own build ([`crate::upgrade`]).
+    /// Returns the feature level in force. Changes of behaviour must depend on this, never on the build
+    /// ([`crate::upgrade`]).
     pub fn level(&self) -> u32 {
         self.step.level
     }
 
-    /// Number of the command, unique in the partition.
+    /// Returns the command's current generation number, which is unique in the partition.
     pub fn generation(&self) -> Generation {
         self.step.generation()
     }
 
-    /// A row of the domains, as the commands before left it.
+    /// Reads a domain row, including the writes of earlier commands.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DomainError> {
         own(key)?;
         Ok(self.step.overlay.get(key)?)
     }
 
-    /// Rows of the domains with `from <= key < to`, in order, until the visitor breaks.
+    /// Visits the domain rows with `from <= key < to`, in order, until the visitor breaks.
     #[expect(clippy::type_complexity, reason = "a name for the visitor would hide the lifetime it is borrowed for")]
     pub fn scan(
         &self,
@@ -121,39 +122,40 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         Ok(self.step.overlay.scan(from, to, visit)?)
     }
 
-    /// Sets a row of the domains.
+    /// Writes a domain row.
     pub fn put(&mut self, key: &[u8], value: Vec<u8>) -> Result<(), DomainError> {
         own(key)?;
         self.step.overlay.put(key, value);
         Ok(())
     }
 
-    /// Removes a row of the domains.
+    /// Deletes a domain row.
     pub fn delete(&mut self, key: &[u8]) -> Result<(), DomainError> {
         own(key)?;
         self.step.overlay.delete(key);
         Ok(())
     }
 
-    /// Adds to a counter of the domains: an `i64` in little-endian bytes, zero when absent ([`crate::overlay::decode_counter`]).
+    /// Adds to a domain counter: a little-endian `i64` that is zero when absent ([`crate::overlay::decode_counter`]).
     pub fn add(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
         own(key)?;
         self.step.overlay.add(key, delta);
         Ok(())
     }
 
-    /// Tells watchers that a record of the domains changed. `id` is theirs to choose, and cannot be that of a trigger when it holds a
-    /// space.
+    /// Notifies watchers that a domain record changed. The domain chooses `id`. An id with a space cannot collide with
+    /// a trigger's id.
     pub fn changed(&mut self, namespace: &str, id: &str) {
         self.step.effect(Effect::Changed { namespace: namespace.to_owned(), id: id.to_owned() });
     }
 
-    /// Whether a trigger has ended, which a dead letter has too. `None` when there is none or its retention has passed.
+    /// Returns whether a trigger has ended or is a dead letter. Returns `None` if it does not exist or its retention
+    /// has passed.
     pub fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, DomainError> {
         Ok(self.step.has_ended(namespace, id)?)
     }
 
-    /// Schedules a trigger, by the rules of the command.
+    /// Schedules a trigger, as the Schedule command does.
     pub fn schedule(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
         let hash = keys::IdHash::of(&command.namespace, &command.id);
         if !self.step.take_place() {
@@ -162,8 +164,8 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         answer(self.step.schedule(command, hash))
     }
 
-    /// As [`schedule`](Self::schedule), for an id that holds a [`generation`](Self::generation) of this very command, which no older trigger
-    /// can have: none is looked for.
+    /// Like [`schedule`](Self::schedule), for an id that contains a [`generation`](Self::generation) of the current
+    /// command. No older trigger can have such an id, so the store lookup is skipped.
     pub fn schedule_numbered(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
         let hash = keys::IdHash::of(&command.namespace, &command.id);
         if !self.step.take_place() {
@@ -172,7 +174,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         answer(self.step.schedule_numbered(command, hash))
     }
 
-    /// Replaces a trigger that has not fired. Where there is none, none is created.
+    /// Replaces a trigger that has not fired. It never creates one.
     pub fn replace(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
         if !self.step.take_place() {
             return Ok(Err(no_place()));
@@ -180,12 +182,12 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         answer(self.step.replace(command))
     }
 
-    /// Cancels a trigger, by the rules of the command.
+    /// Cancels a trigger, as the Cancel command does.
     pub fn cancel(&mut self, command: Cancel) -> Result<Result<Reply, Refusal>, DomainError> {
         answer(self.step.cancel(command))
     }
 
-    /// Aborts a trigger, by the rules of the command.
+    /// Aborts a trigger, as the Abort command does.
     pub fn abort(&mut self, command: Abort) -> Result<Result<Reply, Refusal>, DomainError> {
         answer(self.step.abort(command))
     }
@@ -195,12 +197,12 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         Ok(self.step.is_dead_letter(namespace, id)?)
     }
 
-    /// Drops a dead letter, by the rules of the command.
+    /// Drops a dead letter, as the Drop command does.
     pub fn drop_dead_letter(&mut self, command: Drop) -> Result<Result<Reply, Refusal>, DomainError> {
         answer(self.step.drop_dead(command))
     }
 
-    /// Moves a trigger, by the rules of the command.
+    /// Changes the due time of a trigger, as the Reschedule command does.
     pub fn reschedule(&mut self, command: Reschedule) -> Result<Result<Reply, Refusal>, DomainError> {
         if !self.step.take_place() {
             return Ok(Err(no_place()));
@@ -213,7 +215,7 @@ fn no_place() -> Refusal {
     Refusal::Invalid { field: "entry", expected: "fewer triggers scheduled by business commands" }
 }
 
-/// Refuses keys of the scheduler's own tables.
+/// Checks that a key belongs to the domains and not to the scheduler's tables.
 fn own(key: &[u8]) -> Result<(), DomainError> {
     match key.first() {
         Some(&tag) if tag >= keys::DOMAIN_FIRST => Ok(()),

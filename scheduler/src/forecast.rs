@@ -1,9 +1,9 @@
-//! How many triggers are due when, by topic: what the wheels of the partitions know, on one grid of cells.
+//! Forecasts how many triggers are due when, by topic, on a grid of time cells.
 //!
-//! A partition's share is a [`Part`], taken from its wheel in one go. Where the wheel is coarser than a cell (a split
-//! is owed, or a cell narrower than its window was asked for) the part names a [`Gap`], whose rows the caller
-//! counts, so that the result is exact. A [`Forecast`] adds the parts up by topic name, since each partition numbers
-//! topics on its own. Later attempts count like first ones, at the time before which they are not made.
+//! Each partition's wheel yields a [`Part`]. Where the wheel is coarser than a cell (a split is pending, or the cells
+//! are narrower than the slots), the part lists a [`Gap`]. The caller counts the rows in each gap, so that the result
+//! is exact. A [`Forecast`] adds up the parts by topic name, because each partition numbers its topics independently.
+//! Retries count like first attempts, at their retry time.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::lane::{LaneId, TopicId};
 use crate::time::{Delay, Timestamp};
 use crate::wheel::{Level, Wheel};
 
-/// The cells of a forecast: equally wide, side by side, beginning at a multiple of their width since the epoch.
+/// The cells of a forecast. They are adjacent and equally wide, and start at a multiple of their width since the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grid {
     start: u64,
@@ -19,25 +19,15 @@ pub struct Grid {
     cells: u64,
 }
 
-/// Why there is no such grid. The names are those of the request's fields.
+/// The reason why a grid is invalid. The messages use the field names of the request.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// The width is not a whole number of seconds below a minute, of minutes below an hour, or of hours.
+    /// The step is not whole seconds (below a minute), whole minutes (below an hour), or whole hours.
     #[error("step of {step} is not a whole number of seconds, of minutes from 1 min on, or of hours from 1 h on")]
-    Step {
-        /// What was asked for.
-        step: Delay,
-    },
-    /// The span is empty, or longer than cells of this width reach.
+    Step { step: Delay },
+    /// The span is zero, or too long for this step.
     #[error("span of {span} is not above zero and at most {span_max} for a step of {step}")]
-    Span {
-        /// What was asked for.
-        span: Delay,
-        /// The width of a cell.
-        step: Delay,
-        /// The longest span for it.
-        span_max: Delay,
-    },
+    Span { span: Delay, step: Delay, span_max: Delay },
 }
 
 /// One partition's share of a forecast.
@@ -46,18 +36,18 @@ pub struct Part {
     grid: Grid,
     topic: Option<TopicId>,
     as_of: Timestamp,
-    /// By number of the cell.
+    /// By cell number.
     cells: BTreeMap<u64, BTreeMap<TopicId, i64>>,
     beyond: BTreeMap<TopicId, i64>,
     gaps: Vec<Gap>,
 }
 
-/// A range of due times about which the wheel cannot say enough: the rows due in it have to be counted.
+/// A range of due times in which the wheel is too coarse, so that the rows must be counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Gap {
-    /// The first millisecond.
+    /// Inclusive.
     pub from: Timestamp,
-    /// The first millisecond after it.
+    /// Exclusive.
     pub to: Timestamp,
 }
 
@@ -66,34 +56,30 @@ pub struct Gap {
 pub struct Forecast {
     grid: Grid,
     as_of: Option<Timestamp>,
-    /// By number of the cell.
+    /// By cell number.
     cells: BTreeMap<u64, BTreeMap<String, u64>>,
     beyond: u64,
 }
 
-/// What is due within one cell.
+/// The triggers that are due within one cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cell {
-    /// Its first millisecond.
     pub start: Timestamp,
-    /// How long it lasts.
     pub width: Delay,
-    /// All topics together.
+    /// The total of all topics.
     pub count: u64,
-    /// Topics with anything in the cell, in name order.
+    /// The topics with triggers in the cell, sorted by name.
     pub topics: Vec<(String, u64)>,
 }
 
 impl Grid {
-    /// The most cells one forecast has.
     pub const CELLS_MAX: u64 = 1_440;
 
-    /// Cells `step` wide for at least `span`, the first holding `from`.
+    /// Creates cells of width `step` that cover at least `span`. The first cell contains `from`.
     ///
-    /// # Errors
-    ///
-    /// `step` must be whole seconds, whole minutes from a minute on, whole hours from an hour on. The span is above
-    /// zero and at most an hour for steps below a minute, a day for steps below an hour, and 1,440 cells.
+    /// `step` must be whole seconds below a minute, whole minutes below an hour, and otherwise whole hours. `span` must
+    /// be above zero and at most 1,440 cells. It is also limited to an hour for steps below a minute, and to a day for
+    /// steps below an hour.
     pub fn new(from: Timestamp, step: Delay, span: Delay) -> Result<Grid, Error> {
         let [second, minute, hour] = [Level::Second, Level::Minute, Level::Hour].map(|level| level.step().as_millis());
         let width = step.as_millis();
@@ -113,17 +99,17 @@ impl Grid {
         Ok(Grid { start, step: width, cells: span.as_millis().div_ceil(width) })
     }
 
-    /// The first millisecond of the first cell.
+    /// Returns the first millisecond of the first cell.
     pub fn start(&self) -> Timestamp {
         Timestamp::from_millis(self.start)
     }
 
-    /// The first millisecond after the last cell.
+    /// Returns the first millisecond after the last cell.
     pub fn end(&self) -> Timestamp {
         self.edge(self.cells)
     }
 
-    /// The number of the cell that this moment lies in; `None` outside all cells.
+    /// Returns the number of the cell that contains `at`, if any.
     fn cell(&self, at: Timestamp) -> Option<u64> {
         let cell = at.as_millis().checked_sub(self.start)? / self.step;
         (cell < self.cells).then_some(cell)
@@ -135,24 +121,25 @@ impl Grid {
 }
 
 impl Wheel {
-    /// What is due before `until`, by topic. A slot that begins before it counts whole.
+    /// Counts the triggers due before `until`, by topic. A slot that begins before `until` counts in full.
     pub fn by_topic(&self, until: Timestamp) -> BTreeMap<TopicId, u64> {
         let mut counts = BTreeMap::new();
         self.visit(until, |_, lane, count| *counts.entry(lane.topic()).or_insert(0) += count);
         counts.into_iter().map(|(topic, count): (_, i64)| (topic, count.max(0) as u64)).collect()
     }
 
-    /// What this wheel knows of the cells of a grid, of one topic or of all.
+    /// Returns this wheel's part of a forecast, for one topic or for all.
     ///
-    /// Triggers due before the grid's first cell are in no count; a grid that starts at the oldest watermark over the
-    /// partitions leaves out none. The cost is that of the slots in use up to the end of the grid.
+    /// Triggers due before the first cell are not counted. A grid that starts at the oldest watermark of all partitions
+    /// omits none. The cost is proportional to the slots in use up to the end of the grid.
     pub fn forecast(&self, grid: Grid, topic: Option<TopicId>) -> Part {
         let mut part =
             Part { grid, topic, as_of: self.now(), cells: BTreeMap::new(), beyond: BTreeMap::new(), gaps: Vec::new() };
         for (lane, count) in self.pending_by_lane().iter() {
             part.add(None, lane, count as i64);
         }
-        // Up to a whole hour, lest a slot that reaches over the end be seen without the finer ones below it.
+        // Round up to a whole hour, so that a slot that extends past the end is visited together with the finer slots
+        // within it.
         let hour = Level::Hour.step().as_millis();
         let to = Timestamp::from_millis(grid.end().as_millis().div_ceil(hour).saturating_mul(hour));
         self.visit(to, |range, lane, count| {
@@ -175,9 +162,10 @@ impl Wheel {
         part
     }
 
-    /// How many triggers of these lanes are due in each of the 24 hours from `now` on, from what the wheel counts alone. What should
-    /// have fired by now is in the first hour; what the wheel knows only coarsely is counted where its slot begins: at most
-    /// an hour early, and that only for triggers more than a day after the wheel was advanced last.
+    /// Counts the triggers of the selected lanes that are due in each of the 24 hours from `now`, using only the wheel.
+    ///
+    /// Overdue triggers count in the first hour. A coarse slot counts at its start. That is at most an hour early, and
+    /// that much only for triggers due more than a day after the wheel was last advanced.
     pub fn by_hour(&self, now: Timestamp, asked: impl Fn(LaneId) -> bool) -> [u64; 24] {
         let hour = Level::Hour.step().as_millis();
         let mut counts = [0i64; 24];
@@ -194,17 +182,15 @@ impl Wheel {
 }
 
 impl Part {
-    /// The ranges still to be counted, in order, without overlap.
+    /// Returns the ranges that must still be counted, in order and without overlap.
     pub fn gaps(&self) -> &[Gap] {
         &self.gaps
     }
 
-    /// Closes a gap with how many triggers of which lane are due when in it, read from a state of the store that has
-    /// applied exactly what the wheel had when this part was taken. A moment may come more than once.
+    /// Closes a gap with its row counts by lane and due time. They must come from a snapshot that has applied exactly
+    /// the entries that the wheel had when this part was taken. A due time may occur more than once.
     ///
-    /// # Panics
-    ///
-    /// If there is no such gap, or a moment is outside it.
+    /// Panics if there is no such gap, or a due time is outside it.
     pub fn recounted(&mut self, gap: Gap, counts: impl IntoIterator<Item = (LaneId, Timestamp, u64)>) {
         let place = self.gaps.iter().position(|open| *open == gap);
         self.gaps.remove(place.unwrap_or_else(|| panic!("no gap from {} to {} is open", gap.from, gap.to)));
@@ -216,7 +202,7 @@ impl Part {
         }
     }
 
-    /// Takes the triggers of a topic out. After the gaps were closed.
+    /// Removes the triggers of a topic. Call it after closing the gaps.
     pub fn leave_out(&mut self, topic: TopicId) {
         for topics in self.cells.values_mut() {
             topics.remove(&topic);
@@ -228,7 +214,7 @@ impl Part {
         self.topic.is_none_or(|topic| lane.topic() == topic)
     }
 
-    /// Adds to a cell, or to what lies beyond all cells.
+    /// Adds to a cell, or to the count beyond all cells if `cell` is `None`.
     fn add(&mut self, cell: Option<u64>, lane: LaneId, count: i64) {
         if self.asks(lane) {
             let topics = cell.map_or(&mut self.beyond, |cell| self.cells.entry(cell).or_default());
@@ -238,16 +224,13 @@ impl Part {
 }
 
 impl Forecast {
-    /// Without any partition yet.
     pub fn new(grid: Grid) -> Self {
         Forecast { grid, as_of: None, cells: BTreeMap::new(), beyond: 0 }
     }
 
-    /// Adds a partition's part; `name` is asked for the names of that partition's topics.
+    /// Adds a partition's part. `name` returns the names of that partition's topics.
     ///
-    /// # Panics
-    ///
-    /// If the part has gaps or another grid.
+    /// Panics if the part has gaps or a different grid.
     pub fn add(&mut self, part: &Part, name: impl Fn(TopicId) -> String) {
         assert!(part.gaps.is_empty(), "{} gaps of a forecast were not counted", part.gaps.len());
         assert!(part.grid == self.grid, "a part on {:?} for a forecast on {:?}", part.grid, self.grid);
@@ -260,7 +243,7 @@ impl Forecast {
         self.beyond += part.beyond.values().map(|count| (*count).max(0) as u64).sum::<u64>();
     }
 
-    /// The cells with anything in them, in order.
+    /// Returns the non-empty cells, in order.
     pub fn cells(&self) -> impl Iterator<Item = Cell> + '_ {
         self.cells.iter().map(|(number, topics)| Cell {
             start: self.grid.edge(*number),
@@ -270,12 +253,12 @@ impl Forecast {
         })
     }
 
-    /// Triggers due after the last cell.
+    /// Returns the number of triggers due after the last cell.
     pub fn beyond(&self) -> u64 {
         self.beyond
     }
 
-    /// The oldest moment a part was taken at; `None` without parts.
+    /// Returns the time of the oldest part, or `None` if there are no parts.
     pub fn as_of(&self) -> Option<Timestamp> {
         self.as_of
     }
@@ -319,7 +302,7 @@ mod tests {
         assert_eq!(new(1_000, 1).unwrap().end(), at(1_000), "a span is rounded up to whole cells");
     }
 
-    /// Turns red when `by_hour` counts from the wheel's moment rather than from now, or leaves out what is overdue.
+    /// Fails if `by_hour` counts from the wheel's time instead of `now`, or omits overdue triggers.
     #[test]
     fn hours_are_counted_from_now() {
         let (mine, other) = (LaneId::new(TopicId(0), Class::Normal), LaneId::new(TopicId(1), Class::High));
@@ -339,7 +322,7 @@ mod tests {
         assert_eq!(by_hour(6 * hour), [(0, 5), (14, 1), (17, 1)]);
     }
 
-    /// Two partitions number the same topics differently; one has an owed split, whose rows are counted.
+    /// Two partitions number the same topics differently. One has a pending split, whose rows are counted.
     #[test]
     fn parts_are_added_by_name_and_gaps_are_counted() {
         let mut first = Wheel::new(at(0));

@@ -1,6 +1,7 @@
-//! Kept bytes of everything this crate stores: keys, values, log entries. Rows and logs that exist must stay readable, and what is written
-//! today must be the same, to the byte, or replicas of two versions differ. How bytes are kept and how a new format is added is said in
-//! `tests/golden/src/lib.rs`.
+//! Golden tests of everything that this crate stores: keys, values and log entries.
+//!
+//! Existing rows and logs must stay readable, and this build must write identical bytes. Otherwise replicas of two
+//! versions would diverge. `tests/golden/src/lib.rs` explains how to add a format.
 
 use std::path::{Path, PathBuf};
 
@@ -443,7 +444,7 @@ fn control(golden: &mut Golden) {
     golden.value("id-restarted-and-aborted", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }
 
-/// Red when any field of any record, key or command changes its place, number or width.
+/// Fails if any field of a record, key or command changes its position, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
     let mut golden = Golden::of(dir());

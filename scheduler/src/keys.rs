@@ -1,12 +1,12 @@
-//! Every key of a partition's store: one tag byte, then big-endian fields, so that the order of bytes is the order of
-//! meaning. A tag that was ever released keeps its meaning for good.
+//! The key layout of a partition's store. A key is one tag byte followed by big-endian fields, so that byte order
+//! equals logical order. A released tag keeps its meaning forever.
 
 use sha2::{Digest, Sha256};
 
 use crate::lane::{Generation, LaneId, Position, TopicId};
 use crate::time::Timestamp;
 
-/// The one record about the partition itself.
+/// The partition's metadata, in a single row.
 pub const META: u8 = 0x01;
 /// (namespace, topic name) → topic number.
 pub const TOPIC_NAME: u8 = 0x02;
@@ -16,21 +16,21 @@ pub const TOPIC: u8 = 0x03;
 pub const LANE: u8 = 0x04;
 /// (lane, due, generation) → trigger.
 pub const DUE: u8 = 0x10;
-/// Hash of (namespace, id) → where the trigger is and what became of it.
+/// Hash of (namespace, id) → the trigger's location and outcome.
 pub const ID: u8 = 0x11;
-/// (lane, due, scheduling index, completing index) → plain successes.
+/// (lane, due, scheduling index, completing index) → a run of successes.
 pub const RUN: u8 = 0x12;
-/// Time → index of the entry that moved the watermark there.
+/// Time → index of the entry that advanced the watermark to that time (a fire record).
 pub const FIRED: u8 = 0x13;
-/// (lane, upper position) → what one entry released in a lane that was held back.
+/// (lane, upper position) → the range that one entry released in a paused or rate-limited lane.
 pub const REL: u8 = 0x14;
-/// (minute, lane) → counter of rows that wait.
+/// (minute, lane) → counter of the rows due in that minute.
 pub const COUNT: u8 = 0x15;
 /// Lane → counter of rows that have not ended.
 pub const LIVE: u8 = 0x16;
-/// (visible until, hash) → id that ended on its own.
+/// (visible until, hash) → history key of a trigger that ended individually, for the sweep.
 pub const ENDED: u8 = 0x17;
-/// (lane, due, generation) → id that ended on its own, for listing in order.
+/// (lane, due, generation) → id of a trigger that ended individually, for listing in order.
 pub const HISTORY: u8 = 0x18;
 /// Lane → counter of completions since the partition began.
 pub const DONE: u8 = 0x19;
@@ -39,15 +39,13 @@ pub const NAMESPACE: u8 = 0x1a;
 /// Tags from here on belong to the business domains.
 pub const DOMAIN_FIRST: u8 = 0x80;
 
-/// Milliseconds of a minute.
 const MINUTE_MS: u64 = 60_000;
 
-/// Hash of (namespace, id): 16 bytes, so that a collision is not a thing that happens.
+/// Hash of (namespace, id). With 16 bytes, collisions are negligible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct IdHash(pub [u8; 16]);
 
 impl IdHash {
-    /// Of this trigger.
     pub fn of(namespace: &str, id: &str) -> Self {
         let digest = Sha256::new().chain_update(namespace).chain_update([0]).chain_update(id).finalize();
         let mut hash = [0; 16];
@@ -83,12 +81,11 @@ fn u32_at(key: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_be_bytes(key.get(at..at + 4)?.try_into().ok()?))
 }
 
-/// The one record about the partition.
 pub fn meta() -> [u8; 1] {
     [META]
 }
 
-/// Number of a topic by name. Names hold no zero byte.
+/// Returns the key of a topic's number. Names contain no zero byte.
 pub fn topic_name(namespace: &str, topic: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(2 + namespace.len() + topic.len());
     key.push(TOPIC_NAME);
@@ -98,47 +95,47 @@ pub fn topic_name(namespace: &str, topic: &str) -> Vec<u8> {
     key
 }
 
-/// Settings of a namespace.
+/// Returns the key of a namespace's settings.
 pub fn namespace(name: &str) -> Vec<u8> {
     [&[NAMESPACE], name.as_bytes()].concat()
 }
 
-/// Settings of a topic.
+/// Returns the key of a topic's settings.
 pub fn topic(topic: TopicId) -> [u8; 5] {
     numbered(TOPIC, topic.0)
 }
 
-/// Marks of a lane.
+/// Returns the key of a lane's marks.
 pub fn lane(lane: LaneId) -> [u8; 5] {
     numbered(LANE, lane.number())
 }
 
-/// Rows of a lane that have not ended.
+/// Returns the key of a lane's counter of rows that have not ended.
 pub fn live(lane: LaneId) -> [u8; 5] {
     numbered(LIVE, lane.number())
 }
 
-/// Completions of a lane, ever.
+/// Returns the key of a lane's counter of completions.
 pub fn done(lane: LaneId) -> [u8; 5] {
     numbered(DONE, lane.number())
 }
 
-/// A trigger.
+/// Returns the key of a trigger's row.
 pub fn due(lane: LaneId, position: Position) -> [u8; 21] {
     positioned(DUE, lane, position)
 }
 
-/// A trigger that ended on its own.
+/// Returns the key of the history row of a trigger that ended individually.
 pub fn history(lane: LaneId, position: Position) -> [u8; 21] {
     positioned(HISTORY, lane, position)
 }
 
-/// What one entry released.
+/// Returns the key of a release that ends at `upper`.
 pub fn released(lane: LaneId, upper: Position) -> [u8; 21] {
     positioned(REL, lane, upper)
 }
 
-/// The position in a key of [`due`], [`history`] or [`released`]; `None` when it is no such key.
+/// Returns the position in a [`due`], [`history`] or [`released`] key, or `None` if the key has the wrong length.
 pub fn position_of(key: &[u8]) -> Option<Position> {
     let position = Position {
         due: Timestamp::from_millis(u64_at(key, 5)?),
@@ -147,7 +144,7 @@ pub fn position_of(key: &[u8]) -> Option<Position> {
     (key.len() == 21).then_some(position)
 }
 
-/// The first key after those of this tag and lane.
+/// Returns the first key after all keys of this tag and lane.
 pub fn lane_end(tag: u8, lane: LaneId) -> Vec<u8> {
     match lane.number().checked_add(1) {
         Some(next) => numbered(tag, next).to_vec(),
@@ -155,24 +152,24 @@ pub fn lane_end(tag: u8, lane: LaneId) -> Vec<u8> {
     }
 }
 
-/// The lane in a key that starts with one.
+/// Returns the lane of a key whose first field is a lane.
 pub fn lane_of(key: &[u8]) -> Option<LaneId> {
     LaneId::from_number(u32_at(key, 1)?)
 }
 
-/// Where a trigger is.
+/// Returns the key of an id's row.
 pub fn id(hash: IdHash) -> [u8; 17] {
     let mut key = [ID; 17];
     put(&mut key, 1, &hash.0);
     key
 }
 
-/// The hash in a key of [`id`].
+/// Returns the hash in an [`id`] key.
 pub fn id_hash(key: &[u8]) -> Option<IdHash> {
     Some(IdHash(key.strip_prefix(&[ID])?.try_into().ok()?))
 }
 
-/// Plain successes that the entry at `completing` reported of what the entry at `scheduling` made.
+/// Returns the key of the run of triggers that entry `scheduling` created and entry `completing` completed.
 pub fn run(lane: LaneId, due: Timestamp, scheduling: u64, completing: u64) -> [u8; 29] {
     let mut key = [0; 29];
     key[0] = RUN;
@@ -183,35 +180,35 @@ pub fn run(lane: LaneId, due: Timestamp, scheduling: u64, completing: u64) -> [u
     key
 }
 
-/// The first key of [`run`] that can hold this position or a later one.
+/// Returns the first [`run`] key that can contain this position or a later one.
 pub fn run_from(lane: LaneId, position: Position) -> [u8; 29] {
     run(lane, position.due, position.generation.index(), 0)
 }
 
-/// Due time, scheduling index and completing index in a key of [`run`].
+/// Returns the due time, scheduling index and completing index in a [`run`] key.
 pub fn run_fields(key: &[u8]) -> Option<(Timestamp, u64, u64)> {
     let fields = (Timestamp::from_millis(u64_at(key, 5)?), u64_at(key, 13)?, u64_at(key, 21)?);
     (key.len() == 29 && fields.1 < 1 << 52).then_some(fields)
 }
 
-/// The entry that moved the watermark to this moment.
+/// Returns the key of the fire record for this time.
 pub fn fired(time: Timestamp) -> [u8; 9] {
     let mut key = [FIRED; 9];
     put(&mut key, 1, &time.as_millis().to_be_bytes());
     key
 }
 
-/// The time in a key of [`fired`].
+/// Returns the time in a [`fired`] key.
 pub fn fired_time(key: &[u8]) -> Option<Timestamp> {
     Some(Timestamp::from_millis(u64_at(key, 1)?))
 }
 
-/// Start of the minute a moment lies in.
+/// Rounds a time down to the minute.
 pub fn minute_of(time: Timestamp) -> Timestamp {
     Timestamp::from_millis(time.as_millis() / MINUTE_MS * MINUTE_MS)
 }
 
-/// Counter of rows of a lane that wait for a moment in this minute.
+/// Returns the key of a lane's counter of rows due in this minute.
 pub fn count(minute: Timestamp, lane: LaneId) -> [u8; 13] {
     let mut key = [COUNT; 13];
     put(&mut key, 1, &minute.as_millis().to_be_bytes());
@@ -219,12 +216,12 @@ pub fn count(minute: Timestamp, lane: LaneId) -> [u8; 13] {
     key
 }
 
-/// Minute and lane in a key of [`count`].
+/// Returns the minute and lane in a [`count`] key.
 pub fn count_fields(key: &[u8]) -> Option<(Timestamp, LaneId)> {
     Some((Timestamp::from_millis(u64_at(key, 1)?), LaneId::from_number(u32_at(key, 9)?)?))
 }
 
-/// An id that ended on its own and is visible until this moment.
+/// Returns the key by which the sweep finds an ended trigger at `visible_until`.
 pub fn ended(visible_until: Timestamp, hash: IdHash) -> [u8; 25] {
     let mut key = [ENDED; 25];
     put(&mut key, 1, &visible_until.as_millis().to_be_bytes());
@@ -232,7 +229,7 @@ pub fn ended(visible_until: Timestamp, hash: IdHash) -> [u8; 25] {
     key
 }
 
-/// Time and hash in a key of [`ended`].
+/// Returns the time and hash in an [`ended`] key.
 pub fn ended_fields(key: &[u8]) -> Option<(Timestamp, IdHash)> {
     Some((Timestamp::from_millis(u64_at(key, 1)?), IdHash(key.get(9..25)?.try_into().ok()?)))
 }
@@ -255,7 +252,7 @@ mod tests {
     }
 
     proptest! {
-        /// Red when a field of `positioned` is written little-endian.
+        /// Fails if `positioned` writes a field little-endian.
         #[test]
         fn sorting_bytes_sorts_triggers(mut places in proptest::collection::vec(place(), 0..40)) {
             let mut keys: Vec<_> = places.iter().map(|&(lane, position)| due(lane, position)).collect();

@@ -2,11 +2,11 @@
 
 use crate::time::Timestamp;
 
-/// A topic as a partition numbers it, in order of first use. Partitions number on their own.
+/// The number of a topic, assigned in order of first use. Each partition numbers its topics independently.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicId(pub u32);
 
-/// Which of a topic's lanes.
+/// The class of a lane. A topic has one lane per class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Class {
     /// First attempts of high priority.
@@ -15,9 +15,9 @@ pub enum Class {
     Normal = 1,
     /// First attempts of low priority.
     Low = 2,
-    /// Later attempts, keyed by the time before which they are not made.
+    /// Retries, ordered by their retry time.
     Retry = 3,
-    /// Dead letters, keyed by the time of death. Never delivered.
+    /// Dead letters, ordered by the time at which they were dead-lettered. Never delivered.
     Dead = 4,
 }
 
@@ -25,48 +25,43 @@ pub enum Class {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LaneId(u32);
 
-/// Where a trigger stands in the order of a partition: byte order of its key is the order of these fields.
+/// The sort key of a trigger within its lane. Stored keys sort in the same order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
-    /// Due time; in a retry lane the not-before time.
+    /// The due time, or the retry time in a retry lane.
     pub due: Timestamp,
     /// Breaks ties in order of arrival.
     pub generation: Generation,
 }
 
-/// The version of a trigger: log index that made it, and its place among the commands of that entry.
+/// The version of a trigger: the log index of the entry that created it, and its place among that entry's commands.
 ///
-/// Unique in a partition and growing in log order. Two changes of one id may share an entry, hence the place.
+/// Generations are unique in a partition and increase in log order. The place is needed because one entry may change
+/// the same id twice.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Generation(u64);
 
 impl LaneId {
-    /// The lane of this topic and class.
-    ///
-    /// # Panics
-    ///
-    /// If the topic number needs more than 28 bits; apply refuses to number that many.
+    /// Panics if the topic number needs more than 28 bits. Apply never creates that many topics.
     pub fn new(topic: TopicId, class: Class) -> Self {
         assert!(topic.0 < 1 << 28, "topic number {} needs more than 28 bits", topic.0);
         LaneId(topic.0 << 3 | class as u32)
     }
 
-    /// The number stored in keys; topics in order, then classes.
+    /// Returns the number stored in keys. It sorts by topic, then by class.
     pub fn number(self) -> u32 {
         self.0
     }
 
-    /// The lane of a stored number; `None` when no class has that number.
+    /// Decodes a stored number. Returns `None` if its class is invalid.
     pub fn from_number(number: u32) -> Option<Self> {
         (number & 7 <= Class::Dead as u32).then_some(LaneId(number))
     }
 
-    /// Whose lane it is.
     pub fn topic(self) -> TopicId {
         TopicId(self.0 >> 3)
     }
 
-    /// Which of the topic's lanes.
     pub fn class(self) -> Class {
         match self.0 & 7 {
             0 => Class::High,
@@ -82,7 +77,7 @@ impl Class {
     /// Every class, in order.
     pub const ALL: [Class; 5] = [Class::High, Class::Normal, Class::Low, Class::Retry, Class::Dead];
 
-    /// The class of first attempts with this number; `None` for any other number.
+    /// Returns the first-attempt class with this number, if there is one.
     pub fn first_attempt(number: u32) -> Option<Self> {
         match number {
             0 => Some(Class::High),
@@ -92,43 +87,39 @@ impl Class {
         }
     }
 
-    /// Whether triggers of this class wait for their first attempt.
+    /// Returns whether triggers of this class wait for their first attempt.
     pub fn is_first_attempt(self) -> bool {
         self < Class::Retry
     }
 }
 
 impl Generation {
-    /// Commands one entry may hold.
     pub const COMMANDS_PER_ENTRY_MAX: usize = 4_096;
 
-    /// The generation of the command at `place` in the entry at `index`.
+    /// Returns the generation of the command at `place` in the entry at `index`.
     ///
-    /// # Panics
-    ///
-    /// If the place is not below [`Self::COMMANDS_PER_ENTRY_MAX`] or the index needs more than 52 bits.
+    /// Panics if the place is not below [`Self::COMMANDS_PER_ENTRY_MAX`], or the index needs more than 52 bits.
     pub fn new(index: u64, place: usize) -> Self {
         assert!(place < Self::COMMANDS_PER_ENTRY_MAX, "place {place} in an entry");
         assert!(index < 1 << 52, "log index {index}");
         Generation(index << 12 | place as u64)
     }
 
-    /// From its number.
     pub fn from_number(number: u64) -> Self {
         Generation(number)
     }
 
-    /// Its number, as clients see it.
+    /// Returns the number that clients see.
     pub fn number(self) -> u64 {
         self.0
     }
 
-    /// The log index that made it.
+    /// Returns the log index of the entry that created it.
     pub fn index(self) -> u64 {
         self.0 >> 12
     }
 
-    /// Its place in that entry.
+    /// Returns its place in that entry.
     pub fn place(self) -> u16 {
         (self.0 & 0xfff) as u16
     }
@@ -138,7 +129,7 @@ impl Position {
     /// Before every position.
     pub const MIN: Position = Position { due: Timestamp::MIN, generation: Generation(0) };
 
-    /// The next position in order: nothing lies between.
+    /// Returns the position immediately after this one.
     pub fn next(self) -> Self {
         match self.generation.0.checked_add(1) {
             Some(number) => Position { due: self.due, generation: Generation(number) },
@@ -146,7 +137,7 @@ impl Position {
         }
     }
 
-    /// After every position due at `due` or earlier.
+    /// Returns the last possible position with this due time.
     pub fn end_of(due: Timestamp) -> Self {
         Position { due, generation: Generation(u64::MAX) }
     }

@@ -1,4 +1,4 @@
-//! A store in memory: for tests and for the simulation.
+//! An in-memory store for tests and the simulation.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
@@ -16,13 +16,13 @@ pub struct MemoryStore {
 }
 
 impl MemoryStore {
-    /// Makes the writes in their order.
+    /// Applies the writes in order.
     pub fn write(&mut self, writes: Vec<Write>) {
         for write in writes {
             match write {
                 Write::Put { key, value } => drop(self.rows.insert(key, Bytes::from(value))),
                 Write::Delete { key } => drop(self.rows.remove(&key)),
-                // Putting together again what was split off would cost as much as there are rows.
+                // `split_off` and `append` would take time proportional to all rows.
                 Write::DeleteRange { from, to } if from < to => {
                     self.rows.extract_if(from..to, |_, _| true).for_each(drop);
                 }
@@ -35,17 +35,16 @@ impl MemoryStore {
         }
     }
 
-    /// The rows in order of key.
     pub fn rows(&self) -> &BTreeMap<Vec<u8>, Bytes> {
         &self.rows
     }
 
-    /// Keeps the rows for which `keep` holds: what a compaction does.
+    /// Keeps only the rows for which `keep` returns true, like a compaction filter.
     pub fn retain(&mut self, mut keep: impl FnMut(&[u8], &[u8]) -> bool) {
         self.rows.retain(|key, value| keep(key, value));
     }
 
-    /// Hash of every row.
+    /// Returns a hash of all rows.
     pub fn digest(&self) -> [u8; 32] {
         let mut hasher = Sha256::new();
         for (key, value) in &self.rows {

@@ -1,90 +1,89 @@
-//! Mistakes that can be planted, to see that a test suite finds them.
+//! Bugs that can be injected, to check that the test suites detect them.
 //!
-//! A checker is believed once it has found something. So the mistakes that such a system is known to make can be switched
-//! on, one at a time, at run time, in builds with the feature `planted-bugs`. Without it [`is`] is `false` for the
-//! compiler, and nothing of this is left. Some sites are here in the core, some in the business domains,
-//! the others in the simulation around them.
+//! A checker is trustworthy only once it has found a bug. So builds with the feature `planted-bugs` can enable typical
+//! bugs of such systems at run time, one at a time. Without the feature, [`is`] is constant `false`, and the compiler
+//! removes the code. The injection sites are in this crate, in the leader, in the business domains and in the
+//! simulation.
 
 use crate::time::Timestamp;
 
-/// A mistake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Bug {
-    /// The log counts what was written as safe before it was synced.
+    /// The log treats data as durable before it is synced.
     AcknowledgesBeforeSync,
-    /// A leader commits, applies and answers what nobody else has.
+    /// A leader commits, applies and acknowledges entries that no other node has.
     CommitsAlone,
-    /// A snapshot leaves out the rows of ids, by which repeated requests are known.
+    /// A snapshot omits the id rows, which detect duplicate requests.
     SnapshotForgetsIds,
-    /// Due times are kept in whole seconds: triggers fire up to a second early.
+    /// Due times are truncated to whole seconds, so triggers fire up to a second early.
     RoundsToSeconds,
-    /// A trigger fires after its due time, not at it: the last one of a quiet partition never does.
+    /// A trigger fires after its due time instead of at it, so the last one of a quiet partition never fires.
     FiresAfterDue,
-    /// A coarse slot of the wheel that is split loses what it counted.
+    /// Splitting a coarse slot of the wheel loses its counts.
     WheelDropsSplits,
-    /// A new leader stamps entries with its own clock, whatever was stamped before.
+    /// A new leader stamps entries with its own clock, ignoring earlier stamps.
     TimeStepsBack,
     /// A cancellation is accepted though the trigger has fired by the time it is applied.
     CancelsFired,
-    /// A report about an attempt that has been counted is counted again.
+    /// A duplicate report about an attempt is counted again.
     AcceptsOldAttempts,
     /// An executor reports success before it has done anything.
     ReportsBeforeEffect,
-    /// A call that is tried again carries another request id.
+    /// A retried call carries a new request id.
     RetriesWithNewRequest,
-    /// Applying an entry looks at the node's own clock.
+    /// Apply reads the node's own clock.
     AppliesLocalTime,
-    /// What an entry writes depends on an order that differs from node to node.
+    /// The writes of an entry depend on an order that differs from node to node.
     UnstableOrder,
-    /// A leader answers reads without asking whether it still leads.
+    /// A leader serves reads without confirming its leadership.
     ReadsWithoutBarrier,
-    /// A leader hands out work without asking whether it still leads.
+    /// A leader dispatches work without confirming its leadership.
     DeliversWithoutLease,
-    /// A lane's floor is raised past what has not ended.
+    /// A lane's floor is raised past rows that have not ended.
     RaisesFloorTooFar,
-    /// A new leader does not look into retry lanes until something new comes there.
+    /// A new leader ignores a retry lane until a new retry arrives there.
     ForgetsRetryLane,
-    /// A rate-limited lane is let go on once, and then waits for that for ever.
+    /// A rate-limited lane waits forever for its first release to finish.
     ForgetsRelease,
-    /// A rate is kept between two looks at it, and not over time.
+    /// A rate limit holds within each poll, but not over time.
     IgnoresRate,
-    /// Apply looks at what its own build knows and not at the feature level in force.
+    /// Apply depends on the build's feature level instead of the level in force.
     GatesOnBuild,
-    /// A leader writes at the feature level of its own build, whatever the others know.
+    /// A leader writes at its own build's feature level, ignoring the other members.
     WritesOwnLevel,
-    /// A leader that restarts goes on leading in its term, though what it had not synced is gone.
+    /// A restarted leader keeps leading in the same term, although it lost its unsynced entries.
     LeaderRestore,
-    /// The log tells Raft that entries are safe before they were synced.
+    /// The log reports entries to Raft as durable before they are synced.
     FlushReportedEarly,
-    /// The log tells Raft that a vote is safe before it was synced.
+    /// The log reports a vote to Raft as durable before it is synced.
     VoteNotSynced,
-    /// A leader that is handing over is still sure that nobody else leads.
+    /// A leader still trusts its lease while it transfers leadership.
     TrustsAfterHandOver,
-    /// A leader's lease is as long as openraft thinks, which takes one answer for an answer to several requests.
+    /// A leader trusts openraft's lease, which counts one response as acknowledging several requests.
     LeaseByOpenraft,
-    /// Every turn to send a gift draws another code and link.
+    /// Every attempt to send a gift generates a new code and link.
     DrawsEveryTurn,
-    /// A gift that is passed on keeps the code its earlier holder has seen.
+    /// A transferred gift keeps the code that its previous holder has seen.
     KeepsOldCode,
     /// Units of unpaid orders count as free.
     SellsHeldUnits,
-    /// Time frees a seat while its payment is under way.
+    /// A seat's hold expires while its payment is in flight.
     FreesSeatBeingPaid,
     /// A line admits users without counting the offers it has made.
     ForgetsOffers,
     /// A user with priority takes an offer back from the normal queue.
     PriorityPushesBack,
-    /// A wallet does not know a debit that comes again.
+    /// A wallet does not detect a duplicate debit.
     MovesMoneyEveryTime,
-    /// Only the first step of a line is scheduled.
+    /// Only the first timer of a line is scheduled.
     OffersNeverEnd,
-    /// An executor says that a provider was not reached when it was, and gave no answer.
+    /// An executor reports a provider as not reached, although it was reached and did not respond.
     TakesSilenceForAbsence,
-    /// An executor that is told that a message may be on its way sends it without looking.
+    /// An executor resends a message that may already have been sent, without checking first.
     SendsAgainUnseen,
-    /// A call that timed out, and then heard only that another node leads, ends as one that was not carried out.
+    /// A call that times out and is then redirected to another leader is reported as not executed.
     ForgetsTimeOut,
-    /// A slot that was counted for the wheel before a snapshot counts for the wheel after it.
+    /// A slot count made before a snapshot is applied to the wheel built after it.
     CountsForNextWheel,
     /// The server counts a release as a failed attempt.
     ReleaseUsesAttempt,
@@ -101,7 +100,6 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// All of them.
     pub const ALL: [Bug; 44] = [
         Bug::AcknowledgesBeforeSync,
         Bug::CommitsAlone,
@@ -162,7 +160,7 @@ mod on {
         static NODE: Cell<(Timestamp, u64)> = const { Cell::new((Timestamp::MIN, 0)) };
     }
 
-    /// Plants a mistake in what this thread runs from now on, or none.
+    /// Enables a bug on this thread. `None` disables it.
     pub fn plant(bug: Option<Bug>) {
         PLANTED.set(bug);
     }
@@ -183,7 +181,7 @@ mod on {
 #[cfg(feature = "planted-bugs")]
 pub use on::plant;
 
-/// Whether this mistake is planted.
+/// Returns whether this bug is enabled.
 #[inline(always)]
 pub fn is(bug: Bug) -> bool {
     #[cfg(feature = "planted-bugs")]
@@ -195,7 +193,7 @@ pub fn is(bug: Bug) -> bool {
     }
 }
 
-/// Tells mistakes that look at the node which one runs, and what its clock says.
+/// Sets the current node's clock and number, for bugs that depend on the node.
 #[inline(always)]
 pub fn at_node(clock: Timestamp, number: u64) {
     #[cfg(feature = "planted-bugs")]
@@ -204,7 +202,7 @@ pub fn at_node(clock: Timestamp, number: u64) {
     let _ = (clock, number);
 }
 
-/// The time an entry is applied at.
+/// Returns the time at which an entry is applied.
 #[inline(always)]
 pub(crate) fn now(entry: Timestamp) -> Timestamp {
     #[cfg(feature = "planted-bugs")]
@@ -214,7 +212,7 @@ pub(crate) fn now(entry: Timestamp) -> Timestamp {
     entry
 }
 
-/// Brings things into an order that a hash map might have given them.
+/// Reorders items differently on each node, as a hash map might.
 #[inline(always)]
 pub(crate) fn shuffle<T>(things: &mut [T]) {
     #[cfg(feature = "planted-bugs")]
@@ -225,7 +223,7 @@ pub(crate) fn shuffle<T>(things: &mut [T]) {
     let _ = things;
 }
 
-/// The watermark up to which triggers count as due.
+/// Returns the time up to which triggers count as due.
 #[inline(always)]
 pub(crate) fn due_by(watermark: Timestamp) -> Timestamp {
     match is(Bug::FiresAfterDue) {
@@ -234,7 +232,7 @@ pub(crate) fn due_by(watermark: Timestamp) -> Timestamp {
     }
 }
 
-/// The moment a trigger was asked for.
+/// Returns the requested due time.
 #[inline(always)]
 pub(crate) fn asked(at: Timestamp) -> Timestamp {
     match is(Bug::RoundsToSeconds) {

@@ -1,76 +1,73 @@
-//! What apply answers: the same on every replica, so it holds replicated facts only.
+//! The replies and effects of commands. A reply is the same on every replica, so it contains only replicated data.
 
 use crate::command::{LocalTime, Token};
 use crate::lane::{Generation, LaneId, Position};
 use crate::time::Timestamp;
 
-/// The answer to one command.
+/// The reply to one command. The comment on each variant names the commands that it replies to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// To Schedule.
     Scheduled {
-        /// What was decided.
         receipt: Receipt,
-        /// It answers a repeated request.
+        /// Whether the request was a duplicate.
         replayed: bool,
-        /// How the due time had been resolved, by the first request.
+        /// The local time of the first request, if it had one.
         local: Option<LocalTime>,
     },
     /// To a Schedule that kept or replaced a trigger.
     Existed {
-        /// Of the trigger that was kept, or of its new version.
+        /// The receipt of the trigger that was kept, or of its new version.
         receipt: Receipt,
-        /// It answers a repeated request.
+        /// Whether the request was a duplicate.
         replayed: bool,
-        /// How the due time of that version was resolved.
+        /// The local time of that version, if it had one.
         local: Option<LocalTime>,
     },
     /// To Transact.
     Transacted {
-        /// One for each operation, in order. None is a refusal.
+        /// One per operation, in order. They contain no rejections.
         replies: Vec<Reply>,
-        /// It answers a repeated request.
+        /// Whether the request was a duplicate.
         replayed: bool,
     },
     /// To Reschedule, RunNow, Requeue, RetryNow.
     Moved(Receipt),
-    /// To Cancel, Drop, SkipLate.
+    /// To Cancel, Drop, SkipLate, Skip.
     Ended(Receipt),
-    /// To Complete, Retry, Fail, Abort: this command decided.
+    /// To Complete, Retry, Fail, Abort: this command decided the outcome.
     Decided(Receipt),
-    /// To Complete, Retry, Fail, Abort: it had been decided before.
+    /// To Complete, Retry, Fail, Abort: the outcome had already been decided.
     AlreadyDecided(Receipt),
     /// To Complete: the id has another generation now. To Retry, Fail: a newer attempt or generation exists.
     Superseded,
-    /// To CompleteRun: positions that did not count, because they had ended otherwise.
+    /// To CompleteRun.
     RunDecided {
-        /// In order.
+        /// The positions that did not count, for example because they had already ended. Sorted.
         rejected: Vec<Position>,
     },
-    /// To Release, RaiseFloor, SetTopic.
+    /// To Release, RaiseFloor, Clear, SetTopic, SetNamespace.
     Done,
     /// To Business, in the domain's own schema.
     Business(bytes::Bytes),
-    /// Refused; nothing changed.
+    /// The command was rejected, and nothing changed.
     Refused(Refusal),
 }
 
 /// Proof of what the log decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Receipt {
-    /// Entry that decided the outcome.
+    /// The index of the entry that decided the outcome.
     pub log_index: u64,
-    /// Version it is about.
     pub generation: Generation,
-    /// Due time of that version.
+    /// The due time of that generation.
     pub due: Timestamp,
     /// When it fired, if it did.
     pub fired: Option<Fired>,
-    /// What became of it.
     pub outcome: Outcome,
     /// Time of the entry at `log_index`.
     pub decided: Timestamp,
-    /// Whose report was accepted; empty when none was needed.
+    /// The executor whose report was accepted. Empty if there was no report.
     pub executor: String,
     /// Attempt that ended it, counted from 1; 0 when it never fired.
     pub attempt: u32,
@@ -81,152 +78,96 @@ pub struct Receipt {
 /// The entry that fired a trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fired {
-    /// Its time.
     pub time: Timestamp,
-    /// Its index.
     pub index: u64,
 }
 
-/// What became of a trigger.
+/// The state of a trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Waits.
     Scheduled,
     /// Released for delivery.
     Fired,
-    /// Done.
     Completed,
-    /// Never to be done.
     Cancelled,
-    /// Given up, kept for a human.
+    /// Failed permanently or skipped, and kept for manual review.
     DeadLettered,
-    /// Failed, to be tried again.
+    /// Waiting for its next attempt.
     Retrying,
     /// Stopped after it fired. The receipt's attempt is 0 if the work was certainly never delivered.
     Aborted,
 }
 
-/// Why a command was refused.
+/// The reason why a command was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// No visible trigger has this id.
     #[error("not found")]
     NotFound,
-    /// The id is taken by another content.
+    /// The id is taken by a trigger with different content.
     #[error("already exists with another content")]
     AlreadyExists(Receipt),
-    /// Too late to cancel or move: it has fired.
+    /// The trigger has fired, so it can no longer be cancelled or rescheduled.
     #[error("already fired; use Abort to stop fired work")]
     AlreadyFired(Receipt),
-    /// It has ended.
     #[error("already ended")]
     AlreadyEnded(Receipt),
-    /// Not a dead letter.
     #[error("not a dead letter")]
     NotDeadLettered(Receipt),
     /// No attempt has failed, so there is no retry to bring forward.
     #[error("not waiting for a retry")]
     NotRetrying(Receipt),
-    /// The generation is another.
+    /// The trigger's generation is not the expected one.
     #[error("generation is {found}, expected {expected}")]
-    VersionMismatch {
-        /// As asked.
-        expected: u64,
-        /// As stored.
-        found: u64,
-    },
-    /// The request id is older than the window in which repeats are known: the outcome is unknown, read it.
+    VersionMismatch { expected: u64, found: u64 },
+    /// The request id is older than the deduplication window. The outcome is unknown, so the caller must read the
+    /// trigger.
     #[error("request id is older than the window of {window_ms} ms")]
-    RequestTooOld {
-        /// The window.
-        window_ms: u64,
-    },
-    /// Due beyond the horizon.
+    RequestTooOld { window_ms: u64 },
+    /// The due time is too far in the future.
     #[error("due {due} is beyond the horizon {horizon}")]
     BeyondHorizon {
-        /// As asked.
         due: Timestamp,
-        /// The last moment allowed.
+        /// The latest due time allowed.
         horizon: Timestamp,
     },
-    /// Topic settings older than those stored.
+    /// The topic settings are older than the stored ones.
     #[error("topic settings have version {found}, newer than {given}")]
-    StaleTopicVersion {
-        /// As given.
-        given: u64,
-        /// As stored.
-        found: u64,
-    },
-    /// No room for another topic.
+    StaleTopicVersion { given: u64, found: u64 },
+    /// The partition or the namespace has reached its limit of topics.
     #[error("more than {max} topics")]
-    TooManyTopics {
-        /// The bound.
-        max: u32,
-    },
-    /// A value out of its range; the edge checks it first, apply does not rely on that.
+    TooManyTopics { max: u32 },
+    /// A field is invalid. The server validates requests first, but apply does not rely on that.
     #[error("{field}: {expected}")]
-    Invalid {
-        /// Which field.
-        field: &'static str,
-        /// What was expected.
-        expected: &'static str,
-    },
-    /// An operation of a Transact was refused, and with it all others.
+    Invalid { field: &'static str, expected: &'static str },
+    /// One operation of a Transact was rejected, so none was applied.
     #[error("operation {index}: {refusal}")]
     Operation {
-        /// Which, counted from 0.
+        /// Counted from 0.
         index: usize,
-        /// Why.
         refusal: Box<Refusal>,
     },
-    /// A domain refused, in its own schema.
+    /// A business domain rejected the command. The bytes are in its own schema.
     #[error("refused by the domain")]
     Business(bytes::Bytes),
 }
 
-/// What changed, for the leader's wheel, dispatcher and watchers. Not part of the reply, not replicated.
+/// A change that the leader's wheel, dispatcher or watchers must learn of. Effects are not replicated, and not part of
+/// the reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// A row now waits at this position.
-    Inserted {
-        /// Lane.
-        lane: LaneId,
-        /// Position.
-        position: Position,
-    },
-    /// A row that waited there is gone, without having fired.
-    Removed {
-        /// Lane.
-        lane: LaneId,
-        /// Position.
-        position: Position,
-    },
-    /// A fired row ended or moved to another lane.
-    Ended {
-        /// Lane it left.
-        lane: LaneId,
-        /// Position it left.
-        position: Position,
-    },
+    /// A row was inserted at this position.
+    Inserted { lane: LaneId, position: Position },
+    /// A row was removed before it fired.
+    Removed { lane: LaneId, position: Position },
+    /// A fired row ended, or moved away from this lane and position.
+    Ended { lane: LaneId, position: Position },
     /// A fired row was aborted: an executor that works on it should stop. [`Effect::Ended`] follows.
-    Aborted {
-        /// The lane of the row.
-        lane: LaneId,
-        /// Its position.
-        position: Position,
-    },
-    /// Floor, released mark or settings of this lane's topic changed.
-    LaneChanged {
-        /// Lane.
-        lane: LaneId,
-    },
-    /// A namespace has this row now.
+    Aborted { lane: LaneId, position: Position },
+    /// The marks of this lane, or the settings of its topic, changed.
+    LaneChanged { lane: LaneId },
+    /// The settings of a namespace changed to these.
     NamespaceChanged(Box<crate::record::Namespace>),
-    /// The visible state of a trigger changed by command (not by the watermark alone).
-    Changed {
-        /// Tenant.
-        namespace: String,
-        /// Which.
-        id: String,
-    },
+    /// A command changed the visible state of a trigger. Firing by the watermark alone has no such effect.
+    Changed { namespace: String, id: String },
 }

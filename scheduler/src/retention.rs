@@ -1,9 +1,9 @@
-//! Which rows a compaction may drop.
+//! Decides which rows a compaction may drop.
 //!
-//! The row of an id whose trigger was completed in a run is not deleted: its state is derived, and once its position is
-//! behind the lane's `forgotten` mark every reader says that it is not there. A compaction may then drop it, judged by
-//! the marks of the last *completed flush*: a crash returns the replica to that state, where the row must have been
-//! invisible already.
+//! Apply never deletes the id row of a trigger that was completed in a run. Once its position is before the lane's
+//! `forgotten` mark, readers treat the row as absent, and a compaction may drop it. The compaction must use the marks
+//! of the last *completed flush*: a crash returns the replica to that state, so the row must already be invisible
+//! there.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -19,7 +19,8 @@ pub struct Marks {
     forgotten: BTreeMap<LaneId, Position>,
 }
 
-/// Reads the marks of a store that survives a crash: a checkpoint or a completed flush, never the live one.
+/// Reads the marks. `flushed` must be a state that survives a crash (a checkpoint or a completed flush), never the live
+/// store.
 pub fn marks(flushed: &dyn Read) -> Result<Marks, StoreError> {
     let mut marks = Marks::default();
     let mut failed = None;
@@ -34,7 +35,7 @@ pub fn marks(flushed: &dyn Read) -> Result<Marks, StoreError> {
 }
 
 impl Marks {
-    /// Whether this row may be dropped. Rows it cannot read stay.
+    /// Returns whether this row may be dropped. Unreadable rows are kept.
     pub fn drops(&self, key: &[u8], value: &[u8]) -> bool {
         if key.first() != Some(&keys::ID) {
             return false;
@@ -48,7 +49,7 @@ impl Marks {
     }
 }
 
-/// The marks as a compaction filter: `true` drops the row.
+/// Returns a compaction filter, which returns `true` to drop a row.
 pub fn filter(marks: Marks) -> impl Fn(&[u8], &[u8]) -> bool + Send + Sync {
     move |key, value| marks.drops(key, value)
 }

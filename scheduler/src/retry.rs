@@ -1,10 +1,10 @@
-//! When a failed attempt is made again.
+//! Computes the backoff after a failed attempt.
 
 use crate::command::RetryPolicy;
 use crate::lane::Generation;
 use crate::time::Delay;
 
-/// The policy of a trigger, with what it leaves open taken from its topic.
+/// Returns a trigger's retry policy, with unset fields taken from its topic.
 pub fn effective(trigger: Option<&RetryPolicy>, topic: &RetryPolicy) -> RetryPolicy {
     let Some(own) = trigger else { return *topic };
     let or = |own: u64, topic: u64| if own == 0 { topic } else { own };
@@ -18,10 +18,10 @@ pub fn effective(trigger: Option<&RetryPolicy>, topic: &RetryPolicy) -> RetryPol
     }
 }
 
-/// How long to wait after this failed attempt, counted from 1. At least a millisecond.
+/// Returns the delay after this failed attempt, counted from 1. The delay is at least a millisecond.
 ///
-/// Grows by the multiplier up to the bound, then loses the jitter, drawn from the trigger's identity: the same on every
-/// replica, another for every trigger and attempt.
+/// It grows by the multiplier up to the maximum, and then the jitter is subtracted. The jitter is a hash of the
+/// generation and the attempt, so it is the same on every replica.
 pub fn backoff(policy: &RetryPolicy, generation: Generation, attempt: u32) -> Delay {
     let bound = policy.max_backoff_ms.max(1);
     let mut delay = policy.initial_backoff_ms.clamp(1, bound);
@@ -42,7 +42,7 @@ pub fn backoff(policy: &RetryPolicy, generation: Generation, attempt: u32) -> De
     Delay::from_millis((delay - jitter).max(1))
 }
 
-/// The finalizer of splitmix64: every bit of the input moves every bit of the output.
+/// The finalizer of splitmix64: every input bit affects every output bit.
 fn mix(input: u64) -> u64 {
     let mut bits = input.wrapping_add(0x9e37_79b9_7f4a_7c15);
     bits = (bits ^ bits >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     proptest! {
-        /// Red when the jitter is added instead of taken off.
+        /// Fails if the jitter is added instead of subtracted.
         #[test]
         fn jitter_is_taken_off_within_its_share(index in 1u64..1 << 40, attempt in 1u32..200, percent in 0u32..=100) {
             let policy = RetryPolicy { jitter_percent_plus_one: percent + 1, ..PLAIN };

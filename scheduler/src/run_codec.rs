@@ -1,7 +1,7 @@
-//! Runs: many plain successes of one lane in one command, delta-coded both ways.
+//! Packs many successes of one lane into one delta-coded CompleteRun command.
 //!
-//! The leader's dispatcher encodes, apply decodes. A run names every position, who did it and under which token;
-//! the attempt is 1 by definition.
+//! The dispatcher encodes it, and apply decodes it. It has the position, executor and token of each success. The
+//! attempt is always 1.
 
 use std::sync::Arc;
 
@@ -9,59 +9,45 @@ use crate::command::{CompleteRun, Token};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::time::Timestamp;
 
-/// One success, as the leader has it before encoding.
+/// One success, before encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Success {
-    /// Where the trigger stands in its lane.
     pub position: Position,
-    /// Who did it.
     pub executor: Arc<str>,
     /// Counter of the delivery's token.
     pub counter: u64,
 }
 
-/// One success of a run, as apply sees it.
+/// One success, after decoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Item<'a> {
-    /// Where the trigger stands in its lane.
     pub position: Position,
-    /// Who did it.
     pub executor: &'a str,
     /// Index of `executor` in [`CompleteRun::executors`].
     pub executor_place: usize,
-    /// The delivery that did it.
     pub token: Token,
 }
 
-/// A run that says nothing: a bug of the leader that made it, to be refused as a whole.
+/// The reason why a run is invalid. It indicates a bug in the leader, and the whole run is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// No lane of first attempts has this number.
+    /// The number is not that of a first-attempt lane.
     #[error("lane: {0} is no lane of first attempts")]
     Lane(u32),
-    /// A list has another length than the positions ask for.
+    /// The length of a list does not match the number of positions.
     #[error("{field}: {found} given, {expected} expected")]
-    Length {
-        /// Which list.
-        field: &'static str,
-        /// Its length.
-        found: u64,
-        /// As the positions ask for.
-        expected: u64,
-    },
-    /// Positions without a token.
+    Length { field: &'static str, found: u64, expected: u64 },
+    /// The run has positions but no token.
     #[error("token: missing")]
     Token,
-    /// The position at this place does not come after the one before.
+    /// The position at this index is not after the previous one.
     #[error("due_deltas, generation_deltas: position {0} is not after the one before")]
     Order(usize),
 }
 
-/// Encodes successes of deliveries of one leader in one lane.
+/// Encodes successes of one lane whose deliveries were made in one term.
 ///
-/// # Panics
-///
-/// If the positions do not ascend strictly: a run is sorted and names nothing twice.
+/// Panics unless the positions are strictly ascending.
 pub fn encode<'a>(
     lane: LaneId,
     epoch: u64,
@@ -101,7 +87,7 @@ pub fn encode<'a>(
     run
 }
 
-/// Decodes a run: checks all of it first, then hands out its items in order of position.
+/// Validates a whole run, and returns its items in order of position.
 pub fn decode(run: &CompleteRun) -> Result<Items<'_>, Malformed> {
     let lane = lane_of(run)?;
     let count = run.due_deltas.len();
@@ -135,14 +121,14 @@ fn lane_of(run: &CompleteRun) -> Result<LaneId, Malformed> {
         .ok_or(Malformed::Lane(run.lane))
 }
 
-/// The position at `place` given the one before; `None` when the due time overflows.
+/// Returns the position at index `place` from the previous one, or `None` if the due time overflows.
 fn step(run: &CompleteRun, place: usize, last: Position) -> Option<Position> {
     let due = last.due.as_millis().checked_add(run.due_deltas[place])?;
     let generation = last.generation.number().wrapping_add(run.generation_deltas[place] as u64);
     Some(Position { due: Timestamp::from_millis(due), generation: Generation::from_number(generation) })
 }
 
-/// The items of a checked run, in order of position.
+/// The items of a validated run, in order of position.
 #[derive(Clone, Debug)]
 pub struct Items<'a> {
     run: &'a CompleteRun,
@@ -150,14 +136,13 @@ pub struct Items<'a> {
     place: usize,
     last: Position,
     token: Token,
-    /// One past the executor of the item before.
+    /// The index of the previous item's executor, plus one.
     executor: usize,
-    /// Items it has left.
+    /// Number of remaining items of that executor.
     executor_left: u32,
 }
 
 impl Items<'_> {
-    /// The lane they are of.
     pub fn lane(&self) -> LaneId {
         self.lane
     }
@@ -211,7 +196,7 @@ mod tests {
     }
 
     proptest! {
-        /// Red when `encode` takes the due delta from zero instead of from the position before.
+        /// Fails if `encode` takes the due delta from zero instead of from the previous position.
         #[test]
         fn a_run_decodes_to_what_was_encoded(
             mut raw in prop::collection::vec((0..u64::MAX, 0..u64::MAX, 0..3u8, 0..u64::MAX), 0..50),
@@ -233,7 +218,7 @@ mod tests {
             prop_assert_eq!(count, successes.len());
         }
 
-        /// Red when the check of the sum of `executor_counts` is dropped: iteration ends early.
+        /// Fails if the sum of `executor_counts` is not checked. Iteration would end early.
         #[test]
         fn any_run_is_decoded_or_refused(
             lane in any::<u32>(),

@@ -1,17 +1,17 @@
-//! Reading many small ranges that mostly lie side by side.
+//! Reads many small key ranges, most of which are adjacent.
 
 use std::ops::ControlFlow;
 
 use crate::store::{Read, StoreError};
 
-/// Rows stepped over before a new seek is the cheaper way on.
+/// Number of rows to skip by iterating before a new seek is cheaper.
 const STEPS_MAX: usize = 16;
 
-/// Visits the rows in each of `ranges`, which are `from <= key < to`, ascending and apart. The visitor is told the number
-/// of the range.
+/// Visits the rows in each range (`from <= key < to`), with the index of the range. The ranges must be ascending and
+/// disjoint.
 ///
-/// Neighbouring ranges are read by stepping on, distant ones by seeking: the cost follows the number of ranges and of
-/// rows in them, never what lies between.
+/// It iterates to nearby ranges and seeks to distant ones. So the cost depends on the number of ranges and of rows in
+/// them, not on the rows between them.
 pub(crate) fn visit<const N: usize>(
     store: &dyn Read,
     ranges: &[([u8; N], [u8; N])],
@@ -56,7 +56,7 @@ mod tests {
     use crate::store::Write;
 
     proptest! {
-        /// Red when the visitor of a key before the next range is called.
+        /// Fails if the visitor is called for a key between two ranges.
         #[test]
         fn finds_what_single_scans_find(
             keys in proptest::collection::btree_set(any::<u16>(), 0..200),

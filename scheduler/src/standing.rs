@@ -1,4 +1,4 @@
-//! Where a trigger stands: what its rows mean at the watermark. Every command and every read asks here.
+//! Derives the state of a trigger from its rows and the watermark. All commands and queries use this module.
 
 use std::ops::ControlFlow;
 
@@ -12,32 +12,31 @@ use crate::reply::{Fired, Outcome, Receipt};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 
-/// What is known of a partition beside the rows of one trigger.
+/// The partition state that is needed besides the trigger's own rows.
 #[derive(Clone, Copy)]
 pub(crate) struct Facts<'a> {
     pub watermark: Timestamp,
-    /// Marks of the lane asked about.
+    /// The marks of the trigger's lane.
     pub lane: Lane,
-    /// By whoever applies entries.
+    /// Available only during apply.
     pub known: Option<&'a Known>,
 }
 
-/// Where a trigger stands.
 #[derive(Clone, Debug)]
 pub(crate) enum Standing {
-    /// Waits, or is due in a lane that is held back.
+    /// Not due yet, or held back by a pause or a rate limit.
     Scheduled,
     Fired(Fired),
-    /// In a run.
+    /// Completed in a run.
     Completed(Receipt),
     Retrying,
     Dead,
     Ended,
 }
 
-/// Where the trigger of an id stands, or `None` when it is past its retention.
+/// Returns the state of an id's trigger, or `None` if it is past its retention.
 ///
-/// The answer depends on replicated rows and the watermark alone, not on whether anything has been swept or compacted.
+/// The result depends only on replicated rows and the watermark, not on whether the sweep or a compaction has run.
 pub(crate) fn standing(store: &dyn Read, facts: Facts<'_>, record: &IdRecord) -> Result<Option<Standing>, StoreError> {
     match record.stage {
         Stage::Live => live_standing(store, facts, record.lane, record.position),
@@ -74,7 +73,7 @@ fn live_standing(
     Ok(Some(Standing::Fired(FiredFacts { known: facts.known, ..FiredFacts::new(lane) }.at(store, position)?)))
 }
 
-/// The run that has this position, with the index of the entry that reported it.
+/// Returns the run that contains this position, with the index of the entry that completed it.
 pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Result<Option<(u64, Run)>, StoreError> {
     let index = position.generation.index();
     let mut found = Ok(None);
@@ -92,7 +91,7 @@ pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Re
     found
 }
 
-/// What was answered about a trigger that a run has.
+/// Returns the receipt of a trigger that was completed in a run.
 pub(crate) fn run_receipt(position: Position, completing: u64, run: &Run) -> Result<Receipt, StoreError> {
     let (group, item) = run.find(position.generation.place()).ok_or_else(|| corrupt("run"))?;
     Ok(Receipt {
@@ -108,12 +107,12 @@ pub(crate) fn run_receipt(position: Position, completing: u64, run: &Run) -> Res
     })
 }
 
-/// The row at a place an id's row names. Its absence is damage.
+/// Reads the trigger row that an id row refers to. A missing row means corruption.
 pub(crate) fn row(store: &dyn Read, lane: LaneId, position: Position) -> Result<(String, Trigger), StoreError> {
     decode_trigger(&store.get(&keys::due(lane, position))?.ok_or_else(|| corrupt("trigger"))?)
 }
 
-/// What the first Schedule of this id was answered.
+/// Returns the receipt of the id's first Schedule.
 pub(crate) fn first_receipt(record: &IdRecord) -> Receipt {
     let (generation, due) = match record.tail.origin {
         Some(origin) => (crate::lane::Generation::from_number(origin.generation), Timestamp::from_millis(origin.due)),
@@ -122,7 +121,7 @@ pub(crate) fn first_receipt(record: &IdRecord) -> Receipt {
     scheduled(Position { due, generation }, record.created)
 }
 
-/// The receipt of a trigger as it stands.
+/// Returns the receipt for a trigger's current state.
 pub(crate) fn receipt(store: &dyn Read, record: &IdRecord, standing: &Standing) -> Result<Receipt, StoreError> {
     match standing {
         Standing::Completed(receipt) => Ok(receipt.clone()),
@@ -154,18 +153,18 @@ fn scheduled(position: Position, decided: Timestamp) -> Receipt {
     }
 }
 
-/// Of a version that waits, or of the command that made it.
+/// Returns the receipt of a generation that has not fired, which is also that of the command that created it.
 pub(crate) fn scheduled_receipt(position: Position, trigger: &Trigger) -> Receipt {
     let decided = trigger.moved_plus_one.checked_sub(1).unwrap_or(trigger.created);
     scheduled(position, Timestamp::from_millis(decided))
 }
 
-/// Of a version that has fired and nothing else.
+/// Returns the receipt of a generation that has fired and has no outcome yet.
 pub(crate) fn fired_receipt(position: Position, fired: Fired) -> Receipt {
     Receipt { log_index: fired.index, fired: Some(fired), outcome: Outcome::Fired, ..scheduled(position, fired.time) }
 }
 
-/// Of a version whose last attempt failed.
+/// Returns the receipt of a generation whose last attempt failed.
 pub(crate) fn progress_receipt(position: Position, progress: &Progress, outcome: Outcome) -> Receipt {
     Receipt {
         log_index: progress.log_index,
@@ -180,23 +179,24 @@ pub(crate) fn progress_receipt(position: Position, progress: &Progress, outcome:
     }
 }
 
-/// What fired a version whose attempts failed.
+/// Returns the entry that first fired a trigger in a retry or dead lane.
 pub(crate) fn first_fired(progress: &Progress) -> Fired {
     Fired { time: Timestamp::from_millis(progress.fired_time), index: progress.fired_index }
 }
 
-/// How the attempts of a row in the retry or dead lane went.
+/// Returns the attempt history of a row in a retry or dead lane.
 pub(crate) fn progress(trigger: &Trigger) -> Result<&Progress, StoreError> {
     trigger.progress.as_ref().ok_or_else(|| corrupt("trigger"))
 }
 
-/// Finds what fired the rows of a lane. Asked in ascending order it mostly answers from what it read last.
+/// Finds the entries that fired the rows of a lane. It caches its last read, so lookups in ascending order rarely touch
+/// the store.
 pub(crate) struct FiredFacts<'a> {
     lane: LaneId,
     known: Option<&'a Known>,
-    /// Asked from here on, the first release at or after is this.
+    /// The position of the last lookup, and the first release at or after it.
     release: Option<(Position, Option<Release>)>,
-    /// Asked from here on, the first entry at or after is this.
+    /// The time of the last lookup, and the first fire record at or after it.
     entry: Option<(Timestamp, Fired)>,
 }
 
@@ -212,7 +212,7 @@ impl FiredFacts<'_> {
         FiredFacts { lane, known: None, release: None, entry: None }
     }
 
-    /// What fired the row at this position, which must have fired.
+    /// Returns the entry that fired the row at this position. The row must have fired.
     pub fn at(&mut self, store: &dyn Read, position: Position) -> Result<Fired, StoreError> {
         if let Some(release) = self.release_at(store, position)?
             && release.lower < position
@@ -220,7 +220,7 @@ impl FiredFacts<'_> {
             return Ok(release.fired);
         }
         let fired = self.entry_at(store, position.due)?;
-        // Entries may share a millisecond: a row made by a later one was fired by that.
+        // Several entries can have the same time. A row created by a later one of them was fired by that entry.
         Ok(Fired { time: fired.time, index: fired.index.max(position.generation.index()) })
     }
 
@@ -272,7 +272,7 @@ impl FiredFacts<'_> {
     }
 }
 
-/// When something that ends now stops being visible.
+/// Returns when a trigger that ends now stops being visible.
 pub(crate) fn visible_until(now: Timestamp, retention_ms: u64) -> Timestamp {
     now.after(Delay::from_millis(retention_ms))
 }

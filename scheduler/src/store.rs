@@ -1,23 +1,22 @@
-//! The ordered key-value store that the core is written against: reads, and a list of writes as the result.
+//! The interface to the ordered key-value store: a trait for reads, and a type for the resulting writes.
 //!
-//! The store itself is someone else's (RocksDB in the server, a `BTreeMap` in tests and simulation).
+//! The server implements it with RocksDB. Tests and the simulation use a `BTreeMap`.
 
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-/// The store could not answer. The replica must halt: it may not guess.
+/// The store could not be read, or a row is corrupt. The replica must halt instead of guessing.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("store: {0}")]
 pub struct StoreError(pub String);
 
 /// A consistent view of an ordered map from bytes to bytes.
 pub trait Read {
-    /// The value under `key`.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
-    /// The values under several keys, in their order, when asking at once is cheaper than one by one; `None` when not. For
-    /// keys of ids and of domains only: the store need not look at deletions of ranges, of which they are never part.
+    /// Returns the values of several keys in order, or `None` if a batch is no cheaper than single reads. Use it only
+    /// for id keys and domain keys. Range deletes never cover those, so the store may ignore range deletes here.
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
         let _ = keys;
         Ok(None)
@@ -33,66 +32,37 @@ pub trait Read {
     ) -> Result<(), StoreError>;
 }
 
-/// One change, to be made atomically with the others of its list and in their order.
+/// One change. A list of changes must be applied atomically and in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Write {
-    /// Sets the value.
     Put {
-        /// Key.
         key: Vec<u8>,
-        /// Value.
         value: Vec<u8>,
     },
-    /// Removes one key; fine when absent.
+    /// Removes a key, if it exists.
     Delete {
-        /// Key.
         key: Vec<u8>,
     },
     /// Removes every key with `from <= key < to`.
     DeleteRange {
-        /// First key removed.
         from: Vec<u8>,
-        /// First key kept.
         to: Vec<u8>,
     },
-    /// Adds to a counter: an `i64` in little-endian bytes, zero when absent. Wraps, so that order cannot matter.
+    /// Adds to a counter: a little-endian `i64` that is zero when absent. The sum wraps, so the order of additions does
+    /// not matter.
     Add {
-        /// Key.
         key: Vec<u8>,
-        /// What to add.
         delta: i64,
     },
 }
 
-/// A [`Write`] that is looked at and not kept.
+/// A borrowed [`Write`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Change<'a> {
-    /// As [`Write::Put`].
-    Put {
-        /// Key.
-        key: &'a [u8],
-        /// Value.
-        value: &'a [u8],
-    },
-    /// As [`Write::Delete`].
-    Delete {
-        /// Key.
-        key: &'a [u8],
-    },
-    /// As [`Write::DeleteRange`].
-    DeleteRange {
-        /// First key removed.
-        from: &'a [u8],
-        /// First key kept.
-        to: &'a [u8],
-    },
-    /// As [`Write::Add`].
-    Add {
-        /// Key.
-        key: &'a [u8],
-        /// What to add.
-        delta: i64,
-    },
+    Put { key: &'a [u8], value: &'a [u8] },
+    Delete { key: &'a [u8] },
+    DeleteRange { from: &'a [u8], to: &'a [u8] },
+    Add { key: &'a [u8], delta: i64 },
 }
 
 impl From<Change<'_>> for Write {

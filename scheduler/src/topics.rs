@@ -1,4 +1,4 @@
-//! Topics and lane marks in memory: a pure function of their rows.
+//! An in-memory copy of the topics and lane marks, derived only from their rows.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -24,7 +24,6 @@ enum Undo {
 }
 
 impl Topics {
-    /// Reads their rows.
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let mut topics = Topics::default();
         let mut failed = None;
@@ -70,37 +69,34 @@ impl Topics {
         }
     }
 
-    /// How many there are; the next gets this number.
+    /// Returns the number of topics, which is also the next unused topic number.
     pub fn len(&self) -> usize {
         self.list.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.list.is_empty()
     }
 
-    /// How many a namespace has.
+    /// Returns the number of topics in a namespace.
     pub fn len_of(&self, namespace: &str) -> usize {
         self.names.get(namespace).map_or(0, BTreeMap::len)
     }
 
-    /// In order of their numbers.
+    /// Returns the topics in order of their numbers.
     pub fn iter(&self) -> impl Iterator<Item = &Topic> {
         self.list.iter()
     }
 
-    /// The topic with this number.
     pub fn topic(&self, topic: TopicId) -> Option<&Topic> {
         self.list.get(topic.0 as usize)
     }
 
-    /// The topic with this name.
     pub fn find(&self, namespace: &str, name: &str) -> Option<&Topic> {
         self.topic(*self.names.get(namespace)?.get(name)?)
     }
 
-    /// The marks of a lane; as at the beginning when its topic does not exist.
+    /// Returns the marks of a lane, or the initial marks if its topic does not exist.
     pub fn lane(&self, lane: LaneId) -> Lane {
         self.topic(lane.topic()).map_or_else(Lane::default, |topic| topic.lanes[lane.class() as usize])
     }
@@ -110,7 +106,7 @@ impl Topics {
         self.insert(topic);
     }
 
-    /// Gives the number of a topic, which must exist, to another.
+    /// Replaces the topic that has the same number, which must exist.
     pub(crate) fn replace(&mut self, topic: Topic) {
         let old = std::mem::replace(&mut self.list[topic.id.0 as usize], topic.clone());
         self.unname(&old);
@@ -125,7 +121,7 @@ impl Topics {
         change(topic);
     }
 
-    /// Forgets how to take changes back.
+    /// Discards the undo log.
     pub(crate) fn settle(&mut self) {
         self.undo.clear();
     }
@@ -177,7 +173,7 @@ mod tests {
         }
     }
 
-    /// Red when `rollback` leaves a name that was taken, or does not bring back the one before.
+    /// Fails if `rollback` keeps a new name, or does not restore the old one.
     #[test]
     fn a_number_that_was_given_away_is_taken_back() {
         let mut topics = Topics::default();

@@ -1,24 +1,27 @@
-//! How changed behaviour gets into a cluster whose nodes are exchanged one by one.
+//! Feature levels: how behaviour changes in a cluster that is upgraded one node at a time.
 //!
-//! Every replica must apply an entry the same way, so what apply does may depend on the log alone and never on the build. Each entry
-//! says at which feature level it is written ([`Entry::level`](crate::command::Entry::level)), the level of a partition is the
-//! highest it has applied, and behaviour that changed looks at that. A leader writes at a higher level only once every
-//! member has said that its build knows it; from then on an older build halts, at a start, at a snapshot or at an entry,
-//! instead of applying what it does not understand.
+//! Every replica must apply an entry identically, so apply may depend only on the log, never on the build. Each entry
+//! carries a feature level ([`Entry::level`](crate::command::Entry::level)). The level in force in a partition is the
+//! highest that it has applied, and changed behaviour depends on that level.
+//!
+//! A leader writes at a higher level only after every member has reported that its build supports it. From then on, an
+//! older build halts at startup, at a snapshot or at an entry, instead of applying data that it does not understand.
 
-/// The lowest level there is: what the first release does.
+/// The lowest level, which is the behaviour of the first release.
 pub const LEVEL_FIRST: u32 = 1;
 
-/// From this level on apply does what was corrected after the first release. Each place that differs asks for it by this name, and
-/// `docs/adr/0009-feature-levels.md` lists them.
+/// The level that enables the corrections made after the first release. Search for this name to find them.
+/// `docs/adr/0009-feature-levels.md` lists them too.
 pub const LEVEL_CORRECTED: u32 = 2;
 
 /// The level of release 0.3.0. It adds control over fired work: abort, retry now, snooze and restart.
 pub const LEVEL_CONTROL: u32 = 3;
 
-/// At which level a leader writes: the highest that its own build and all `others` know, never below the one in force.
+/// Returns the level at which a leader writes: the highest that its own build and all `others` support, but never below
+/// the level in force.
 ///
-/// `None` is a member that has not said what its build knows; it may be an older one, so nothing changes while there is one.
+/// `None` stands for a member that has not reported its level. It may run an older build, so the level then stays
+/// unchanged.
 pub fn level_to_write(in_force: u32, own: u32, others: impl IntoIterator<Item = Option<u32>>) -> u32 {
     let in_force = in_force.max(LEVEL_FIRST);
     let common = others.into_iter().try_fold(own, |least, other| Some(least.min(other?)));
@@ -29,7 +32,7 @@ pub fn level_to_write(in_force: u32, own: u32, others: impl IntoIterator<Item = 
 mod tests {
     use super::*;
 
-    /// Red when a member that is silent, or the oldest one, is not waited for; or when a level is taken back.
+    /// Fails if the level rises without waiting for a silent or older member, or if it ever falls.
     #[test]
     fn a_level_is_written_once_everybody_knows_it_and_never_taken_back() {
         assert_eq!(level_to_write(0, 1, []), 1);

@@ -10,14 +10,11 @@ use crate::store::StoreError;
 use crate::time::Uptime;
 
 impl Dispatcher {
-    /// Proposes an abort, and returns its result by [`Action::Results`] with the sequence 0.
+    /// Proposes an abort. Its result is returned in [`Action::Results`] with sequence number 0.
     ///
-    /// `generation` is the trigger's as the caller last read it. If no leader has delivered that generation, the
-    /// dispatcher withholds it until the log has decided, and the receipt then states that it was never delivered.
-    ///
-    /// # Errors
-    ///
-    /// The source could not be read. Nothing was proposed.
+    /// `generation` is the trigger's generation as the caller last read it. If no leader has delivered that generation,
+    /// the dispatcher withholds it until the log has decided, and the receipt then states that it was never delivered.
+    /// If the source cannot be read, nothing is proposed.
     pub fn abort(
         &mut self,
         from: Origin,

@@ -1,38 +1,39 @@
-//! Which executor gets which shard: rendezvous hashing, so that partitions that see the same executors agree without
-//! talking, and one that joins or leaves moves only what it must.
+//! Assigns shards to executors by rendezvous hashing. Partitions that see the same executors agree without
+//! communicating, and as few shards as possible move when an executor joins or leaves.
 
 use std::cmp::Reverse;
 
 use super::types::SessionId;
 use crate::time::Uptime;
 
-/// Shards of a topic.
+/// Number of shards per topic.
 pub const SHARDS: u16 = 1_024;
 
-/// The shard of a shard key; of the trigger's id when it has none. The same in every build and partition.
+/// Returns the shard of a shard key, or of the trigger's id if it has no shard key. The result is the same in every
+/// build and partition.
 pub fn shard_of(key: &[u8]) -> u16 {
     (mix(fnv(key)) % u64::from(SHARDS)) as u16
 }
 
-/// Who gets the shards of one topic.
+/// The assignment of one topic's shards to executors.
 #[derive(Debug, Default)]
 pub(super) struct Shards {
     members: Vec<Member>,
-    /// Place in `members` of each shard's owner; empty while there are no members.
+    /// For each shard, the index of its owner in `members`. Empty while there are no members.
     owner: Vec<u32>,
-    /// Grows with every change.
+    /// Incremented on every change.
     pub version: u64,
 }
 
-/// An executor that takes part.
+/// An executor that can own shards of the topic.
 #[derive(Debug)]
 pub(super) struct Member {
     pub session: SessionId,
-    /// Shards it owns.
+    /// Number of shards that it owns.
     pub owned: u32,
-    /// As it was told.
+    /// The value of `owned` that was last sent to the executor.
     pub told: Option<u32>,
-    /// Since when rows wait for it that it has no room for.
+    /// Since when rows have been waiting for it while it has no credit.
     pub behind_since: Option<Uptime>,
     seed: u64,
 }
@@ -44,23 +45,22 @@ impl Member {
 }
 
 impl Shards {
-    /// Whose rows wait in which queue.
+    /// Returns the members. A member's index is also the index of its queue in each lane.
     pub fn members(&self) -> &[Member] {
         &self.members
     }
 
-    /// For telling them.
     pub fn members_mut(&mut self) -> &mut [Member] {
         &mut self.members
     }
 
-    /// Place in [`Self::members`] of the owner; `None` while there are no members.
+    /// Returns the index of the shard's owner in [`Self::members`], or `None` if there are no members.
     pub fn owner(&self, shard: u16) -> Option<usize> {
         self.owner.get(usize::from(shard % SHARDS)).map(|&place| place as usize)
     }
 
-    /// Place of the one that makes an attempt, counted from 1. The owner of the shard makes the first; then the others
-    /// have their turns, so that nobody makes two attempts in a row while there is somebody else.
+    /// Returns the index of the member that gets an attempt, counted from 1. The shard's owner gets the first attempt,
+    /// and then the members take turns. So no executor gets two attempts in a row unless it is the only one.
     pub fn maker(&self, shard: u16, attempt: u32) -> Option<usize> {
         let owner = self.owner(shard)?;
         let turn = attempt.saturating_sub(1) as usize % self.members.len();
@@ -70,7 +70,7 @@ impl Shards {
         Some(others.select_nth_unstable(turn).1.1)
     }
 
-    /// Gives a shard to another one, until executors come or go.
+    /// Moves a shard to another member, until an executor joins or leaves.
     pub fn give(&mut self, shard: u16, to: usize) {
         if let Some(owner) = self.owner.get_mut(usize::from(shard % SHARDS)) {
             self.members[*owner as usize].owned -= 1;
@@ -80,7 +80,8 @@ impl Shards {
         }
     }
 
-    /// Shares the shards among these executors. Of two sessions of one name, the first given gets all.
+    /// Assigns the shards to these executors. If two sessions have the same name, the first gets all shards of that
+    /// name.
     pub fn share<'a>(&mut self, executors: impl Iterator<Item = (SessionId, &'a str)>) {
         let before = std::mem::take(&mut self.members);
         self.owner.clear();
@@ -113,7 +114,7 @@ fn fnv(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, &byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// The finalizer of splitmix64: FNV alone leaves the high bits of short keys poor.
+/// The finalizer of splitmix64. FNV alone mixes the high bits of short keys poorly.
 fn mix(mut x: u64) -> u64 {
     x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -130,7 +131,7 @@ mod tests {
         shards
     }
 
-    /// Red when the weight leaves the shard out: one executor then owns everything.
+    /// Fails if the weight ignores the shard. One executor would then own everything.
     #[test]
     fn shards_spread_evenly() {
         for member in shared(&["a-1", "a-2", "a-3", "a-4"]).members() {
@@ -138,7 +139,7 @@ mod tests {
         }
     }
 
-    /// Red when the weight depends on the place among the members rather than on the name.
+    /// Fails if the weight depends on the member's index instead of its name.
     #[test]
     fn one_that_leaves_moves_only_its_own() {
         let (before, after) = (shared(&["a", "b", "c"]), shared(&["a", "c"]));
@@ -151,7 +152,7 @@ mod tests {
         }
     }
 
-    /// Red when `maker` leaves the attempt out: whoever failed is then asked again.
+    /// Fails if a retry goes to the executor that made the previous attempt.
     #[test]
     fn attempts_go_round() {
         let shards = shared(&["a", "b", "c"]);
@@ -166,7 +167,7 @@ mod tests {
         assert_eq!(shared(&["a"]).maker(5, 2), Some(0));
     }
 
-    /// A stored promise: executors keep caches by shard. Red when any constant changes.
+    /// Executors keep caches by shard, so the hash must stay the same across releases.
     #[test]
     fn the_shard_of_a_key_never_changes() {
         assert_eq!([shard_of(b""), shard_of(b"user-1"), shard_of(b"user-2")], [155, 856, 123]);

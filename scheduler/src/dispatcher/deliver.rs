@@ -1,8 +1,9 @@
-//! Who is served next: namespaces take turns, then priority, then topics take turns, then due order.
+//! Chooses the next deliveries: namespaces take turns; within a namespace, priority decides; within a priority, topics
+//! take turns; within a topic, due order decides.
 //!
-//! An executor works for one namespace, so namespaces never compete for credit, only for the dispatcher itself;
-//! therefore their turns come before priority, and no tenant gains by calling everything urgent. Within a namespace
-//! priority decides first, because there executors' credit is what is short.
+//! An executor serves one namespace, so namespaces compete only for the dispatcher's time, never for credit. Their
+//! turns therefore come before priority, and a tenant gains nothing by marking everything urgent. Within a namespace,
+//! priority comes first, because there the executors' credit is the scarce resource.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -19,25 +20,25 @@ use crate::planted::{self, Bug};
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Uptime};
 
-/// Lanes of each priority, highest first; retries compete as normal ones, by the time before which they are not made.
+/// Lane indexes by priority, highest first. Retries have normal priority, and are ordered by their retry time.
 const PRIORITIES: [&[usize]; 3] = [&[0], &[1, 3], &[2]];
 
-/// What a delivery says beside its row, at most.
+/// Upper bound on the size of a delivery, excluding its row.
 const DELIVERY_BYTES: usize = 512;
 
-/// Reads of a topic's lanes in one visit.
+/// Maximum number of reads from a topic's lanes in one visit.
 const READS_MAX: u32 = 64;
 
-/// A tenant's turns.
+/// The round-robin state of one namespace.
 #[derive(Debug, Default)]
 pub(super) struct Namespace {
-    /// Its topics that have executors, in order.
+    /// Its topics that have executors, sorted.
     pub topics: Vec<TopicId>,
     turns: [Turn; PRIORITIES.len()],
 }
 
-/// Whose turn it is, and how many rows are left of it. Carried from one poll to the next, or small credit would always
-/// go to the first.
+/// A round-robin cursor: whose turn it is, and how many rows of the quantum are used. It persists between polls.
+/// Otherwise a small credit would always go to the first candidate.
 #[derive(Debug, Default)]
 pub(super) struct Turn {
     place: usize,
@@ -45,13 +46,13 @@ pub(super) struct Turn {
 }
 
 impl Turn {
-    /// Place of the one whose turn it is among `count`, and rows it may be given.
+    /// Returns the index of the current candidate out of `count`, and how many rows to offer it.
     fn next(&self, count: usize, quantum: u32, left: usize) -> (usize, usize) {
-        // At least one, even if the quantum shrank meanwhile: whoever is offered nothing would seem to want nothing.
+        // Offer at least one row, even if the quantum has shrunk. A candidate that takes nothing counts as idle.
         (self.place % count, left.min(quantum.saturating_sub(self.used).max(1) as usize))
     }
 
-    /// It was offered so many rows and took so many.
+    /// Records how many of the offered rows were taken, and moves to the next candidate if the turn is over.
     fn took(&mut self, offered: usize, taken: usize, quantum: u32) {
         self.used = self.used.saturating_add(taken as u32);
         if taken < offered || self.used >= quantum.max(1) {
@@ -64,13 +65,13 @@ impl Turn {
 struct Visit<'a> {
     now: Now,
     lanes: &'static [usize],
-    /// Rows it may give out.
+    /// Maximum number of rows to dispatch.
     max: usize,
     source: &'a dyn RowSource,
 }
 
 impl Dispatcher {
-    /// Hands out what is ready within credit and bounds. Returns whether it stopped for the bound of one poll.
+    /// Dispatches ready rows within credit and limits. Returns whether it stopped at the row limit of one poll.
     pub(super) fn deliver(
         &mut self,
         now: Now,
@@ -114,7 +115,7 @@ impl Dispatcher {
                 if idle >= count {
                     break;
                 }
-                // Alone, a topic need not be interrupted.
+                // A single topic has no other topic to yield to.
                 let quantum = if count == 1 { u32::MAX } else { self.config.topic_quantum };
                 let (turn, offered) = namespace.turns[priority].next(count, quantum, left);
                 let visit = Visit { now, lanes, max: offered, source };
@@ -127,7 +128,7 @@ impl Dispatcher {
         Ok(max - left)
     }
 
-    /// Returns how many rows it gave out or skipped; fewer than offered means that there is no more in this poll.
+    /// Returns how many rows it dispatched or skipped. Fewer than offered means that there are no more in this poll.
     fn deliver_topic(
         &mut self,
         id: TopicId,
@@ -183,7 +184,7 @@ impl Dispatcher {
                         Ok(true) => {}
                         Ok(false) if lane.full(&self.config) && lane.make_room(&rooms) => {}
                         Ok(false) => break,
-                        // What is ready goes out all the same.
+                        // Rows that are already ready are still dispatched.
                         Err(error) => {
                             failed = Some(error);
                             break;
@@ -193,7 +194,8 @@ impl Dispatcher {
                     read = true;
                 }
             }
-            // What an executor still works on counts for a bound, and is known only when the grace is over.
+            // Work from the previous term counts against a concurrency limit, and is known only after the grace period.
+            // So a topic with such a limit waits with all its rows.
             let bounded = concurrency != usize::MAX;
             let grace =
                 (visit.now.up < self.grace_end).then_some(if bounded { u64::MAX } else { self.term.first_index });
@@ -210,7 +212,7 @@ impl Dispatcher {
                     break;
                 }
                 self.untold.insert(id);
-                // Rows of other priorities may have moved along.
+                // Rows of other priorities may have moved too.
                 self.stall_at = Some(visit.now.up);
             }
             while taken < max
@@ -267,7 +269,7 @@ impl Dispatcher {
                     }
                     open.outbox_bytes += row.value.len();
                     let (lane, lease) = (topic.lanes[place].id, topic.lease());
-                    // An earlier term may have handed out what was there by then.
+                    // An earlier leader may have dispatched a row that existed before this term.
                     let first = topic.lanes[place].is_first_delivery(row.position)
                         && row.position.generation.index() >= self.term.first_index;
                     open.outbox.push(Delivery { topic: topic.info.clone(), lane, row, token, lease, waited, first });
@@ -283,7 +285,7 @@ impl Dispatcher {
             heads.clear();
         }
         if reads == READS_MAX {
-            // There may be more to find behind a shard with very many rows.
+            // More rows may lie behind a hot shard.
             self.stall_at = Some(visit.now.up);
         }
         if taken < visit.max {
@@ -342,7 +344,7 @@ impl Dispatcher {
         self.propose_single(Kind::SkipLate(command), Some(generation), None);
     }
 
-    /// Notes why nothing was delivered at all.
+    /// Records on every lane why nothing was delivered.
     fn blame(&mut self, cause: Cause) {
         for topic in self.topics.values_mut() {
             for place in 0..topic.lanes.len() {
@@ -351,7 +353,7 @@ impl Dispatcher {
         }
     }
 
-    /// Hands over what has gathered for the executors.
+    /// Sends the deliveries that have accumulated in the outboxes.
     pub(super) fn send(&mut self, actions: &mut Vec<Action>) {
         for session in std::mem::take(&mut self.touched) {
             if let Some(open) = self.sessions.get_mut(&session)
@@ -394,19 +396,20 @@ fn held(
     }
 }
 
-/// An executor with room has nothing ready, and there may be something to read.
+/// Returns whether an executor has credit but no ready rows, while the lane may have unread rows.
 fn starving(lane: &Lane, rooms: &[u32]) -> bool {
     lane.unread && rooms.iter().enumerate().any(|(member, &room)| room > 0 && lane.head(member).is_none())
 }
 
 type Heads = BinaryHeap<Reverse<(Position, usize, usize)>>;
 
-/// Offers the first row ready for a member; returns whether it has to wait for the end of the grace.
+/// Pushes the member's first ready row onto `heads`. Returns true instead if that row must wait for the end of the
+/// grace period.
 fn push_head(heads: &mut Heads, lane: &Lane, place: usize, member: usize, grace: Option<u64>) -> bool {
     let Some(row) = lane.head(member) else {
         return false;
     };
-    // What follows a row that waits for the grace waits with it: it may be of the same shard.
+    // Later rows wait too, because they may belong to the same shard.
     if grace.is_some_and(|first_index| row.fired.index < first_index) {
         return true;
     }
@@ -414,7 +417,8 @@ fn push_head(heads: &mut Heads, lane: &Lane, place: usize, member: usize, grace:
     false
 }
 
-/// Finds executors without room that keep others from reading on, and have for too long; else when that will be.
+/// Adds to `stalled` the executors without credit whose rows have filled the look-ahead and starved others for too
+/// long. Returns when the next executor will reach that limit.
 fn blocked(
     topic: &TopicState,
     place: usize,
@@ -444,7 +448,7 @@ fn blocked(
     next
 }
 
-/// The earlier of two moments that may not be.
+/// Returns the earlier of two optional times.
 pub(super) fn earlier(a: Option<Uptime>, b: Option<Uptime>) -> Option<Uptime> {
     a.into_iter().chain(b).min()
 }

@@ -1,7 +1,7 @@
-//! Floors: what has ended at the beginning of a lane is removed, a bounded number of rows at a time, until it has caught up.
+//! Raises floors: removes the ended rows at the start of a lane, a bounded number at a time.
 //!
-//! One slow attempt keeps the floor of its lane below itself. What ends behind it is removed all the same, or the next leader
-//! would read it all. In a burst removal waits for delivery, up to a bound.
+//! One slow attempt keeps the floor of its lane from passing it. Rows that end after it are removed anyway, or the next
+//! leader would have to read them all. During a burst, removal is postponed in favour of delivery, up to a limit.
 
 use super::Dispatcher;
 use super::lanes::{Lane, next};
@@ -14,22 +14,23 @@ use crate::store::StoreError;
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_CORRECTED;
 
-/// Rows that have not ended and may lie among those that one command removes.
+/// Maximum number of unfinished rows within the range of one Clear command.
 const OPEN_MAX: usize = 64;
-/// Fewer ended rows side by side are left for the floor to pass.
+/// Shorter stretches of ended rows stay until the floor passes them.
 const TOGETHER_MIN: u32 = 64;
 
-/// A busy lane keeps this many times more ended rows. Every replica reads a row again to remove it, which is a tenth of a burst's time.
+/// A busy lane keeps this many times more ended rows. To remove a row, every replica reads it again, which takes a
+/// tenth of a burst's time.
 const BUSY_FACTOR: u64 = 8;
 
-/// Rows of a lane that the log is asked to remove.
+/// A proposed removal of rows from a lane.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Removal {
-    /// Where they begin; `None`: at the floor, which rises over them.
+    /// The start of the range. `None` means that it starts at the floor, which is raised.
     from: Option<Position>,
     /// The first position that stays.
     to: Position,
-    /// There were more than one command removes.
+    /// Whether more rows remain than one command removes.
     more: bool,
 }
 
@@ -47,14 +48,15 @@ impl Removal {
 }
 
 impl Lane {
-    /// How many rows end before they are removed unasked. Behind a slow attempt nothing waits: one look clears too little to catch up.
+    /// Returns how many rows must end before a removal starts by itself. Removal behind a slow attempt is never
+    /// postponed, because one Clear covers too few rows to catch up later.
     fn ended_max(&self, floor_rows: u64, watermark: Timestamp) -> u64 {
         let is_busy = self.backlog() || self.held.len() > OPEN_MAX;
         let waits = is_busy && self.ended_before(watermark) > self.marks.floor;
         if waits { floor_rows.saturating_mul(BUSY_FACTOR) } else { floor_rows }
     }
 
-    /// What to remove next, at most `rows_max` rows.
+    /// Returns the next range to remove, of at most `rows_max` rows.
     fn removal(
         &mut self,
         watermark: Timestamp,
@@ -83,14 +85,15 @@ impl Lane {
             return Ok(Some(Removal { from: Some(from), to, more }));
         }
         if open.is_some() {
-            // Too little between so many that take long: what ends after them counts.
+            // Too few ended rows lie between the slow attempts, so continue after them.
             self.cleared = to;
         }
         Ok(None)
     }
 }
 
-/// Where the first `rows_max` rows from `from` on end, at `to` at the latest; how many there are, and whether more follow before `to`.
+/// Counts up to `rows_max` rows from `from`. Returns the position after them (at most `to`), their number, and whether
+/// more may follow before `to`.
 fn first_rows(
     source: &dyn RowSource,
     lane: LaneId,
@@ -105,13 +108,13 @@ fn first_rows(
 }
 
 impl Dispatcher {
-    /// The feature level in force in the log: what it can be asked for.
+    /// Sets the feature level in force, which determines the commands that may be proposed.
     pub fn set_level(&mut self, level: u32) {
         self.clears = level >= LEVEL_CORRECTED;
     }
 
-    /// Proposes at the next poll to raise every floor that can move. For a slow period, so that a quiet lane does not
-    /// keep its last rows for ever.
+    /// Makes the next poll propose to raise every floor that can move. Call it occasionally, so that a quiet lane does
+    /// not keep its last rows forever.
     pub fn raise_floors(&mut self) {
         self.raise_all = true;
     }
@@ -156,7 +159,7 @@ impl Dispatcher {
             Some(_) => lane.cleared = removal.to,
         }
         if removal.more {
-            // At the next poll.
+            // Continue at the next poll.
             lane.ended = lane.ended.max(rows.saturating_mul(BUSY_FACTOR));
             self.ended_lanes.insert(id);
         }

@@ -1,5 +1,5 @@
-//! One busy shard does not fill the look-ahead: of a shard with very many rows the first are kept ready, and the others are
-//! read again when it is their turn.
+//! Keeps a hot shard from filling the look-ahead. Only its first rows stay in memory, and the others are read again
+//! when they are needed.
 
 use std::collections::BTreeMap;
 
@@ -12,25 +12,25 @@ use crate::lane::{Generation, Position};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-/// A shard that takes this part of the look-ahead has very many rows.
+/// A shard is hot if it has at least `1 / PART` of the lane's ready rows.
 const PART: usize = 8;
-/// Reads at once while looking for the next rows of such shards.
+/// Maximum number of reads in one refill.
 const READS_MAX: usize = 4;
-/// Rows of one read.
+/// Maximum number of rows in one read.
 const ROWS_MAX: usize = 256;
 
 /// A shard of which only the first rows are ready.
 #[derive(Debug)]
 pub(super) struct Hot {
-    /// Rows from here on were read and left out.
+    /// Rows from this position on were read but dropped from memory.
     pub from: Position,
-    /// Rows before that which are ready.
+    /// Number of ready rows before `from`.
     pub ready: usize,
 }
 
 impl Lane {
-    /// Makes room by leaving out rows of the shard that has the most among those that wait for executors without room;
-    /// false when none has very many.
+    /// Frees look-ahead space by dropping rows of the largest shard that waits for an executor without credit. Returns
+    /// false if no shard is hot.
     pub fn make_room(&mut self, rooms: &[u32]) -> bool {
         let mut counts = BTreeMap::<u16, (usize, usize)>::new();
         for member in (0..rooms.len()).filter(|&member| rooms[member] == 0) {
@@ -51,7 +51,8 @@ impl Lane {
         true
     }
 
-    /// Reads rows of shards of which none is ready any more, while there is room. Returns whether there is more to read.
+    /// Reads the next rows of hot shards that have no ready rows left, while there is space. Returns whether there is
+    /// more to read.
     pub fn refill(
         &mut self,
         config: &Config,
@@ -69,7 +70,7 @@ impl Lane {
             while let Some(hot) = self.hot.get_mut(&shard).filter(|hot| hot.ready == 0) {
                 let to = before(self.cursor);
                 if hot.from > to {
-                    // Whatever follows is read with the others.
+                    // The normal read from the cursor covers the rest of the shard.
                     self.hot.remove(&shard);
                     break;
                 }
@@ -93,7 +94,7 @@ impl Lane {
     }
 }
 
-/// The last position before this one.
+/// Returns the position just before this one.
 fn before(position: Position) -> Position {
     match position.generation.number().checked_sub(1) {
         Some(number) => Position { due: position.due, generation: Generation::from_number(number) },

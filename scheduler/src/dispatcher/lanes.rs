@@ -1,4 +1,5 @@
-//! One lane as the dispatcher sees it: how far it has read, what is ready, what is under way.
+//! The dispatcher's state of one lane: its read cursor, its ready rows (read but not yet dispatched), and its rows in
+//! flight.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -13,52 +14,52 @@ use crate::planted::{self, Bug};
 use crate::store::StoreError;
 use crate::time::{Timestamp, Uptime};
 
-/// Rows read at once at most.
+/// Maximum number of rows in one read.
 const CHUNK_ROWS_MAX: usize = 1_024;
-/// Rows a lane with nothing ready may read however much other lanes keep.
+/// Number of rows that a lane without ready rows may read even if the other lanes use all the memory.
 const CHUNK_ROWS_MIN: usize = 16;
 
 #[derive(Debug)]
 pub(super) struct Lane {
     pub id: LaneId,
     pub marks: Marks,
-    /// First position not read.
+    /// The first position that has not been read.
     pub cursor: Position,
-    /// Fired rows may stand at the cursor or after it.
+    /// Whether there may be fired rows at or after the cursor.
     pub unread: bool,
-    /// Before this position a row that is read may be known already: the cursor was set back, or a lease was adopted.
+    /// A row before this position may already be ready or held, because the cursor was set back or a lease was adopted.
     known_until: Position,
     /// The last position whose row was dispatched and then taken back.
     taken_back_until: Option<Position>,
-    /// Rows ready for each member of the topic, in order of position.
+    /// The ready rows of each member of the topic, in order of position.
     queues: Vec<VecDeque<Row>>,
     pub ready: usize,
     pub ready_bytes: usize,
     /// Shards of which only the first rows are ready.
     pub hot: BTreeMap<u16, Hot>,
-    /// Rows handed out and not ended.
+    /// Rows that were dispatched and have not ended.
     pub held: BTreeSet<Position>,
-    /// What delivery last waited for.
+    /// The latest reason why delivery had to wait.
     pub cause: Option<Cause>,
-    /// What firing last waited for.
+    /// The latest reason why firing had to wait.
     pub behind: Option<Cause>,
-    /// Rows ended since the floor was last looked at.
+    /// Number of rows that have ended since the last check of the floor.
     pub ended: u64,
-    /// Up to here, what ended above the floor was removed as far as it is worth it.
+    /// Ended rows between the floor and this position have been removed, where that was worthwhile.
     pub cleared: Position,
-    /// The removal of rows that have ended is undecided.
+    /// Whether a RaiseFloor or Clear is in flight.
     pub raising: bool,
-    /// A Release is undecided.
+    /// Whether a Release is in flight.
     pub releasing: bool,
-    /// Something due may stand after the released mark.
+    /// Whether there may be due rows after the released mark.
     pub unreleased: bool,
-    /// Rows released and not read, as counted between this cursor and this mark.
+    /// A cached count of released but unread rows: (cursor, released mark, count).
     pub released_unread: Option<(Position, Position, u64)>,
-    /// Plain successes to be merged.
+    /// Successes that wait to be merged into a run.
     pub successes: Vec<Reported>,
-    /// Runs undecided.
+    /// Number of runs in flight.
     pub runs: u32,
-    /// No run before this moment, because one could not be proposed.
+    /// The earliest time for the next run, after a proposal has failed.
     pub runs_after: Uptime,
 }
 
@@ -90,13 +91,13 @@ impl Lane {
         }
     }
 
-    /// The last position that may have fired.
+    /// Returns the last position that may have fired.
     pub fn fired_to(&self, watermark: Timestamp) -> Position {
         let due = Position::end_of(planted::due_by(watermark));
         self.marks.released.map_or(due, |released| released.min(due))
     }
 
-    /// Something may be there to deliver.
+    /// Returns whether there may be rows to deliver.
     pub fn backlog(&self) -> bool {
         self.ready > 0 || self.unread || !self.hot.is_empty()
     }
@@ -109,7 +110,7 @@ impl Lane {
         self.unreleased = true;
     }
 
-    /// Reads again from `position` on; rows that are known are left alone.
+    /// Moves the cursor back to `position`. Rows that are already ready or held will not be queued twice.
     pub fn set_back(&mut self, position: Position) {
         if position < self.cursor {
             self.known_until = self.known_until.max(self.cursor);
@@ -134,7 +135,7 @@ impl Lane {
         self.id.class() != Class::Retry && (self.taken_back_until < Some(position) || planted::is(Bug::ForgetsTakeBack))
     }
 
-    /// A row was handed out, maybe by an earlier leader and ahead of the cursor.
+    /// Marks a row as dispatched. If an earlier leader dispatched it, it may lie ahead of the cursor.
     pub fn hold(&mut self, position: Position) {
         self.held.insert(position);
         if position >= self.cursor {
@@ -160,7 +161,8 @@ impl Lane {
         }
     }
 
-    /// Removes rows of a shard from this position on, to be read again. Returns how many of it are left.
+    /// Drops the ready rows of a shard from this position on, to be read again later. Returns how many of its rows
+    /// remain.
     pub fn leave_out(&mut self, shard: u16, from: Position) -> usize {
         let mut left = 0;
         for queue in &mut self.queues {
@@ -175,12 +177,12 @@ impl Lane {
         left
     }
 
-    /// What stands before the cursor may be read again from here on.
+    /// Enables the duplicate check for all rows before the cursor, so that they can be read again.
     pub fn read_again(&mut self) {
         self.known_until = self.known_until.max(self.cursor);
     }
 
-    /// Removes a row that is ready; false when it is not.
+    /// Removes a ready row. Returns false if the row is not ready.
     pub fn remove_ready(&mut self, position: Position) -> bool {
         for queue in &mut self.queues {
             if let Ok(place) = queue.binary_search_by_key(&position, |row| row.position)
@@ -193,29 +195,30 @@ impl Lane {
         false
     }
 
-    /// The first row that is ready.
     pub fn first_ready(&self) -> Option<Position> {
         self.queues.iter().filter_map(|queue| queue.front()).map(|row| row.position).min()
     }
 
-    /// The first place before the cursor where a row may wait to be handed out: ready, or left out.
+    /// Returns the first position before the cursor at which a row may wait for dispatch, whether it is ready or was
+    /// dropped from a hot shard.
     pub fn first_waiting(&self) -> Option<Position> {
         self.first_ready().into_iter().chain(self.hot.values().map(|hot| hot.from)).min()
     }
 
-    /// Everything before this position has ended.
+    /// Returns a position before which every row has ended.
     pub fn ended_before(&self, watermark: Timestamp) -> Position {
         let waiting = self.held.first().copied().into_iter().chain(self.first_waiting()).min();
         let waiting = waiting.filter(|_| !planted::is(Bug::RaisesFloorTooFar));
         let position = waiting.map_or(self.cursor, |waiting| waiting.min(self.cursor));
         match self.id.class() {
-            // A retry keeps its old generation, so one inserted later may stand before what was read at this moment.
+            // A retry keeps its old generation, so one inserted later in this millisecond may sort before rows that
+            // were already read.
             Class::Retry => position.min(Position { due: watermark, generation: Generation::from_number(0) }),
             _ => position,
         }
     }
 
-    /// Shares what is ready among the new members; without any it is dropped, to be read again.
+    /// Redistributes the ready rows among the current members. Without members, drops the rows, to be read again later.
     pub fn share(&mut self, shards: &Shards) {
         let mut rows: Vec<Row> = self.queues.drain(..).flatten().collect();
         rows.sort_unstable_by_key(|row| row.position);
@@ -235,7 +238,7 @@ impl Lane {
         }
     }
 
-    /// Whose a row is. Retries have an order of their own, and leave their shard.
+    /// Returns the member that gets a row. Retries are not ordered by shard, so they rotate among the members.
     fn maker(&self, row: &Row, shards: &Shards) -> Option<usize> {
         match self.id.class() {
             Class::Retry => shards.maker(row.shard, row.turn()),
@@ -243,12 +246,12 @@ impl Lane {
         }
     }
 
-    /// Rows that wait for a member, in order.
+    /// Returns the ready rows of a member, in order.
     pub fn waiting(&self, member: usize) -> impl Iterator<Item = &Row> {
         self.queues.get(member).into_iter().flatten()
     }
 
-    /// Takes rows from one member and queues them for those that are named for them.
+    /// Moves each ready row of member `from` to the member that `to` returns for it, if any.
     pub fn hand_over(&mut self, from: usize, to: impl Fn(&Row) -> Option<usize>) {
         let Some(queue) = self.queues.get_mut(from) else { return };
         for row in std::mem::take(queue) {
@@ -258,9 +261,9 @@ impl Lane {
         }
     }
 
-    /// Reads a chunk if there is room and something to read; false when not.
+    /// Reads a chunk of rows. Returns false if there is no space or nothing to read.
     ///
-    /// `ready_bytes` is what all lanes together keep ready, kept up to date by the caller.
+    /// `ready_bytes` is the size of the ready rows of all lanes. The caller keeps it up to date.
     pub fn read(
         &mut self,
         config: &Config,
@@ -302,12 +305,12 @@ impl Lane {
         Ok(true)
     }
 
-    /// Queues a row that was read for the owner of its shard, unless it is known already.
+    /// Queues a row that was read, unless it is already ready or held.
     pub fn take(&mut self, row: Row, shards: &Shards, leases: &Leases) {
         if self.hot.get(&row.shard).is_some_and(|hot| hot.from <= row.position) {
             return;
         }
-        // A retry may be ready for another than its maker, who was busy.
+        // Search all queues, because a retry may have been moved away from a busy executor.
         let is_ready = |queue: &VecDeque<Row>| queue.binary_search_by_key(&row.position, |row| row.position).is_ok();
         let known = || leases.at(self.id, row.position).is_some() || self.queues.iter().any(is_ready);
         if row.position < self.known_until && known() {
@@ -330,13 +333,13 @@ impl Lane {
         }
     }
 
-    /// There is no room to read on.
+    /// Returns whether the look-ahead is full.
     pub fn full(&self, config: &Config) -> bool {
         self.ready >= config.lookahead_rows_max.max(1) || self.ready_bytes >= config.lookahead_bytes_max
     }
 }
 
-/// The first position after this one.
+/// Returns the position just after this one.
 pub(super) fn next(position: Position) -> Position {
     match position.generation.number().checked_add(1) {
         Some(number) => Position { due: position.due, generation: Generation::from_number(number) },

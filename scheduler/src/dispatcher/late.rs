@@ -1,8 +1,8 @@
-//! Why triggers were late: what most of the time between the due time and the first delivery was lost to.
+//! Finds the main cause of each late trigger.
 //!
-//! The time is divided into three stretches: while nobody led, until the log had fired it, and until it was handed out. The
-//! longest one names the cause. A trigger that is in time costs a comparison when it is handed out, another when it is
-//! completed, and a bit while it is held.
+//! The time from due to first delivery is divided into three parts: without a leader, until the log fired the trigger,
+//! and until it was dispatched. The longest part determines the cause. A trigger that is on time costs one comparison
+//! at dispatch, one at completion, and one flag while it is in flight.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,32 +13,32 @@ use super::types::{Cause, Row, Topic};
 use crate::lane::{Class, Generation, LaneId};
 use crate::time::{Delay, Now, Timestamp};
 
-/// Late triggers kept until they are taken; beyond that the oldest are only counted.
+/// Maximum number of late triggers kept until the caller takes them. Older ones are only counted.
 const RECENT_MAX: usize = 1_000;
-/// Entries remembered that were decided long after they were stamped.
+/// Maximum number of slowly committed entries that are remembered.
 const SLOW_MAX: usize = 256;
-/// Triggers remembered whose first attempt failed.
+/// Maximum number of triggers with a failed attempt that are remembered.
 const FAILED_MAX: usize = 4_096;
 
-/// What most of the lost time was lost to.
+/// The main cause of a trigger's lateness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LateCause {
-    /// Due while the partition had no leader that served.
+    /// It was due while the partition had no serving leader.
     NoLeader = 0,
-    /// The entry that fired it was decided late, though there was a leader.
+    /// The entry that fired it was committed late, although there was a leader.
     Consensus = 1,
-    /// Fired, and waited in the dispatcher for its turn.
+    /// It had fired, and waited for its turn in the dispatcher.
     DispatchQueue = 2,
-    /// Held back by its topic: paused, or at its rate or concurrency.
+    /// Its topic was paused, or at its rate or concurrency limit.
     RateLimit = 3,
-    /// No executor asked for the topic, or those that did took no more.
+    /// No executor subscribed to the topic, or the executors had no credit.
     NoCredit = 4,
-    /// Handed out in time: the attempt took long, failed and was made again, or its lease ran out.
+    /// It was dispatched on time, but the attempt was slow or failed, or its lease expired.
     Executor = 5,
 }
 
 impl LateCause {
-    /// All of them, in order of their numbers.
+    /// All causes, in numeric order.
     pub const ALL: [LateCause; 6] = [
         LateCause::NoLeader,
         LateCause::Consensus,
@@ -48,7 +48,7 @@ impl LateCause {
         LateCause::Executor,
     ];
 
-    /// As metrics call it.
+    /// Returns the label value used in metrics.
     pub fn name(self) -> &'static str {
         match self {
             LateCause::NoLeader => "no_leader",
@@ -64,53 +64,48 @@ impl LateCause {
 /// One late trigger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Late {
-    /// Its topic.
     pub topic: Arc<Topic>,
-    /// Its id.
     pub id: Arc<str>,
-    /// When it was due.
     pub due: Timestamp,
-    /// When it was handed out or dead-lettered for its lateness; if the executor was the cause, completed.
+    /// When it was dispatched, or dead-lettered for lateness. If it was dispatched on time, when it was completed.
     pub until: Timestamp,
-    /// What most of the time was lost to.
     pub cause: LateCause,
-    /// More about that, in a word or two.
+    /// One or two words that refine the cause.
     pub detail: &'static str,
 }
 
-/// What happened in a term and is told once.
+/// Events since the last call of [`Dispatcher::take_noted`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Noted {
-    /// The newest late triggers, oldest first, at most 1,000.
+    /// The latest late triggers, oldest first, at most 1,000.
     pub late: VecDeque<Late>,
-    /// How many were late, by number of [`LateCause`].
+    /// Number of late triggers, indexed by [`LateCause`].
     pub late_counts: [u64; LateCause::ALL.len()],
-    /// Leases that ran out or were given up.
+    /// Number of leases that expired or were lost.
     pub leases_expired: u64,
 }
 
-/// What is known of a first delivery.
+/// The timeline of a first delivery.
 #[derive(Clone, Copy, Debug)]
 pub struct FirstDelivery {
-    /// When it was due.
     pub due: Timestamp,
-    /// When this leader knew that the log had fired it; of a trigger that fired under an earlier leader, when that was.
+    /// When this leader learned that the log had fired the trigger. If it fired in an earlier term, the time at which
+    /// it fired.
     pub fired: Timestamp,
-    /// When it was handed out.
     pub delivered: Timestamp,
-    /// The time of the newest entry of earlier terms, and when this leader began: in between nobody led.
+    /// The period without a leader: from the last entry of earlier terms to the start of this term.
     pub silence: (Timestamp, Timestamp),
-    /// What firing in its lane had last waited for.
+    /// The latest reason why firing in its lane had to wait.
     pub behind: Option<Cause>,
-    /// What delivery in its lane had last waited for.
+    /// The latest reason why delivery in its lane had to wait.
     pub waited: Option<Cause>,
 }
 
-/// What most of the time from due to delivery was lost to, and more about that.
+/// Returns the main cause of the delay from due time to delivery, and a detail.
 pub fn cause_of_late_delivery(facts: &FirstDelivery) -> (LateCause, &'static str) {
     let FirstDelivery { due, fired, delivered, silence, behind, waited } = *facts;
     let fired = fired.clamp(due, delivered.max(due));
-    // A leader would not have fired it during a pause either.
+    // Time without a leader does not count during a pause, because the trigger would not have fired anyway.
     let silence = if behind == Some(Cause::Paused) { (silence.0.max(fired), silence.1) } else { silence };
     let led = |from: Timestamp, to: Timestamp| to.since(from).as_millis() - overlap((from, to), silence).as_millis();
     let firing = match behind {
@@ -124,7 +119,7 @@ pub fn cause_of_late_delivery(facts: &FirstDelivery) -> (LateCause, &'static str
         Some(Cause::Paused) => (LateCause::RateLimit, "paused"),
         Some(Cause::RateLimit) => (LateCause::RateLimit, "rate"),
         Some(Cause::Concurrency) => (LateCause::RateLimit, "concurrency"),
-        // A leader that waits for executors of the one before it does not serve yet.
+        // A leader in its grace period is not serving yet.
         Some(Cause::Grace) => (LateCause::NoLeader, "grace"),
         Some(Cause::Undecided) => (LateCause::DispatchQueue, "undecided outcomes"),
         Some(Cause::Queued) | None => (LateCause::DispatchQueue, "queued"),
@@ -145,15 +140,15 @@ pub fn cause_of_late_delivery(facts: &FirstDelivery) -> (LateCause, &'static str
     longest.0
 }
 
-/// What most of the time from due to completion was lost to, for a trigger that was handed out in time; `detail` is what its
-/// executor did.
+/// Returns the main cause of the delay from due time to completion, for a trigger that was dispatched on time. `detail`
+/// describes what happened at the executor.
 pub fn cause_of_late_completion(
     due: Timestamp,
     completed: Timestamp,
     silence: (Timestamp, Timestamp),
     detail: &'static str,
 ) -> (LateCause, &'static str) {
-    // Without a leader nobody takes outcomes.
+    // Outcomes cannot be reported while there is no leader.
     let silent = overlap((due, completed), silence);
     if silent.as_millis() > completed.since(due).as_millis() / 2 {
         (LateCause::NoLeader, "no leader")
@@ -166,28 +161,29 @@ fn overlap(one: (Timestamp, Timestamp), other: (Timestamp, Timestamp)) -> Delay 
     one.1.min(other.1).since(one.0.max(other.0))
 }
 
-/// What a dispatcher knows about lateness.
+/// The dispatcher's records of lateness.
 #[derive(Debug)]
 pub(super) struct Lateness {
     bound: Delay,
-    /// Nothing is noted of this namespace.
+    /// A namespace whose triggers are not recorded.
     except: Option<Arc<str>>,
     silence: (Timestamp, Timestamp),
-    /// First index of the term.
+    /// The first log index of the term.
     first_index: u64,
-    /// Entries that were decided long after they were stamped: index, and when that was known. In order.
+    /// Entries that were committed long after they were stamped, in log order: the index, and when the commit became
+    /// known.
     slow: VecDeque<(u64, Timestamp)>,
     /// Triggers whose first attempt failed in this term.
     failed: BTreeMap<Generation, Failed>,
     noted: Noted,
 }
 
-/// What is remembered of a trigger whose first attempt failed.
+/// The history of a trigger whose first attempt failed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Failed {
-    /// It was handed out late, and has been counted for that.
+    /// Whether it was dispatched late, and so has already been counted.
     counted: bool,
-    /// A lease of it ran out.
+    /// Whether one of its leases expired.
     expired: bool,
 }
 
@@ -204,13 +200,12 @@ impl Lateness {
         }
     }
 
-    /// Whether that is late.
     pub fn is_late(&self, overdue: Delay) -> bool {
         overdue > self.bound
     }
 
     fn entry_decided(&mut self, now: Timestamp, index: u64, watermark: Timestamp) {
-        // What took less is not what a trigger was late for.
+        // A shorter delay cannot be the main cause of lateness.
         if now.since(watermark).as_millis() <= self.bound.as_millis() / 4 {
             return;
         }
@@ -220,7 +215,7 @@ impl Lateness {
         self.slow.push_back((index, now));
     }
 
-    /// A row that is late is handed out, or dead-lettered for that.
+    /// Records a late row as it is dispatched, or dead-lettered for lateness.
     pub fn late_delivery(
         &mut self,
         topic: &Arc<Topic>,
@@ -240,7 +235,7 @@ impl Lateness {
         self.note(Late { topic: topic.clone(), id: row.id.clone(), due, until: delivered, cause, detail });
     }
 
-    /// A trigger that was handed out in time was completed late.
+    /// Records a trigger that was dispatched on time but completed late.
     pub fn late_completion(
         &mut self,
         topic: &Arc<Topic>,
@@ -253,7 +248,7 @@ impl Lateness {
         self.note(Late { topic: topic.clone(), id, due, until, cause, detail });
     }
 
-    /// The log decided that an attempt failed and there will be another.
+    /// Records a failed attempt that will be retried.
     fn attempt_failed(&mut self, generation: Generation, first: Option<bool>, expired: bool) {
         let failed = self.failed.entry(generation).or_default();
         failed.counted |= first.unwrap_or(false);
@@ -275,11 +270,11 @@ impl Lateness {
     }
 }
 
-/// What a proposal about one trigger needs to know of it when it is decided: by then its lease is gone.
+/// Facts about an attempt that are still needed when its outcome is decided. Its lease is gone by then.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct About {
     lane: LaneId,
-    /// Of a first attempt, whether it was handed out late.
+    /// For a first attempt, whether it was dispatched late. `None` for other attempts.
     first: Option<bool>,
 }
 
@@ -291,26 +286,26 @@ impl About {
 }
 
 impl Dispatcher {
-    /// An entry with this index and time was decided. Before its effects; it helps to tell why something is late.
+    /// Records when an entry was committed, to explain lateness later. Call it before passing the entry's effects.
     pub fn entry_decided(&mut self, now: Now, index: u64, watermark: Timestamp) {
         self.lateness.entry_decided(now.time, index, watermark);
     }
 
-    /// What was noted since the last time. Bounded, so that nobody needs to ask.
+    /// Returns the events recorded since the last call. Their memory is bounded, so calling this is optional.
     pub fn take_noted(&mut self) -> Option<Noted> {
         let noted = &mut self.lateness.noted;
         let told = noted.late.is_empty() && noted.leases_expired == 0;
         if told { None } else { Some(std::mem::take(noted)) }
     }
 
-    /// A lease of a trigger in this namespace ran out or was given up.
+    /// Counts a lease in this namespace that expired or was lost.
     pub(super) fn note_expired(&mut self, namespace: &str) {
         if self.lateness.except.as_deref() != Some(namespace) {
             self.lateness.noted.leases_expired += 1;
         }
     }
 
-    /// A trigger ended by a command of its own.
+    /// Records the lateness of a trigger that was completed individually, not in a run.
     pub(super) fn completed_alone(
         &mut self,
         about: About,
@@ -338,7 +333,7 @@ impl Dispatcher {
         self.lateness.attempt_failed(generation, about.first, expired);
     }
 
-    /// It is a dead letter now.
+    /// Forgets a trigger that has become a dead letter.
     pub(super) fn gave_up(&mut self, generation: Generation) {
         self.lateness.failed.remove(&generation);
     }
@@ -367,32 +362,32 @@ mod tests {
         (cause.name(), detail)
     }
 
-    /// Turns red when `stretches` leaves out the silence: it then counts as a slow log.
+    /// Fails if `stretches` omits the time without a leader, which would then count as a slow log.
     #[test]
     fn due_while_nobody_led() {
         let facts =
             FirstDelivery { silence: (at(9_900), at(12_000)), fired: at(12_010), delivered: at(12_400), ..IN_TIME };
         assert_eq!(cause(facts), ("no_leader", "no leader"));
-        // Fired by the leader before, who did not live to hand it out; the new one waits for its executors.
+        // The previous leader fired it and stopped before dispatching it. The new leader is in its grace period.
         let facts = FirstDelivery { silence: (at(10_000), at(11_000)), delivered: at(11_900), ..IN_TIME };
         assert_eq!(cause(FirstDelivery { waited: Some(Cause::Grace), ..facts }), ("no_leader", "no leader"));
         let facts = FirstDelivery { silence: (at(10_000), at(10_400)), ..facts };
         assert_eq!(cause(FirstDelivery { waited: Some(Cause::Grace), ..facts }), ("no_leader", "grace"));
-        // A short silence is not what an hour without executors was lost to.
+        // An hour without executors outweighs a short time without a leader.
         let facts = FirstDelivery { delivered: at(3_610_000), waited: Some(Cause::NoExecutor), ..facts };
         assert_eq!(cause(facts), ("no_credit", "no executor"));
     }
 
-    /// Turns red when `firing` is measured from the beginning of the term rather than from due.
+    /// Fails if `firing` is measured from the start of the term instead of the due time.
     #[test]
     fn decided_late_by_the_log() {
         let facts = FirstDelivery { fired: at(11_500), delivered: at(11_700), ..IN_TIME };
         assert_eq!(cause(facts), ("consensus", "decided late"));
-        // The same, with a backlog for a reason of its own that cost less.
+        // The cause stays the same if a shorter wait for credit follows.
         assert_eq!(cause(FirstDelivery { waited: Some(Cause::NoCredit), ..facts }), ("consensus", "decided late"));
     }
 
-    /// Turns red when `waiting` names rows that wait for their turn or for the log anything but the queue.
+    /// Fails if waiting for a turn or for the log is not attributed to the dispatch queue.
     #[test]
     fn waited_in_the_dispatcher() {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
@@ -402,7 +397,7 @@ mod tests {
         assert_eq!(cause(facts), ("dispatch_queue", "undecided outcomes"));
     }
 
-    /// Turns red when `firing` forgets what the lane was behind for.
+    /// Fails if `firing` ignores what the lane was waiting for.
     #[test]
     fn held_back_by_its_topic() {
         let released = FirstDelivery { fired: at(19_000), delivered: at(19_100), ..IN_TIME };
@@ -412,7 +407,7 @@ mod tests {
         assert_eq!(cause(full), ("rate_limit", "concurrency"));
     }
 
-    /// Turns red when `waiting` takes a missing executor for a queue.
+    /// Fails if a missing executor is attributed to the dispatch queue.
     #[test]
     fn nobody_took_it() {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
@@ -420,7 +415,7 @@ mod tests {
         assert_eq!(cause(FirstDelivery { waited: Some(Cause::NoCredit), ..facts }), ("no_credit", "busy"));
     }
 
-    /// Turns red when `cause_of_late_completion` leaves out the silence, or any of it is enough.
+    /// Fails if `cause_of_late_completion` ignores the time without a leader, or blames even a short one.
     #[test]
     fn completed_late_by_its_executor_or_for_want_of_a_leader() {
         let done = |silence| cause_of_late_completion(at(10_000), at(12_000), silence, "slow");
@@ -429,7 +424,6 @@ mod tests {
         assert_eq!(done((at(10_100), at(10_500))), (LateCause::Executor, "slow"));
     }
 
-    /// Turns red when one of the bounds is left out of `Lateness`.
     #[test]
     fn what_is_remembered_is_bounded() {
         let term = super::super::Term { epoch: 1, term: 1, first_index: 1, watermark: at(0) };

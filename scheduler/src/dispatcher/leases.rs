@@ -1,4 +1,4 @@
-//! Deliveries under way: who works on what, under which token, until when.
+//! Deliveries in flight: which executor works on which trigger, with which token, and until when.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
@@ -13,7 +13,7 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::reply::Fired;
 use crate::time::{Delay, Now, Uptime};
 
-/// A row that was handed out, or is being skipped, and whose end is not decided.
+/// A row that was dispatched, or is being skipped or withheld, and whose outcome the log has not decided.
 #[derive(Clone, Debug)]
 pub(super) struct Held {
     pub lane: LaneId,
@@ -24,25 +24,25 @@ pub(super) struct Held {
     pub attempt: u32,
     pub token: Token,
     pub executor: Arc<str>,
-    /// May be closed: a lease outlives its session.
+    /// The session may be closed, because a lease outlives its session.
     pub session: SessionId,
-    /// Handed out by a unary poll, which no hello follows.
+    /// Whether a unary poll received it. No later hello will list such a lease.
     pub poll: bool,
-    /// As in the hello of its session.
+    /// The [`Hello::instance`](super::Hello::instance) of its session.
     pub instance: u64,
     /// The time from which the topic's maximum run time counts.
     pub started: Uptime,
     pub deadline: Uptime,
     pub phase: Phase,
-    /// It was handed out late, for the first time, and has been noted for that.
+    /// Whether this was a late first delivery, and has been counted as late.
     pub late: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// The executor works on it.
+    /// The executor is working on it.
     Working,
-    /// What became of it is known here and not yet decided by the log.
+    /// Its outcome is known here, but the log has not decided it yet.
     Deciding,
 }
 
@@ -57,12 +57,12 @@ pub(super) enum Loss {
     Restarted,
 }
 
-/// All of them, by generation, which is unique in a partition.
+/// All leases, by generation, which is unique within a partition.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
     held: HashMap<Generation, Held, BuildHasherDefault<GenerationHasher>>,
-    /// Some entries are of leases that ended or were extended; those are dropped when they come up or outnumber the
-    /// others.
+    /// Includes stale entries of leases that ended or were extended. They are dropped when they reach the top or
+    /// outnumber the others.
     deadlines: BinaryHeap<Reverse<(Uptime, Generation)>>,
 }
 
@@ -94,7 +94,7 @@ impl Leases {
         self.held.remove(&generation)
     }
 
-    /// Removes a row whose end was decided, unless it is elsewhere by now.
+    /// Removes the lease of a row that has ended, unless the lease now refers to another position.
     pub fn remove_at(&mut self, lane: LaneId, position: Position) -> Option<Held> {
         match self.held.entry(position.generation) {
             Entry::Occupied(entry) if entry.get().lane == lane && entry.get().position == position => {
@@ -104,7 +104,7 @@ impl Leases {
         }
     }
 
-    /// Moves the deadline of a lease that is there.
+    /// Sets the deadline of a lease, if it exists.
     pub fn extend(&mut self, generation: Generation, deadline: Uptime) {
         if let Some(held) = self.held.get_mut(&generation) {
             held.deadline = deadline;
@@ -120,7 +120,7 @@ impl Leases {
         self.deadlines.push(Reverse((deadline, generation)));
     }
 
-    /// The earliest deadline of work under way.
+    /// Returns the earliest deadline of the work in flight.
     pub fn next_deadline(&mut self) -> Option<Uptime> {
         while let Some(&Reverse((deadline, generation))) = self.deadlines.peek() {
             if current(self.held.get(&generation), deadline) {
@@ -131,13 +131,13 @@ impl Leases {
         None
     }
 
-    /// The lease that runs out first, if it has by now.
+    /// Pops the earliest deadline if it has passed, and returns its generation.
     pub fn expired(&mut self, now: Uptime) -> Option<Generation> {
         self.next_deadline().filter(|&deadline| deadline <= now)?;
         self.deadlines.pop().map(|Reverse((_, generation))| generation)
     }
 
-    /// Generations whose lease passes the test, in order: the map's own order is nobody's business.
+    /// Returns the generations whose leases pass the test. They are sorted, so that no result depends on hash order.
     pub fn select(&self, test: impl Fn(&Held) -> bool) -> Vec<Generation> {
         let mut found: Vec<_> = self.held.values().filter(|held| test(held)).map(|h| h.position.generation).collect();
         found.sort_unstable();
@@ -154,7 +154,8 @@ fn current(held: Option<&Held>, deadline: Uptime) -> bool {
     held.is_some_and(|held| held.phase == Phase::Working && held.deadline == deadline)
 }
 
-/// Generations are given out by the log, so nobody can choose colliding ones; one multiplication is enough.
+/// A hasher with one multiplication. That is safe because the log assigns generations, so callers cannot choose
+/// colliding keys.
 #[derive(Debug, Default)]
 pub(super) struct GenerationHasher(u64);
 
@@ -176,7 +177,8 @@ impl Hasher for GenerationHasher {
 }
 
 impl Dispatcher {
-    /// Renews leases of work under way; says which are gone. A lease is its token, whoever asks.
+    /// Renews the leases of work in flight, and returns which are lost. The token identifies a lease, regardless of the
+    /// caller.
     pub fn extend(&mut self, now: Now, leases: Vec<HeldLease>) -> Extended {
         let mut answer = Extended::default();
         for lease in leases {
@@ -192,8 +194,8 @@ impl Dispatcher {
         answer
     }
 
-    /// Lets the maximum run time of this work count from now, because its handlers have not started before. Call it
-    /// before [`extend`](Self::extend).
+    /// Restarts the maximum run time of work whose handlers have not started yet. Call it before
+    /// [`extend`](Self::extend).
     pub fn not_started(&mut self, now: Now, leases: &[HeldLease]) {
         for lease in leases {
             if self.working(lease).is_some()
@@ -234,7 +236,7 @@ impl Dispatcher {
         }
     }
 
-    /// Gives up leases that have run out: each is logged as an attempt.
+    /// Proposes a failed attempt for each expired lease.
     pub(super) fn expire(&mut self, now: Now) {
         while let Some(generation) = self.leases.expired(now.up) {
             let held = self.leases.get(generation);
@@ -244,15 +246,15 @@ impl Dispatcher {
             let overran =
                 held.is_some_and(|held| is_present(held) && self.run_until(held.lane, held.started) <= now.up);
             self.give_up(now, generation, if overran { Loss::Overran } else { Loss::Expired });
-            // An executor that lets leases run out and takes nothing new is likely gone: its shards move until it
-            // shows life. One that still has credit would be offered the shards back at once, so it keeps them.
+            // An executor that lets leases expire and has no credit is probably gone, so its shards move until it
+            // responds again. One that still has credit keeps its shards, because it would get them back at once.
             if let Some(session) = session.filter(|&session| self.room(session) == 0) {
                 self.stall(session);
             }
         }
     }
 
-    /// Proposes a failed attempt for work under way that nobody will report on.
+    /// Proposes a failed attempt for work in flight whose outcome will never be reported.
     pub(super) fn give_up(&mut self, now: Now, generation: Generation, loss: Loss) {
         self.stop_working(now, generation);
         let Some(held) = self.leases.get(generation) else {
@@ -284,7 +286,7 @@ impl Dispatcher {
         self.propose_single(Kind::Retry(retry), Some(generation), None);
     }
 
-    /// What became of it is known now: it counts against nobody's bounds any more.
+    /// Marks the outcome of a delivery as known. It no longer counts against the limits of its executor and topic.
     pub(super) fn stop_working(&mut self, now: Now, generation: Generation) {
         let Some(held) = self.leases.get_mut(generation).filter(|held| held.phase == Phase::Working) else {
             return;
@@ -300,7 +302,7 @@ impl Dispatcher {
         self.freed(now, session);
     }
 
-    /// What was known of it came to nothing: the executor works on it for another lease.
+    /// Undoes `stop_working` after an outcome was rejected. The executor keeps the work, with a new lease.
     pub(super) fn resume(&mut self, now: Now, generation: Generation) {
         let Some((lane, started)) = self.leases.get(generation).map(|held| (held.lane, held.started)) else { return };
         let deadline = self.deadline(now, lane, started);
@@ -315,7 +317,7 @@ impl Dispatcher {
         self.leases.extend(generation, deadline);
     }
 
-    /// A row that was handed out has ended, or left its lane.
+    /// Removes the lease of a row that has ended or left its lane.
     pub(super) fn forget(&mut self, now: Now, generation: Generation) {
         self.stop_working(now, generation);
         let Some(held) = self.leases.remove(generation) else {
@@ -354,7 +356,7 @@ mod tests {
         }
     }
 
-    /// Red when `watch` no longer drops entries of ended leases: a million deliveries leave a million entries.
+    /// Fails if `watch` keeps the deadlines of ended leases. A million deliveries would leave a million entries.
     #[test]
     fn memory_follows_the_leases_under_way_not_those_ended() {
         let mut leases = Leases::default();
@@ -368,7 +370,7 @@ mod tests {
         assert!(leases.deadlines_len() < 2_000, "{} deadlines", leases.deadlines_len());
     }
 
-    /// Red when `extend` leaves `held.deadline` as it was: the lease then expires at the first deadline.
+    /// Fails if `extend` does not update `held.deadline`.
     #[test]
     fn an_extended_lease_expires_once_at_its_last_deadline() {
         let mut leases = Leases::default();

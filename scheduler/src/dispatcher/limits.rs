@@ -1,5 +1,5 @@
-//! Rates: a limited lane fires only as far as the log says, and this says when it may. Deliveries have a bucket of
-//! their own, with the same rate.
+//! Rate limits. A limited lane fires only as far as Release commands allow, and this module decides when to propose
+//! them. Deliveries have a second token bucket with the same rate.
 
 use super::lanes::{Lane, next};
 use super::outcomes::Proposal;
@@ -12,14 +12,15 @@ use crate::reply::Reply;
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp, Uptime};
 
-/// One trigger, in the unit of [`Bucket::level`]: thousandths per second times milliseconds.
+/// One trigger in the unit of [`Bucket::level`], which is thousandths of a trigger per second, times milliseconds.
 const TRIGGER: u64 = 1_000_000;
-/// What a bucket holds at most, as the time in which it fills. Short, because a rate is there to smooth.
+/// The capacity of a bucket, as the time that it takes to fill. It is short, because a rate limit should smooth the
+/// load.
 const FULL_AFTER_MS: u64 = 100;
-/// Order in which lanes take from their topic's bucket: by priority, retries after normal ones.
+/// The order in which lanes take from their topic's bucket: high, normal, retry, low.
 const ORDER: [usize; 4] = [0, 1, 3, 2];
 
-/// A token bucket. Starts with one trigger, not full: a change of leaders is no reason for a burst.
+/// A token bucket. It starts with one trigger instead of full, so that a change of leader causes no burst.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bucket {
     level: u64,
@@ -38,12 +39,12 @@ impl Bucket {
         self.level = self.level.min(TRIGGER - ((u64::from(partition.reverse_bits()) * TRIGGER) >> 32));
     }
 
-    /// Triggers it holds when full; at least one.
+    /// Returns how many triggers a full bucket holds, at least one.
     fn capacity(rate: u64) -> u64 {
         (rate.saturating_mul(FULL_AFTER_MS) / TRIGGER).max(1)
     }
 
-    /// Fills it up to `now` and says how many triggers it holds.
+    /// Fills the bucket up to `now`, and returns how many triggers it holds.
     pub fn fill(&mut self, now: Uptime, rate: u64) -> u64 {
         let gained = rate.saturating_mul(now.since(self.at).as_millis());
         self.at = self.at.max(now);
@@ -56,36 +57,36 @@ impl Bucket {
         self.level = self.level.saturating_sub(triggers.saturating_mul(TRIGGER));
     }
 
-    /// Takes back what was taken for nothing. It may be too much for the bucket until that is filled again.
+    /// Returns unused tokens to the bucket. The level may exceed the capacity until the next `fill`.
     fn put_back(&mut self, triggers: u64) {
         self.level = self.level.saturating_add(triggers.saturating_mul(TRIGGER));
     }
 
-    /// When it holds a trigger.
+    /// Returns when the bucket will hold one trigger.
     pub fn ready_at(&self, rate: u64) -> Uptime {
         let missing = TRIGGER.saturating_sub(self.level);
         self.at.after(Delay::from_millis(missing.div_ceil(rate.max(1))))
     }
 }
 
-/// The rate of a topic that has one and is not paused.
+/// Returns the topic's rate limit, if it has one and is not paused.
 pub(super) fn rate(settings: &TopicSettings) -> Option<u64> {
     (!settings.paused && settings.rate_milli_per_second > 0).then_some(settings.rate_milli_per_second)
 }
 
 impl Lane {
-    /// Where to go on releasing; `None` when there is nothing to release, or it is being done.
+    /// Returns where the next release starts, or `None` if there is nothing to release or a release is in flight.
     fn release_from(&self, watermark: Timestamp) -> Option<Position> {
         let released = self.marks.released?;
         let wants = self.unreleased && !self.releasing && released < Position::end_of(watermark);
         wants.then(|| next(released).max(self.marks.floor))
     }
 
-    /// Rows that were released and not delivered; `None` when those that were not read have to be counted. While somebody
-    /// is `idle`, what is ready for others is nothing to wait for.
+    /// Returns the number of rows released but not delivered, or `None` if the unread ones must be counted first. While
+    /// an executor is `idle`, rows that are ready for other executors are not included.
     ///
-    /// It follows from where the lane stands, so that it is right in whatever order rows are read, releases are decided
-    /// and settings change.
+    /// The number is derived from the lane's current state. So it is correct in any order of reads, releases and
+    /// changes of settings.
     fn released_ahead(&self, idle: bool) -> Option<u64> {
         let unread = match (self.marks.released, self.released_unread) {
             (Some(released), _) if released < self.cursor => 0,
@@ -96,7 +97,7 @@ impl Lane {
         Some(if idle { unread } else { unread.saturating_add(self.ready as u64) })
     }
 
-    /// The same, counted if need be, and not beyond `count_max`.
+    /// Like `released_ahead`, but counts the unread rows if necessary, up to `count_max`.
     fn count_released_ahead(&mut self, idle: bool, count_max: u64, source: &dyn RowSource) -> Result<u64, StoreError> {
         if let (None, Some(released)) = (self.released_ahead(idle), self.marks.released) {
             let counted = source.count(self.id, self.cursor, released, to_usize(count_max))?;
@@ -108,7 +109,7 @@ impl Lane {
 }
 
 impl TopicState {
-    /// Somebody would take more, and nothing is ready for him.
+    /// Returns whether an executor could take more work, but has no ready rows.
     fn idle(&self, sessions: &Sessions) -> bool {
         let bound = self.info.settings.concurrency_max;
         let mut members = self.shards.members().iter().enumerate();
@@ -121,8 +122,8 @@ impl TopicState {
 }
 
 impl Dispatcher {
-    /// Proposes what limited topics may fire now, no further ahead of delivery than a bucket holds, so that what nobody
-    /// asks for yet can still be cancelled.
+    /// Proposes releases for rate-limited topics. Firing stays at most one full bucket ahead of delivery, so that
+    /// triggers that no executor can take yet can still be cancelled.
     pub(super) fn release(&mut self, now: Uptime, source: &dyn RowSource) -> Result<(), StoreError> {
         for id in self.limited.clone() {
             let Some(topic) = self.topics.get_mut(&id) else {
@@ -171,19 +172,19 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Proposes to let a lane fire up to a position. To do so again changes nothing.
+    /// Proposes to let a lane fire up to a position. The command is idempotent.
     pub(super) fn propose_release(&mut self, lane: LaneId, to: Position, count: u64) {
         let command = Release { lane: lane.number(), due: to.due.as_millis(), generation: to.generation.number() };
         self.propose(Kind::Release(command), Proposal::Release { lane, to, count });
     }
 
-    /// The mark itself comes from the store.
+    /// Handles the reply to a Release. The new mark arrives separately, through `set_lane`.
     pub(super) fn decided_release(&mut self, id: LaneId, count: u64, reply: &Reply) {
         let Some(topic) = self.topics.get_mut(&id.topic()) else {
             return;
         };
         if *reply != Reply::Done {
-            // Paused or set free meanwhile.
+            // The topic was paused meanwhile, or its limit was removed.
             topic.bucket.put_back(count);
         }
         if let Some(lane) = topic.lane_mut(id) {
@@ -191,7 +192,7 @@ impl Dispatcher {
         }
     }
 
-    /// When a limited topic may fire more, if that waits for time alone.
+    /// Returns when a rate-limited topic may fire more, if it waits only for its bucket.
     pub(super) fn next_release(&self) -> Option<Uptime> {
         let topics = self.limited.iter().filter_map(|id| self.topics.get(id));
         let waiting = topics.filter_map(|topic| {
@@ -215,7 +216,7 @@ fn to_usize(count: u64) -> usize {
 mod tests {
     use super::*;
 
-    /// Red when `fill` divides before it multiplies: slow rates then never gain a trigger.
+    /// Fails if `fill` divides before it multiplies. Slow rates would never gain a trigger.
     #[test]
     fn a_slow_rate_gains_its_triggers_over_many_small_steps() {
         let rate = 500; // One every two seconds.

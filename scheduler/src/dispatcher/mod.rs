@@ -1,20 +1,24 @@
-//! The dispatcher: decides who gets which fired trigger, and what the log is asked to decide about outcomes.
+//! The dispatcher: assigns fired triggers to executors, and turns their outcomes into commands for the log.
 //!
-//! One per partition and term of leadership; dropped with the term. It is a calculation: events go in by methods,
-//! [`Dispatcher::poll`] gives actions out, rows are read through a [`RowSource`]. It has no clock: `now` is what the
-//! leader's clocks say, and never steps back within the term. How late a trigger is follows from replicated time, which may
-//! jump or stand still; whatever lasts (leases, grace, rates, repeats) follows from the monotonic clock.
+//! There is one dispatcher per partition and leader term. It does no I/O: the caller passes events to its methods,
+//! [`Dispatcher::poll`] returns actions, and rows are read through a [`RowSource`].
 //!
-//! What it promises, whatever happens: in flight never exceeds an executor's credit · a row is handed out again only
-//! when its lease has run out and the log has counted that as an attempt, when it was snoozed or never started, or
-//! under a new leader · in one lane the rows
-//! of a shard are first handed out in order of position · every row that has fired and not ended is handed out once
-//! its topic is not paused and
-//! there is an executor with credit for it, if need be another one than its shard's · memory is bounded by credit,
-//! look-ahead and `undecided_max`.
+//! It reads no clock. `now` holds the leader's clock readings, and never goes back within a term. Lateness is measured
+//! in replicated time, which may jump or stand still. Durations (leases, the grace period, rates, repeated proposals)
+//! use the monotonic clock.
 //!
-//! What is lost with a term is memory alone. The next leader reads what has not ended; executors' hellos say what they
-//! work on, and that is adopted.
+//! # Invariants
+//!
+//! - The deliveries in flight never exceed an executor's credit.
+//! - A row is dispatched again only if the log has counted a failed attempt (an expired lease is one), if it was
+//!   snoozed or never started, or under a new leader.
+//! - Within a lane, the rows of a shard are first dispatched in order of position.
+//! - Every row that has fired and not ended is dispatched once its topic is not paused and an executor has credit for
+//!   it. If necessary, this is not the executor that owns its shard.
+//! - Memory is bounded by credit, the look-ahead and `undecided_max`.
+//!
+//! Only in-memory state is lost when a term ends. The next leader reads the rows that have not ended. During a grace
+//! period, executors list their work in their hello messages, and the leader adopts those leases.
 
 mod abort;
 mod assign;
@@ -56,12 +60,12 @@ use leases::{Held, Leases};
 use outcomes::Proposal;
 use sessions::Session;
 
-/// Of a topic whose settings say none.
+/// The lease of a topic whose settings have none.
 const LEASE_DEFAULT: Delay = Delay::from_secs(30);
 
 type Sessions = BTreeMap<SessionId, Session>;
 
-/// See the [module](self).
+/// The dispatcher of one partition and term. See the [module documentation](self).
 #[derive(Debug)]
 pub struct Dispatcher {
     config: Config,
@@ -69,66 +73,67 @@ pub struct Dispatcher {
     grace_end: Uptime,
     watermark: Timestamp,
     topics: BTreeMap<TopicId, TopicState>,
-    /// By namespace and name.
+    /// Topic numbers by namespace and name.
     names: BTreeMap<(Arc<str>, Arc<str>), TopicId>,
     namespaces: Vec<Namespace>,
     turn: Turn,
     sessions: Sessions,
     last_session: u64,
     leases: Leases,
-    /// Of the last token.
+    /// The counter of the latest token.
     counter: u64,
-    /// Deliveries that answered polls.
+    /// Number of deliveries made to unary polls.
     polls: u64,
     expired_count: u64,
     proposals: BTreeMap<Ticket, Proposal>,
     last_ticket: u64,
     /// Proposals and revocations for the next poll to return.
     proposed: Vec<Action>,
-    /// What could not be proposed, by the moment to try again.
+    /// Proposals that failed, each with the time to try again.
     repeats: VecDeque<(Uptime, Proposal)>,
     undecided: usize,
     results: BTreeMap<Origin, Vec<OutcomeResult>>,
-    /// Topics whose executors are to be told their share.
+    /// Topics whose executors must be notified of their number of shards.
     untold: BTreeSet<TopicId>,
     /// Sessions with deliveries in their outbox.
     touched: BTreeSet<SessionId>,
     /// Lanes with successes to be merged.
     run_lanes: BTreeSet<LaneId>,
-    /// Lanes in which rows ended.
+    /// Lanes in which rows have ended.
     ended_lanes: BTreeSet<LaneId>,
     raise_all: bool,
-    /// The log can remove rows above a floor.
+    /// Whether the feature level allows the Clear command.
     clears: bool,
-    /// Topics with a rate.
+    /// Topics with a rate limit.
     limited: BTreeSet<TopicId>,
-    /// The last poll left rows for the end of the grace.
+    /// Whether the last poll held rows back until the end of the grace period.
     graced: bool,
-    /// When an executor without credit will have blocked others for too long.
+    /// When delivery must run again without an event, for example because an executor without credit will have blocked
+    /// others for too long.
     stall_at: Option<Uptime>,
     ready_bytes: usize,
     lateness: late::Lateness,
-    /// Grows with every poll.
+    /// Incremented by every poll.
     round: u64,
 }
 
 #[derive(Debug)]
 struct TopicState {
     info: Arc<Topic>,
-    /// Place in `namespaces`.
+    /// Index into `namespaces`.
     namespace: usize,
     shards: assign::Shards,
     /// By class: high, normal, low, retry.
     lanes: [Lane; 4],
-    /// Deliveries under way,
+    /// Number of deliveries in flight.
     working: u32,
-    /// and how many of them are first attempts, by shard.
+    /// Number of first attempts in flight, by shard.
     in_flight: BTreeMap<u16, u32>,
     /// Paces firing under a rate limit.
     bucket: limits::Bucket,
     /// Paces deliveries, which matters when work fired before the limit was set or while no executor took it.
     delivery_bucket: limits::Bucket,
-    /// The poll in which each priority was found to have no more to hand out.
+    /// For each priority, the last poll (`round`) in which it had nothing more to dispatch.
     drained: [u64; 3],
     /// When its last pause ended in this term.
     resumed: Timestamp,
@@ -152,7 +157,7 @@ impl TopicState {
         self.lanes.get_mut(id.class() as usize)
     }
 
-    /// An executor works on it from now on.
+    /// Counts a delivery as in flight.
     fn begins(&mut self, held: &Held) {
         self.working += 1;
         if held.lane.class() != Class::Retry {
@@ -160,7 +165,7 @@ impl TopicState {
         }
     }
 
-    /// And no more.
+    /// Stops counting a delivery as in flight.
     fn ends(&mut self, held: &Held) {
         self.working -= 1;
         if held.lane.class() != Class::Retry
@@ -173,7 +178,7 @@ impl TopicState {
         }
     }
 
-    /// Notes why a lane was left with rows that wait, or that it was not.
+    /// Records why a lane still has waiting rows, or clears the cause if it has none.
     fn note(&mut self, place: usize, cause: Cause) {
         let paused = self.info.settings.paused;
         let lane = &mut self.lanes[place];
@@ -186,7 +191,8 @@ impl TopicState {
 }
 
 impl Dispatcher {
-    /// A dispatcher for the term that begins `now`. It delivers nothing before it was told topics, lanes and sessions.
+    /// Creates the dispatcher for a term that begins `now`. It delivers nothing until it has topics, lanes and
+    /// sessions.
     pub fn new(config: Config, term: Term, now: Now) -> Self {
         Dispatcher {
             grace_end: now.up.after(config.grace),
@@ -224,7 +230,8 @@ impl Dispatcher {
         }
     }
 
-    /// A topic exists, or has other settings now. With another name or namespace it has the number of one that is gone.
+    /// Adds a topic or updates its settings. If the name or namespace differs from the known one, the number was
+    /// reused, and the old topic is forgotten.
     pub fn set_topic(&mut self, now: Now, topic: Topic) {
         let id = topic.id;
         if limits::rate(&topic.settings).is_some() {
@@ -249,7 +256,7 @@ impl Dispatcher {
                 }
             }
             for lane in &mut known.lanes {
-                // What is delivered first after a pause has waited for it, however long ago it ended.
+                // The first deliveries after a pause were delayed by it, however long ago it ended.
                 if settings.paused {
                     lane.behind = Some(Cause::Paused);
                 }
@@ -295,7 +302,7 @@ impl Dispatcher {
         self.regroup(id);
     }
 
-    /// Nothing is left of a topic, and its number is another's.
+    /// Forgets an empty topic whose number was reused.
     fn forget_topic(&mut self, id: TopicId) {
         let Some(topic) = self.topics.remove(&id) else {
             return;
@@ -314,18 +321,17 @@ impl Dispatcher {
         self.untold.remove(&id);
     }
 
-    /// The marks of a lane, as stored: at the start, and whenever they changed. Lanes of unknown topics are ignored.
+    /// Sets the stored marks of a lane. Call it at the start and whenever they change. Lanes of unknown topics are
+    /// ignored.
     pub fn set_lane(&mut self, lane: LaneId, marks: Marks) {
         if let Some(lane) = self.lane_mut(lane) {
             lane.set_marks(marks);
         }
     }
 
-    /// Time has come to `watermark`, and something became due in these lanes; more lanes than that do no harm.
+    /// Advances the watermark. `lanes` must include every lane in which triggers became due, and may include others.
     ///
-    /// # Panics
-    ///
-    /// If the watermark steps back.
+    /// Panics if the watermark goes back.
     pub fn advance(&mut self, watermark: Timestamp, lanes: impl IntoIterator<Item = LaneId>) {
         assert!(watermark >= self.watermark, "watermark {watermark} after {}", self.watermark);
         self.watermark = watermark;
@@ -334,10 +340,11 @@ impl Dispatcher {
         }
     }
 
-    /// What an entry changed. After [`Self::advance`] to its time, before [`Self::decided`] for its commands.
+    /// Processes the effects of an entry. Call it after [`Self::advance`] to the entry's time, and before
+    /// [`Self::decided`] for its commands.
     ///
-    /// [`Effect::LaneChanged`] is the caller's to turn into [`Self::set_topic`] and [`Self::set_lane`]. Positions of a
-    /// run need not be listed as ended.
+    /// The caller must translate [`Effect::LaneChanged`] into [`Self::set_topic`] and [`Self::set_lane`]. The positions
+    /// of a run need not be listed as ended.
     pub fn effects(&mut self, now: Now, effects: &[Effect]) {
         for effect in effects {
             match *effect {
@@ -385,13 +392,11 @@ impl Dispatcher {
         }
     }
 
-    /// Does what can be done now and says what is to be done outside. Call it after events, and at [`Self::next_wake`].
+    /// Does all work that is possible now, and appends the actions that the caller must perform. Call it after events,
+    /// and at [`Self::next_wake`].
     ///
-    /// Returns true when it stopped for the bound of one poll: call it again when what it gave is under way.
-    ///
-    /// # Errors
-    ///
-    /// When the source could not be read. The actions given so far are valid; no row was lost.
+    /// Returns true if it stopped at the row limit of one poll: start the actions, then call it again. If the source
+    /// cannot be read, the actions appended so far are still valid, and no row is lost.
     pub fn poll(&mut self, now: Now, source: &dyn RowSource, actions: &mut Vec<Action>) -> Result<bool, StoreError> {
         self.expire(now);
         self.tell(actions);
@@ -407,14 +412,15 @@ impl Dispatcher {
         raised.and(delivered)
     }
 
-    /// When to poll though nothing happens, by the monotonic clock; `None` when only an event can give it something to do.
+    /// Returns when to poll even without an event, on the monotonic clock. `None` means that only an event can create
+    /// work.
     pub fn next_wake(&mut self) -> Option<Uptime> {
         let grace = self.graced.then_some(self.grace_end);
         let moments = [self.leases.next_deadline(), grace, self.stall_at, self.next_repeat(), self.next_release()];
         moments.into_iter().fold(None, earlier)
     }
 
-    /// Tells executors whose share of a topic has changed.
+    /// Notifies executors whose number of shards has changed.
     fn tell(&mut self, actions: &mut Vec<Action>) {
         for id in std::mem::take(&mut self.untold) {
             let Some(topic) = self.topics.get_mut(&id) else {

@@ -1,5 +1,5 @@
-//! Outcomes: plain successes are merged into runs, everything else is a command of its own; verdicts go back when the
-//! log has decided.
+//! Turns reported outcomes into commands. Successes of first attempts without a business command are merged into runs,
+//! and every other outcome gets its own command. The executor receives a verdict when the log has decided.
 
 use std::sync::Arc;
 
@@ -15,36 +15,37 @@ use crate::reply::{self, Fired, Receipt, Refusal, Reply};
 use crate::run_codec::{self, Success};
 use crate::time::{Delay, Now, Timestamp, Uptime};
 
-/// Characters kept of an error.
+/// Error texts are truncated to this many characters.
 const ERROR_CHARS_MAX: usize = 1_024;
 
-/// A plain success of a first attempt, to be merged.
+/// A success that waits to be merged into a run.
 #[derive(Debug)]
 pub(super) struct Reported {
     success: Success,
     fired: Fired,
-    /// Its id, unless it was noted as late when it was handed out. The lease is gone by the time the run is decided.
+    /// The trigger's id, unless it was already counted as late at dispatch. It is kept here because the lease is gone
+    /// when the run is decided.
     in_time: Option<Arc<str>>,
     to: Origin,
     sequence: u64,
 }
 
-/// What a ticket stands for.
+/// The proposal that a ticket identifies.
 #[derive(Debug)]
 pub(super) enum Proposal {
     /// Merged successes of a lane, in order.
     Run { lane: LaneId, successes: Vec<Reported> },
-    /// One command, maybe about a row that is held, maybe with somebody waiting.
+    /// One command. `held` is the lease that it concerns, and `to` is the caller that waits for the verdict.
     Single { command: Box<Kind>, held: Option<(Generation, Token)>, about: Option<About>, to: Option<(Origin, u64)> },
-    /// Rows of a limited lane that may fire.
+    /// A release of rows in a rate-limited lane.
     Release { lane: LaneId, to: Position, count: u64 },
-    /// Rows that have ended.
+    /// A removal of ended rows.
     Removal { lane: LaneId, removal: Removal },
 }
 
 impl Dispatcher {
-    /// Takes what an executor reports. Every outcome is answered once by [`Action::Results`], when it is durable, or
-    /// at once when it is about an older delivery than the newest and not a success.
+    /// Processes the outcomes that an executor reports. Each gets one verdict in [`Action::Results`] once it is
+    /// durable. A release is answered at once, and so is an outcome other than success for a superseded delivery.
     pub fn report(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcomes: Vec<Outcome>) {
         for outcome in outcomes {
             self.report_one(now, from, executor, outcome);
@@ -68,8 +69,8 @@ impl Dispatcher {
             self.answer(from, sequence, Verdict::Superseded, None);
             return;
         }
-        // A leader between that of the lease and this one may have dispatched the work to another executor, which may
-        // have done it. The work is dispatched again, and that handler finds out.
+        // A leader between the lease's term and this one may have dispatched the work to another executor, which may
+        // have done it. So dispatch it again, and let that handler check.
         if matches!(result, Done::Nothing { .. }) && lease.token.term + 1 < self.term.term {
             if self.working(&lease).is_some() {
                 self.take_back(now, generation);
@@ -121,7 +122,7 @@ impl Dispatcher {
         self.propose_single(command, held, Some((from, sequence)));
     }
 
-    /// Tells what became of a proposal. After the effects of its entry; unknown tickets are ignored.
+    /// Processes the result of a proposal. Call it after passing the effects of its entry. Unknown tickets are ignored.
     pub fn decided(&mut self, now: Now, ticket: Ticket, decision: Decision) {
         let Some(proposal) = self.proposals.remove(&ticket) else {
             return;
@@ -138,11 +139,13 @@ impl Dispatcher {
                     self.decided_alone(about, &command, receipt);
                 }
                 let ended = matches!(reply, Reply::Decided(_) | Reply::Ended(_));
-                // A success whose business command was refused: nothing happened, and what now is the executor's to say.
+                // If the business command of a success was rejected, nothing changed, and the executor decides what to
+                // do next.
                 let refused = matches!(&reply, Reply::Refused(refusal) if *refusal != Refusal::NotFound);
-                // A refused withdrawal has no executor, so its work goes back into the lane.
+                // A rejected withdrawal has no executor, so its work goes back into the lane.
                 let open = refused && matches!(*command, Kind::Complete(_)) && !Withdrawal::is_proposal(&command);
-                // What was decided without our hearing of it is proposed again. By then the row may be held for its next attempt.
+                // A command whose result was lost is proposed again. By then the row may be held for its next attempt,
+                // so compare the tokens.
                 let awaits = |held: &Held, token| held.phase == Phase::Deciding && held.token == token;
                 if let Some((generation, token)) = held
                     && self.leases.get(generation).is_some_and(|held| awaits(held, token))
@@ -165,7 +168,7 @@ impl Dispatcher {
         }
     }
 
-    /// Notes what the end of an attempt says about lateness.
+    /// Updates the lateness records from the outcome of an attempt.
     fn decided_alone(&mut self, about: About, command: &Kind, receipt: &Receipt) {
         let generation = receipt.generation;
         match (receipt.outcome, command) {
@@ -198,7 +201,7 @@ impl Dispatcher {
             if let Some(lane) = topic.lane_mut(id) {
                 lane.runs -= 1;
                 for Reported { success: Success { position, .. }, in_time, .. } in &successes {
-                    // The entry's effects have ended and counted those that they name.
+                    // Positions listed in the entry's effects were already removed and counted.
                     if self.leases.remove_at(id, *position).is_some() {
                         lane.held.remove(position);
                         lane.ended += 1;
@@ -234,7 +237,8 @@ impl Dispatcher {
         }
     }
 
-    /// Refused as a whole, which no run of ours should be: whatever is live is delivered again.
+    /// Handles a run that was rejected as a whole, which should never happen. Its rows that have not ended are
+    /// delivered again.
     fn refused_run(&mut self, now: Now, id: LaneId, successes: Vec<Reported>, reply: &Reply) {
         if let Some(lane) = self.lane_mut(id) {
             lane.runs -= 1;
@@ -251,7 +255,7 @@ impl Dispatcher {
         }
     }
 
-    /// A command could not be proposed: it is kept for a while.
+    /// Keeps a proposal that failed, to try it again after a delay.
     fn again(&mut self, now: Now, proposal: Proposal) {
         let after = now.up.after(self.config.propose_again);
         match proposal {
@@ -268,12 +272,13 @@ impl Dispatcher {
                     lane.raising = false;
                 }
             }
-            // A release may have been decided all the same, and was taken from its bucket once.
+            // The release may have been applied anyway. Repeat the same one, so that its tokens are taken only once.
             again @ (Proposal::Single { .. } | Proposal::Release { .. }) => self.repeats.push_back((after, again)),
         }
     }
 
-    /// Proposes merged successes of lanes that have no run undecided, or enough for another.
+    /// Proposes a run for each lane that has no run in flight, or has enough successes for another. Also repeats failed
+    /// proposals that are due.
     pub(super) fn merge(&mut self, now: Uptime) {
         let max = self.config.run_rows_max.max(1);
         for id in std::mem::take(&mut self.run_lanes) {
@@ -303,13 +308,13 @@ impl Dispatcher {
                     let command = (**command).clone();
                     self.propose(command, proposal);
                 }
-                // These are made anew.
+                // These are rebuilt, not repeated.
                 Proposal::Run { .. } | Proposal::Removal { .. } => {}
             }
         }
     }
 
-    /// When something that could not be proposed is due again.
+    /// Returns when to repeat the next failed proposal.
     pub(super) fn next_repeat(&self) -> Option<Uptime> {
         let runs = self.run_lanes.iter().filter_map(|&id| self.lane(id));
         let runs = runs.filter(|lane| lane.runs == 0).map(|lane| lane.runs_after);
@@ -353,7 +358,7 @@ fn verdict(reply: Reply) -> (Verdict, Option<Receipt>) {
         Reply::Superseded => (Verdict::Superseded, None),
         Reply::Refused(Refusal::NotFound) => (Verdict::NotFound, None),
         Reply::Refused(refusal) => (Verdict::Refused(refusal), None),
-        // Business success is answered by `Decided`; these answer other commands than the ones proposed here.
+        // These reply to other commands. A success with a business command is answered with `Decided`.
         Reply::Scheduled { .. }
         | Reply::Existed { .. }
         | Reply::Transacted { .. }

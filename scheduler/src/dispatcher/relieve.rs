@@ -1,4 +1,4 @@
-//! What waits too long for a busy executor goes to one that has room.
+//! Moves rows that have waited too long for a busy executor to one that has credit.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::types::Row;
 use crate::lane::{Class, Position};
 use crate::time::{Delay, Uptime};
 
-/// Who is to get what, by place among the members.
+/// The shards and retries to move, each with the index of its new member.
 #[derive(Default)]
 struct Moves {
     shards: BTreeMap<u16, usize>,
@@ -16,7 +16,8 @@ struct Moves {
 }
 
 impl TopicState {
-    /// Notes for whom rows wait though it has no room; returns when the next of them is to be relieved, if anybody can.
+    /// Records which members have waiting rows but no credit. Returns when the next of them is due for rebalancing, if
+    /// any member has credit.
     pub(super) fn look_behind(&mut self, rooms: &[u32], now: Uptime, stall: Delay) -> Option<Uptime> {
         let mut next = None;
         for (place, &room) in rooms.iter().enumerate() {
@@ -29,8 +30,8 @@ impl TopicState {
         next.filter(|_| rooms.iter().any(|&room| room > 0))
     }
 
-    /// Moves what has waited in these lanes for executors without room to those that have room and nothing to do: shards
-    /// as a whole, once none of their work is in flight, and retries by themselves. Returns whether anything has moved.
+    /// Moves rows of these lanes from executors that have long been without credit to idle ones. A shard moves as a
+    /// whole, once none of its work is in flight. Retries move individually. Returns whether anything moved.
     pub(super) fn relieve(&mut self, lanes: &[usize], rooms: &[u32], now: Uptime, stall: Delay) -> bool {
         let mut rooms = rooms.to_vec();
         let mut moved = false;
@@ -55,7 +56,7 @@ impl TopicState {
         moved
     }
 
-    /// Chooses what fits into the rooms of others, and takes it off them.
+    /// Chooses moves that fit the credit of other members, and subtracts them from `rooms`.
     fn moves(&self, from: usize, lanes: &[usize], rooms: &mut [u32]) -> Moves {
         let mut moves = Moves::default();
         for &place in lanes {
@@ -85,7 +86,7 @@ impl TopicState {
         moves
     }
 
-    /// The next one with room whose turn it is to make this attempt: anybody but who made the one before.
+    /// Returns the next member in the rotation that has credit, excluding the one that made the previous attempt.
     fn other_maker(&self, row: &Row, rooms: &[u32]) -> Option<usize> {
         let mut turns = (0..rooms.len() as u32 - 1).filter_map(|turn| self.shards.maker(row.shard, row.turn() + turn));
         turns.find(|&to| rooms[to] > 0)

@@ -1,4 +1,4 @@
-//! Executors that ask for work: their credit, and what they say they hold.
+//! Executor sessions: their credit, and the adoption of leases that executors already hold.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,23 +15,23 @@ pub(super) struct Session {
     pub executor: Arc<str>,
     pub namespace: Arc<str>,
     pub names: Vec<Arc<str>>,
-    /// Those of its topics that exist.
+    /// The subscribed topics that exist.
     pub topics: Vec<TopicId>,
     pub poll: bool,
-    /// As in its hello.
+    /// See [`Hello::instance`].
     pub instance: u64,
-    /// Deliveries it still allows.
+    /// Number of further deliveries that the executor allows.
     pub credit: u32,
     pub in_flight: u32,
     pub in_flight_max: u32,
-    /// Of deliveries, that it still takes.
+    /// Bytes of deliveries that the executor still accepts.
     pub bytes_left: usize,
     pub draining: bool,
-    /// Its shards are with others until it shows life.
+    /// Whether its shards were moved to other executors until it responds again.
     pub stalled: bool,
-    /// Since when it takes nothing, if it does not.
+    /// Since when it has accepted no deliveries. Meaningful only while `room()` is 0.
     pub dry_since: Uptime,
-    /// Deliveries of this poll.
+    /// Deliveries collected during the current poll.
     pub outbox: Vec<Delivery>,
     pub outbox_bytes: usize,
     pub delivered: u64,
@@ -39,7 +39,7 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// How many deliveries it takes now.
+    /// Returns how many deliveries it accepts now.
     pub fn room(&self) -> u32 {
         if self.draining || self.bytes_left == 0 {
             0
@@ -54,17 +54,16 @@ impl Session {
 }
 
 impl Dispatcher {
-    /// Opens a session and adopts what the executor still works on, so that it is not delivered again.
+    /// Opens a session, and adopts the leases that the executor still works on, so that they are not delivered again.
     ///
-    /// A lease is adopted when its token is the newest known of a row that waits for that attempt; it then runs for
-    /// the topic's lease from now. A stream replaces an older one of the same executor, and what the executor was
-    /// given but does not list is given up at once: it counts as a failed attempt, so that work that kills its
-    /// executor before it can say so still comes to an end. If it was given to the same instance, it never arrived,
-    /// and is dispatched again without using an attempt.
+    /// A lease is adopted if its token is the latest known one and the row still waits for that attempt. The lease then
+    /// restarts from now.
     ///
-    /// # Errors
+    /// A stream replaces an older stream of the same executor. Work that the executor was given but does not list
+    /// counts as a failed attempt at once, so that work that crashes its executor eventually runs out of attempts. But
+    /// if the work was sent to the same instance, it never arrived, and is dispatched again without using an attempt.
     ///
-    /// When the source could not be read: no session is open then, as if it had been closed at once.
+    /// If the source cannot be read, the new session is closed again.
     pub fn open(&mut self, now: Now, hello: Hello, source: &dyn RowSource) -> Result<Welcome, StoreError> {
         let same = |s: &Session| !s.poll && s.namespace == hello.namespace && s.executor == hello.executor;
         let replaced = if hello.poll { None } else { self.sessions.iter().find(|(_, s)| same(s)).map(|(&id, _)| id) };
@@ -107,7 +106,7 @@ impl Dispatcher {
                 return Err(error);
             }
         };
-        // Started, even if it cannot be adopted.
+        // Listed work has started, even if its lease cannot be adopted.
         let listed: BTreeSet<Generation> = held.iter().map(|lease| lease.generation).collect();
         let mut adopted = Vec::new();
         for (lease, located) in held.into_iter().zip(located) {
@@ -140,7 +139,8 @@ impl Dispatcher {
         Ok(Welcome { session: id, adopted, replaced })
     }
 
-    /// Where the rows of leases stand that an earlier term gave out; `None` for what this dispatcher knows better.
+    /// Looks up the rows of leases from earlier terms. Returns `None` for other leases, and for those that this
+    /// dispatcher already holds.
     fn locate(
         &self,
         namespace: &str,
@@ -163,7 +163,7 @@ impl Dispatcher {
         Ok(located)
     }
 
-    /// Goes on with a lease if it is the newest of a row that waits for this attempt.
+    /// Adopts a lease if it is the latest one of a row that waits for this attempt.
     fn adopt(
         &mut self,
         now: Now,
@@ -174,7 +174,7 @@ impl Dispatcher {
         located: Option<Located>,
     ) -> bool {
         let (lane, position, shard, attempt, fired) = match self.leases.get(lease.generation) {
-            // Of two executors that claim one delivery, or an older and a newer one, the newest token has it.
+            // If two executors claim the same row, the latest token wins.
             Some(held) => {
                 let newest = held.token == lease.token || held.token < lease.token && self.of_earlier_term(lease);
                 let same = held.id == lease.id && held.attempt == lease.attempt;
@@ -223,7 +223,7 @@ impl Dispatcher {
             started,
             deadline,
             phase: Phase::Working,
-            // What the leader before noted of it is gone with its term.
+            // The previous leader's lateness records are lost.
             late: false,
         };
         topic.begins(&held);
@@ -238,7 +238,7 @@ impl Dispatcher {
         lease.token.epoch == self.term.epoch && lease.token.term < self.term.term
     }
 
-    /// Allows this many more deliveries, up to what the executor may hold at once.
+    /// Grants credit for more deliveries, up to the executor's limit of deliveries in flight.
     pub fn credit(&mut self, now: Now, session: SessionId, deliveries: u32) {
         if let Some(session) = self.sessions.get_mut(&session) {
             session.credit = session.credit.saturating_add(deliveries).min(session.in_flight_max);
@@ -246,7 +246,7 @@ impl Dispatcher {
         self.freed(now, session);
     }
 
-    /// No more deliveries for this session; its shards move, what it works on stays its own.
+    /// Stops deliveries to a session and moves its shards. The executor keeps its work in flight.
     pub fn drain(&mut self, session: SessionId) {
         if let Some(open) = self.sessions.get_mut(&session) {
             open.draining = true;
@@ -254,8 +254,9 @@ impl Dispatcher {
         }
     }
 
-    /// Ends a session. Its leases run to their deadline: the executor may have lost its stream alone, and go on by
-    /// another or by unary calls. Undelivered rows of its shards move at once. Unknown sessions are ignored.
+    /// Ends a session, and moves its shards with their undelivered rows at once. Its leases run to their deadlines,
+    /// because the executor may have lost only its stream, and may continue on another stream or with unary calls.
+    /// Unknown sessions are ignored.
     pub fn close(&mut self, session: SessionId) {
         let Some(closed) = self.sessions.remove(&session) else {
             return;
@@ -266,12 +267,12 @@ impl Dispatcher {
         }
     }
 
-    /// How many deliveries the session takes now.
+    /// Returns how many deliveries the session accepts now.
     pub(super) fn room(&self, session: SessionId) -> u32 {
         self.sessions.get(&session).map_or(0, Session::room)
     }
 
-    /// The session may have room again: if its shards were moved for that, they come back.
+    /// Returns the shards of a stalled session to it, if it accepts deliveries again.
     pub(super) fn freed(&mut self, now: Now, session: SessionId) {
         let Some(open) = self.sessions.get_mut(&session) else {
             return;
@@ -285,7 +286,7 @@ impl Dispatcher {
         }
     }
 
-    /// Moves the shards of a session that takes nothing to the others.
+    /// Moves the shards of a session that accepts no deliveries to the other sessions.
     pub(super) fn stall(&mut self, session: SessionId) {
         if let Some(open) = self.sessions.get_mut(&session)
             && !std::mem::replace(&mut open.stalled, true)
@@ -301,7 +302,7 @@ impl Dispatcher {
         }
     }
 
-    /// Shares the shards of a topic, and what is ready of it, among the executors that take part now.
+    /// Redistributes a topic's shards and ready rows among its active sessions.
     pub(super) fn regroup(&mut self, id: TopicId) {
         let Some(topic) = self.topics.get_mut(&id) else {
             return;
@@ -313,7 +314,7 @@ impl Dispatcher {
             lane.share(&topic.shards);
             self.ready_bytes -= bytes - lane.ready_bytes;
         }
-        // Only topics with executors are looked at when it is decided who is served next.
+        // Only topics with executors take part in the round robin.
         let served = &mut self.namespaces[topic.namespace].topics;
         match (served.binary_search(&id), topic.shards.members().is_empty()) {
             (Err(place), false) => served.insert(place, id),

@@ -1,4 +1,4 @@
-//! What the dispatcher tells operators: who is there, what waits and for what.
+//! The dispatcher's status for operators: its sessions, its waiting rows, and why they wait.
 
 use std::sync::Arc;
 
@@ -9,110 +9,100 @@ use super::{Dispatcher, TopicState};
 use crate::lane::{LaneId, Position};
 use crate::time::{Now, Timestamp};
 
-/// A dispatcher at one moment.
+/// A snapshot of a dispatcher's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// The term is so young that executors may hold work of which it does not know yet.
+    /// Whether the term is in its grace period, in which executors may hold work that the dispatcher does not know yet.
     pub in_grace: bool,
     /// In order of opening.
     pub sessions: Vec<SessionStatus>,
-    /// Lanes in which something waits or is under way, in order.
+    /// Lanes with rows that are waiting or in flight, in order.
     pub lanes: Vec<LaneStatus>,
-    /// Reported outcomes that the log has not decided.
+    /// Number of reported outcomes that the log has not decided.
     pub undecided: usize,
-    /// Rows handed out and not ended, their outcome reported or not.
+    /// Number of rows that were dispatched and have not ended, whether or not their outcome was reported.
     pub held: usize,
-    /// Of those, work of executors whose stream is gone: they come back with it soon, or never.
+    /// The part of `held` whose executors have lost their stream. They may reconnect soon, or never.
     pub left: Unattended,
-    /// And work that was handed out by polls: nobody can see whether somebody is at it.
+    /// The part of `held` that went to unary polls. The dispatcher cannot see whether it is being worked on.
     pub polled: Unattended,
-    /// Bytes of rows kept ready.
+    /// Size of all ready rows.
     pub ready_bytes: usize,
-    /// Deliveries of this term.
+    /// Number of deliveries in this term.
     pub delivered: u64,
-    /// Of those, answers to polls.
+    /// The part of `delivered` that went to unary polls.
     pub polls: u64,
-    /// Leases of this term that ran out or were given up.
+    /// Number of leases that expired or were lost in this term.
     pub expired: u64,
 }
 
-/// Work under way without a session.
+/// Work in flight without a session.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unattended {
-    /// How many rows.
     pub count: usize,
-    /// When the first of their leases runs out, if time goes on as clocks do.
+    /// When the first of these leases expires, assuming that replicated time advances normally.
     pub until: Option<Timestamp>,
 }
 
-/// One session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionStatus {
-    /// Which.
     pub session: SessionId,
-    /// Name.
     pub executor: Arc<str>,
-    /// Tenant.
     pub namespace: Arc<str>,
-    /// Names of its topics, as far as they exist.
+    /// The subscribed topics that exist.
     pub topics: Vec<Arc<str>>,
-    /// Names of all its topics, also of those that have had no trigger yet.
+    /// All subscribed topics, including those that have had no trigger yet.
     pub subscribed: Vec<Arc<str>>,
-    /// Deliveries it works on.
     pub in_flight: u32,
-    /// Deliveries it may hold at once.
     pub in_flight_max: u32,
-    /// Deliveries it still allows.
+    /// Number of further deliveries that it allows.
     pub credit: u32,
-    /// It asked for no more.
+    /// Whether it has asked for no more deliveries.
     pub draining: bool,
-    /// Its shards are with others until it shows life.
+    /// Whether its shards were moved to other executors until it responds again.
     pub stalled: bool,
-    /// Deliveries to it.
+    /// Number of deliveries to this session.
     pub delivered: u64,
-    /// Its leases that ran out or were given up.
+    /// Number of its leases that expired or were lost.
     pub expired: u64,
 }
 
-/// One lane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LaneStatus {
-    /// Which.
     pub lane: LaneId,
-    /// Tenant.
     pub namespace: Arc<str>,
-    /// Name of the topic.
     pub topic: Arc<str>,
-    /// Rows read and not handed out.
+    /// Number of rows that were read but not dispatched.
     pub ready: usize,
-    /// True when more may wait that was not read.
+    /// Whether there may be more waiting rows that were not read.
     pub unread: bool,
-    /// Rows handed out and not ended.
+    /// Number of rows that were dispatched and have not ended.
     pub held: usize,
-    /// The oldest row that is ready or handed out. Since when it is due or, in a retry lane, to be tried.
+    /// The oldest row that is ready or dispatched. In a retry lane, its time is the retry time.
     pub oldest: Option<Position>,
-    /// The oldest row that was read and waits to be handed out.
+    /// The oldest ready row.
     pub waiting: Option<Position>,
-    /// Why rows wait, if any do.
+    /// Why rows are waiting, if any are.
     pub cause: Option<Cause>,
-    /// First position that may be live, as the log knows.
+    /// The floor in the replicated state.
     pub floor: Position,
 }
 
 impl LaneStatus {
-    /// How long the oldest row has been due.
+    /// Returns how long the oldest row has been due.
     pub fn overdue(&self, now: Timestamp) -> Option<crate::time::Delay> {
         self.oldest.map(|oldest| now.since(oldest.due))
     }
 }
 
 impl Dispatcher {
-    /// Whether the row at this position is handed out, its outcome reported or not, and not ended.
+    /// Returns whether the row at this position was dispatched and has not ended, whether or not its outcome was
+    /// reported.
     pub fn holds(&self, lane: LaneId, position: Position) -> bool {
         self.leases.at(lane, position).is_some()
     }
 
-    /// What an operator sees; costs a pass over topics and sessions.
+    /// Returns the status for operators. It costs one pass over all topics and sessions.
     pub fn status(&self, now: Now) -> Status {
         let sessions = self.sessions.iter().map(|(&session, open)| SessionStatus {
             session,

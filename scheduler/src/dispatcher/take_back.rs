@@ -33,7 +33,7 @@ impl Dispatcher {
         }
     }
 
-    /// Ends a lease, and has its row read again before any later row of the lane is dispatched.
+    /// Ends a lease, and makes the lane read its row again before dispatching any later row.
     pub(super) fn take_back(&mut self, now: Now, generation: Generation) {
         let Some((id, position)) = self.leases.get(generation).map(|held| (held.lane, held.position)) else {
             return;

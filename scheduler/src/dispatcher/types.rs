@@ -1,4 +1,4 @@
-//! What goes into the dispatcher and what comes out.
+//! The inputs and outputs of the dispatcher.
 
 use std::sync::Arc;
 
@@ -10,46 +10,47 @@ use crate::reply::{Fired, Receipt, Refusal, Reply};
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp};
 
-/// Bounds and delays of a dispatcher. They shape speed and memory, never outcomes.
+/// Limits and delays of a dispatcher. They affect speed and memory, never outcomes.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// How long after the start of a term rows that an earlier leader may have delivered are held back, so that
-    /// executors can say what they hold. Default 500 ms.
+    /// The grace period: for this long after the start of a term, rows that an earlier leader may have delivered are
+    /// held back, so that executors can list their leases. Default 500 ms.
     pub grace: Delay,
-    /// Added to a lease here, because the executor counts its time from receipt. Default 500 ms.
+    /// Extra time added to each lease, because the executor counts the lease from receipt. Default 500 ms.
     pub lease_slack: Delay,
-    /// Rows of one lane kept ready. Default 4,096; at least 1.
+    /// Maximum number of ready rows per lane. Default 4,096; at least 1.
     pub lookahead_rows_max: usize,
-    /// Bytes of rows of one lane kept ready. Default 4 MiB.
+    /// Maximum size of the ready rows per lane. Default 4 MiB.
     pub lookahead_bytes_max: usize,
-    /// Bytes of rows of all lanes kept ready; above it only a lane with nothing ready reads, a few rows. Default 64 MiB.
+    /// Maximum size of the ready rows of all lanes. Above it, only a lane without ready rows may read, and only a few
+    /// rows. Default 64 MiB.
     pub ready_bytes_max: usize,
-    /// Rows handed out by one call of [`poll`](super::Dispatcher::poll). Default 4,096.
+    /// Maximum number of rows dispatched by one call of [`poll`](super::Dispatcher::poll). Default 4,096.
     pub poll_rows_max: usize,
-    /// Rows in one [`Action::Deliver`]. Default 512.
+    /// Maximum number of rows in one [`Action::Deliver`]. Default 512.
     pub batch_rows_max: usize,
-    /// Bytes of row values in one [`Action::Deliver`], exceeded by at most one row. Default 1 MiB.
+    /// Maximum size of the row values in one [`Action::Deliver`], exceeded by at most one row. Default 1 MiB.
     pub batch_bytes_max: usize,
-    /// Rows handed out for a topic before the next topic of the namespace has its turn. Default 16.
+    /// Number of rows dispatched for a topic before the next topic of the namespace has its turn. Default 16.
     pub topic_quantum: u32,
-    /// Rows handed out for a namespace before the next has its turn. Default 256.
+    /// Number of rows dispatched for a namespace before the next one has its turn. Default 256.
     pub namespace_quantum: u32,
-    /// Successes of a lane collected before a run is proposed though the one before is undecided. Default 4,096.
+    /// Maximum number of successes in a run. A full run is proposed even while the previous one is in flight. Default
+    /// 4,096.
     pub run_rows_max: usize,
-    /// Reported outcomes that may be undecided; from there on nothing is delivered, so that they come to no more than
-    /// this and what was under way. Default 65,536.
+    /// Number of undecided outcomes at which delivery stops. They can then exceed this number only by the work in
+    /// flight. Default 65,536.
     pub undecided_max: usize,
-    /// Rows of a lane that ended before its floor is raised unasked, and how many one command removes. A busy lane waits for
-    /// eight times as many. Default 4,096.
+    /// Number of rows that must end in a lane before its floor is raised automatically, and the most that one command
+    /// removes. A busy lane waits for eight times as many. Default 4,096.
     pub floor_rows: u64,
-    /// How long rows may wait for an executor without credit while another one has some; then their shards move there.
-    /// Default 1 s.
+    /// How long rows wait for an executor without credit before their shards move to one that has credit. Default 1 s.
     pub stall: Delay,
-    /// Before a command that could not be proposed is proposed again. Default 100 ms.
+    /// Delay before a failed proposal is repeated. Default 100 ms.
     pub propose_again: Delay,
-    /// A trigger first handed out, or completed, later than this after its due time is noted as late. Default 1 s.
+    /// A trigger is late if it is first dispatched, or completed, more than this after its due time. Default 1 s.
     pub late_bound: Delay,
-    /// Namespace of which nothing is noted. Default none.
+    /// A namespace that is excluded from the lateness records. Default none.
     pub late_except: Option<Arc<str>>,
     /// The number of the partition. It staggers the deliveries of a rate-limited topic after a pause. Default 0.
     pub partition: u32,
@@ -80,59 +81,54 @@ impl Default for Config {
     }
 }
 
-/// The term a dispatcher serves, and where the partition stood when it began.
+/// The term that a dispatcher serves, and the state of the partition at its start.
 #[derive(Clone, Copy, Debug)]
 pub struct Term {
-    /// Of the cluster; first part of every token.
+    /// The cluster epoch, which is the first part of every token.
     pub epoch: u64,
-    /// Of the leader; second part of every token.
+    /// The leader's term, which is the second part of every token.
     pub term: u64,
-    /// First log index of the term: rows that fired at an earlier one may be held by an executor already.
+    /// The first log index of the term. An executor may already hold rows that fired before it.
     pub first_index: u64,
-    /// Watermark of the rows it starts from.
+    /// The watermark at the start of the term.
     pub watermark: Timestamp,
 }
 
 /// A topic of the partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
-    /// Its number.
     pub id: TopicId,
-    /// Tenant.
     pub namespace: Arc<str>,
-    /// Name.
     pub name: Arc<str>,
-    /// As stored. A lease of 0 ms counts as 30 s.
+    /// The stored settings. A lease of 0 ms means 30 s.
     pub settings: TopicSettings,
 }
 
 /// The marks of a lane, as stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Marks {
-    /// First position that may be live.
+    /// The first position that may not have ended.
     pub floor: Position,
-    /// Last position that may have fired; `None`: everything due has.
+    /// The last position that may have fired. `None` means that everything due has fired.
     pub released: Option<Position>,
 }
 
-/// A fired row, not ended.
+/// A row that has fired and not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Where it stands in its lane.
     pub position: Position,
-    /// Unique in its namespace.
     pub id: Arc<str>,
-    /// [`shard_of`](super::shard_of) its shard key, or of its id when that is empty.
+    /// The [`shard_of`](super::shard_of) its shard key, or of its id if the key is empty.
     pub shard: u16,
-    /// The attempt it waits for, counted from 1.
+    /// The number of its next attempt, counted from 1.
     pub attempt: u32,
     /// The number of times that it was snoozed.
     pub snoozes: u32,
     /// The entry that fired it.
     pub fired: Fired,
-    /// Dead-letter instead of a first delivery later than this after due; zero: deliver however late.
+    /// If the first delivery would be more than this late, the trigger is dead-lettered instead. Zero means no limit.
     pub skip_when_later: Delay,
-    /// The stored record; passed through as it is.
+    /// The encoded trigger, which the dispatcher passes through unchanged.
     pub value: Bytes,
 }
 
@@ -143,35 +139,32 @@ impl Row {
     }
 }
 
-/// How far a read came.
+/// How far a read got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scanned {
-    /// The last position looked at, live or not; `None` when there was none in the range.
+    /// The last position scanned, even if its row has ended. `None` if the range was empty.
     pub last: Option<Position>,
-    /// False when the range holds nothing after `last`.
+    /// False if the range has no rows after `last`.
     pub more: bool,
 }
 
-/// Where a trigger that has fired and not ended stands.
+/// The location of a trigger that has fired and not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Located {
-    /// Its lane.
     pub lane: LaneId,
-    /// Its position.
     pub position: Position,
-    /// As in [`Row`].
     pub shard: u16,
-    /// The attempt it waits for, counted from 1.
+    /// The number of its next attempt, counted from 1.
     pub attempt: u32,
     /// The entry that fired it.
     pub fired: Fired,
 }
 
-/// Reads of the partition's rows. Every answer reflects at least the entries whose effects and replies the dispatcher
-/// was given.
+/// Read access to the partition's rows. Every result must reflect at least the entries whose effects and replies the
+/// dispatcher has received.
 pub trait RowSource {
-    /// Appends to `rows`, in order, live rows with `from <= position <= to`: at most `rows_max`, and none after their
-    /// values came to `bytes_max`. Rows that have ended are left out; what is in the range has fired.
+    /// Appends the rows with `from <= position <= to` that have not ended, in order. Stops after `rows_max` rows, or
+    /// when their values reach `bytes_max`. Everything in the range has fired.
     fn rows(
         &self,
         lane: LaneId,
@@ -182,8 +175,8 @@ pub trait RowSource {
         rows: &mut Vec<Row>,
     ) -> Result<Scanned, StoreError>;
 
-    /// Counts rows with `from <= position <= to`, at most `count_max`, from keys alone: the last one counted, and how
-    /// many. Rows that have not fired count, and so do those that have ended and not been removed.
+    /// Counts up to `count_max` rows with `from <= position <= to`, from their keys alone. Returns the last position
+    /// counted and the count. It includes rows that have not fired, and rows that have ended but were not removed yet.
     fn count(
         &self,
         lane: LaneId,
@@ -192,29 +185,32 @@ pub trait RowSource {
         count_max: usize,
     ) -> Result<Option<(Position, usize)>, StoreError>;
 
-    /// Where the triggers of a tenant stand, in the order asked for; `None` for one that has not fired, has ended, is a dead letter or has another
-    /// generation. There may be tens of thousands, and everybody waits for the answer.
+    /// Locates triggers of a namespace, in the given order. Returns `None` for one that has not fired, has ended, is a
+    /// dead letter or has another generation. This must be fast: there may be tens of thousands, and all deliveries
+    /// wait meanwhile.
     fn locate(&self, namespace: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<Located>>, StoreError>;
 }
 
-/// An executor that asks for work.
+/// An executor's request to open a session.
 #[derive(Clone, Debug, Default)]
 pub struct Hello {
-    /// Its stable name.
+    /// The executor's name, which is stable across restarts.
     pub executor: Arc<str>,
-    /// Tenant; it gets work of this namespace only.
+    /// The only namespace from which it receives work.
     pub namespace: Arc<str>,
-    /// Names of topics; they need not exist yet.
+    /// Topic names. The topics need not exist yet.
     pub topics: Vec<Arc<str>>,
-    /// Deliveries it may hold at once, and the first credit.
+    /// Maximum number of deliveries in flight. It is also the default initial credit.
     pub in_flight_max: u32,
-    /// Bytes of deliveries after which it takes no more, exceeded by at most one: a poll is answered in one message. `usize::MAX`: no bound.
+    /// Total size of deliveries that it accepts, exceeded by at most one delivery. A poll needs this limit because it
+    /// is answered in one message. `usize::MAX` means no limit.
     pub bytes_max: usize,
-    /// Deliveries it works on, from an earlier stream. Empty for polls.
+    /// Deliveries from an earlier stream that it still works on. Empty for polls.
     pub held: Vec<HeldLease>,
-    /// True for the time of one unary poll: its leases outlive it, and it replaces no stream of the same name.
+    /// True if the session lasts for one unary poll. Its leases outlive it, and it does not replace a stream of the
+    /// same executor.
     pub poll: bool,
-    /// The first credit, if it is less than `in_flight_max`; else 0.
+    /// The initial credit if it is less than `in_flight_max`, otherwise 0.
     pub credit: u32,
     /// Identifies the executor process, or the poll; 0 if the executor gives none.
     pub instance: u64,
@@ -222,229 +218,188 @@ pub struct Hello {
     pub lost_polls: Vec<u64>,
 }
 
-/// A delivery an executor says it works on.
+/// A lease as an executor refers to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldLease {
-    /// Tenant.
     pub namespace: Arc<str>,
-    /// Which.
     pub id: Arc<str>,
-    /// Which version.
     pub generation: Generation,
-    /// Which delivery.
     pub token: Token,
-    /// Its attempt, counted from 1.
+    /// The attempt number, counted from 1.
     pub attempt: u32,
 }
 
-/// One session of an executor with this dispatcher. Never reused within a term.
+/// Identifies a session. Never reused within a term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
 
-/// The answer to a hello.
+/// The response to a [`Hello`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Welcome {
-    /// The session.
     pub session: SessionId,
-    /// Leases it goes on with.
+    /// The leases that the executor keeps.
     pub adopted: Vec<HeldLease>,
-    /// An older stream of the same executor that this one replaces. It is closed already; tell it to go away.
+    /// An older stream of the same executor. Its session is already closed, and the caller must end the stream.
     pub replaced: Option<SessionId>,
 }
 
-/// The answer to an extension.
+/// The response to a lease extension.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Extended {
-    /// Leases that run from now again.
+    /// Leases that were renewed from now.
     pub extended: Vec<HeldLease>,
-    /// Leases that are gone.
+    /// Leases that the executor no longer holds.
     pub lost: Vec<HeldLease>,
 }
 
-/// Where an outcome came from and its verdict goes to.
+/// The sender of an outcome, which also receives the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
     /// A stream.
     Session(SessionId),
-    /// A unary call, as the caller numbers them.
+    /// A unary call, numbered by the caller.
     Call(u64),
 }
 
-/// What became of a delivery, as an executor reports it.
+/// An executor's report about one delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// Echoed in the verdict.
     pub sequence: u64,
-    /// About which delivery.
     pub lease: HeldLease,
-    /// What became of it.
     pub result: Done,
 }
 
-/// What became of a delivery.
+/// The result of a delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done {
-    /// It worked.
+    /// The work succeeded.
     Success {
-        /// Command applied in the same step; empty for none.
+        /// A business command to apply atomically with the completion, or empty.
         business: Bytes,
     },
-    /// It ended, and certainly nothing was done. Said by anybody but who has the trigger it says nothing: another may be doing it.
+    /// The work ended, and certainly had no effect. This counts only if it comes from the current lease holder, because
+    /// otherwise another executor may be doing the work.
     Nothing {
-        /// Command applied in the same step.
+        /// A business command to apply atomically with the completion.
         business: Bytes,
     },
-    /// Try again.
+    /// The attempt failed and should be retried.
     Retry {
-        /// Why.
         error: String,
-        /// Replaces the policy's backoff when not zero.
+        /// Overrides the policy's backoff unless zero.
         after: Delay,
     },
     /// The work has not started: dispatch it again, with the same attempt number.
     Release,
     /// Postpone the work without using an attempt.
-    Snooze {
-        /// The handler's reason.
-        reason: String,
-        /// The delay.
-        after: Delay,
-    },
-    /// Give up.
-    Fail {
-        /// Why.
-        error: String,
-    },
+    Snooze { reason: String, after: Delay },
+    /// The work failed permanently.
+    Fail { error: String },
 }
 
-/// What an outcome came to.
+/// The response to an [`Outcome`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeResult {
-    /// As reported.
+    /// The sequence number of the outcome.
     pub sequence: u64,
-    /// What it came to.
     pub verdict: Verdict,
-    /// Of the outcome that counted; `None` when it is not at hand.
+    /// The receipt of the outcome that counted, if it is available.
     pub receipt: Option<Receipt>,
 }
 
-/// What an outcome came to.
+/// Whether an outcome counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Durable on a majority; this report decided.
+    /// This report decided the outcome, and it is durable on a majority.
     Accepted,
-    /// It had been decided before.
+    /// The outcome had already been decided.
     AlreadyDecided,
-    /// A newer delivery or generation exists; nothing changed.
+    /// A newer delivery or generation exists. Nothing changed.
     Superseded,
-    /// No such trigger.
     NotFound,
-    /// Refused for another reason; nothing changed.
+    /// Rejected for another reason. Nothing changed.
     Refused(Refusal),
 }
 
-/// One delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delivery {
-    /// Its topic, whose settings are those of the time of delivery.
+    /// The topic, with its settings at the time of delivery.
     pub topic: Arc<Topic>,
-    /// Its lane.
     pub lane: LaneId,
-    /// What.
     pub row: Row,
-    /// Growing with every delivery.
     pub token: Token,
     /// How long the executor may work on it, counted from receipt.
     pub lease: Delay,
-    /// What its lane last waited for before this; `None` when it went at once.
+    /// The latest reason why its lane had to wait. `None` if it was dispatched at once.
     pub waited: Option<Cause>,
-    /// Nobody was handed it before, for certain: it is the first attempt, and was made in this term.
+    /// True if this is certainly the first delivery: it is the first attempt, and the trigger was created in this term.
     pub first: bool,
 }
 
-/// Why rows wait that could be delivered otherwise.
+/// The reason why rows are waiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Cause {
-    /// No executor asks for the topic.
+    /// No executor subscribes to the topic.
     NoExecutor,
-    /// Its executors, or the one that owns the shard, are busy.
+    /// The topic's executors are busy, or the one that owns the shard is.
     NoCredit,
-    /// The topic is paused.
     Paused,
-    /// The topic's rate.
+    /// The topic is at its rate limit.
     RateLimit,
-    /// The topic's bound on deliveries under way.
+    /// The topic is at its limit of deliveries in flight.
     Concurrency,
-    /// The first moments of a term.
+    /// The term is in its grace period.
     Grace,
-    /// Too many outcomes are undecided: the log is slow.
+    /// Too many outcomes are undecided, because the log is slow.
     Undecided,
-    /// Others had their turn, or rows were not read yet.
+    /// It was another topic's turn, or the rows were not read yet.
     Queued,
 }
 
-/// Names a proposal until it is decided. Never reused within a term.
+/// Identifies a proposal until it is decided. Never reused within a term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// What the dispatcher asks for.
+/// An action that the caller must perform for the dispatcher.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::large_enum_variant, reason = "handed over at once; a box would cost an allocation per command")]
 pub enum Action {
-    /// Send to the executor, in order.
-    Deliver {
-        /// To whom.
-        session: SessionId,
-        /// What.
-        deliveries: Vec<Delivery>,
-    },
-    /// Propose, then call [`decided`](super::Dispatcher::decided) once.
-    Propose {
-        /// To be named there.
-        ticket: Ticket,
-        /// What.
-        command: Kind,
-    },
-    /// Report verdicts. Dropped when the origin is gone.
-    Results {
-        /// To whom.
-        to: Origin,
-        /// What.
-        results: Vec<OutcomeResult>,
-    },
+    /// Send deliveries to an executor, in order.
+    Deliver { session: SessionId, deliveries: Vec<Delivery> },
+    /// Propose a command, then call [`decided`](super::Dispatcher::decided) once with the ticket.
+    Propose { ticket: Ticket, command: Kind },
+    /// Send verdicts. Drop them if the origin is gone.
+    Results { to: Origin, results: Vec<OutcomeResult> },
     /// Notify an executor that its work was aborted.
     Revoke {
-        /// The executor's session.
         session: SessionId,
         /// The lease that it has lost.
         lease: HeldLease,
     },
-    /// Tell an executor what share of a topic's shards it owns.
+    /// Notify an executor of how many of a topic's shards it owns.
     Assigned {
-        /// Whom.
         session: SessionId,
-        /// Of which topic.
         topic: Arc<str>,
-        /// How many shards.
         owned: u32,
-        /// Grows with every change of the topic's executors.
+        /// Increases with every change of the topic's assignment.
         version: u64,
     },
 }
 
-/// What became of a proposal.
+/// The result of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "handed over at once; a box would cost an allocation per reply")]
 pub enum Decision {
-    /// Durable and applied.
+    /// The command is durable and was applied.
     Applied {
-        /// Index of the entry.
+        /// The index of its entry.
         index: u64,
-        /// Its time.
+        /// The time of its entry.
         time: Timestamp,
-        /// The answer.
         reply: Reply,
     },
-    /// Not proposed, or its fate is unknown, and the term goes on: it is proposed again after a while.
+    /// The command was not proposed, or its result is unknown, and the term continues. It is proposed again after a
+    /// delay.
     Again,
 }

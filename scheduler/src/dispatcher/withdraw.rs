@@ -15,11 +15,8 @@ const EXECUTOR: &str = "bosingak.withdrawn";
 /// about the deliveries of earlier generations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Withdrawal {
-    /// The trigger's namespace.
     pub namespace: String,
-    /// The trigger's id.
     pub id: String,
-    /// The trigger's generation.
     pub generation: Generation,
     /// The business command to apply with the completion.
     pub business: Bytes,
@@ -35,11 +32,8 @@ impl Withdrawal {
 
 impl Dispatcher {
     /// Proposes the completion of a trigger if no leader has delivered it, and withholds it until the log has decided.
-    /// Returns false, and does nothing, if an executor may have received it.
-    ///
-    /// # Errors
-    ///
-    /// The source could not be read. Nothing was proposed.
+    /// Returns false, and does nothing, if an executor may have received it. If the source cannot be read, nothing is
+    /// proposed.
     pub fn withdraw(&mut self, withdrawal: Withdrawal, source: &dyn RowSource) -> Result<bool, StoreError> {
         let Withdrawal { namespace, id, generation, business } = withdrawal;
         let located = source.locate(&namespace, &[(&id, generation)])?.pop().flatten();

@@ -1,5 +1,5 @@
-//! The state machine over any log: it applies an entry or halts, never panics, leaves rows that agree with each other, and does the
-//! same a second time.
+//! Fuzzes the state machine with arbitrary logs. It must apply each entry or halt, never panic, leave consistent rows,
+//! and write the same rows when run again.
 
 use bytes::Bytes;
 use prost::Message;
@@ -11,18 +11,17 @@ use crate::overlay::Overlay;
 use crate::read::{self, ListQuery};
 use crate::verify;
 
-/// Entries of one input that are applied.
+/// Maximum number of entries applied per input.
 const ENTRIES_MAX: usize = 40;
 
-/// A log.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Log {
-    /// The bytes of its entries.
+    /// The encoded entries.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub(super) entries: Vec<Bytes>,
 }
 
-/// Applies entries up to the first that halts. The rows, and how many were applied.
+/// Applies entries until one halts. Returns the rows and the number of entries applied.
 fn apply(log: &Log) -> (MemoryStore, usize) {
     let mut store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);

@@ -1,6 +1,6 @@
-//! What any bytes may be given to: rows, keys, log entries, and the state machine over any entries.
+//! Fuzz targets for rows, keys, log entries and the state machine.
 //!
-//! Only in this crate's own tests and with the feature `fuzzing`, which the workspace's own build never has.
+//! Compiled only for this crate's tests and with the feature `fuzzing`, which the workspace build never enables.
 
 mod machine;
 #[cfg(test)]
@@ -35,7 +35,7 @@ pub const ENTRIES: Target = Target::new("scheduler-entries", entries);
 /// The state machine over a log of any entries.
 pub const MACHINE: Target = Target::new("scheduler-machine", machine::run).rounds(4_000).allocates(16 << 20);
 
-/// What is taken for a value is written and read again as the same. Whether it was taken.
+/// Checks that a successfully decoded value survives a round trip. Returns whether it was decoded.
 fn survives<T: Debug + PartialEq, E: Debug>(
     value: Result<T, E>,
     encode: impl Fn(&T) -> Vec<u8>,
@@ -62,7 +62,7 @@ fn values(bytes: &[u8]) -> bool {
     let counter = decode_counter(bytes);
     assert_eq!(decode_counter(&encode_counter(counter)), counter);
 
-    // What is read in passing says what the whole record says.
+    // Partial decoders must agree with the full decoder.
     if let Ok(record) = IdRecord::decode(bytes) {
         let place = IdRecord::decode_place(bytes).expect("part of a record that was read");
         assert_eq!(place, (record.stage, record.lane, record.position));
@@ -84,7 +84,7 @@ fn all_keys(bytes: &[u8]) -> bool {
     let mut read = false;
     if let Some((due, scheduling, completing)) = keys::run_fields(bytes) {
         read = true;
-        // The fields stand behind the lane, which they do not say.
+        // `run_fields` does not return the lane, so it is read separately.
         if let Some(lane) = keys::lane_of(bytes).filter(|_| bytes[0] == keys::run(Default::default(), due, 0, 0)[0]) {
             assert_eq!(keys::run(lane, due, scheduling, completing), bytes);
         }

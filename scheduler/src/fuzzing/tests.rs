@@ -1,4 +1,4 @@
-//! Short sweeps, the same every time.
+//! Short, deterministic runs of the fuzz targets.
 
 use std::path::Path;
 
@@ -15,13 +15,13 @@ use crate::time::Timestamp;
 #[global_allocator]
 static COUNTED: Counted = Counted;
 
-/// Kept bytes whose names begin so, or do not.
+/// Returns the contents of the golden files whose names pass the filter.
 fn golden(wanted: impl Fn(&str) -> bool) -> Vec<Vec<u8>> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     golden::all(&dir).into_iter().filter(|(name, _)| wanted(name)).map(|(_, bytes)| bytes).collect()
 }
 
-/// Red when a decoder of rows indexes instead of asking, or reads more than it writes.
+/// Fails if a row decoder indexes without a bounds check, or accepts data that it cannot encode again.
 #[test]
 fn any_value_is_read_or_refused() {
     fuzz::sweep(
@@ -55,7 +55,7 @@ fn report(id: &str, generation: u64, attempt: u32) -> Option<Report> {
     Some(Report { namespace: "shop".into(), id: id.into(), generation, token, attempt, executor: "e-1".into() })
 }
 
-/// A log in which everything happens once, in a topic with these settings.
+/// Returns a log that uses each basic command, in a topic with these settings.
 fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
     let namespace = || "shop".to_owned();
     let settings = TopicSettings { rate_milli_per_second, paused, retention_ms: 60_000, ..default_settings() };
@@ -128,7 +128,7 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
     Log { entries }.encode_to_vec()
 }
 
-/// Red when apply panics instead of refusing or halting, or leaves rows that do not agree: a counter, an id, a mark of a lane.
+/// Fails if apply panics instead of rejecting or halting, or leaves inconsistent counters, ids or lane marks.
 #[test]
 fn any_log_is_applied_or_halts() {
     fuzz::sweep(&MACHINE, &[log(0, false), log(0, true), log(1_000, false)]);

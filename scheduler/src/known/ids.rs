@@ -1,8 +1,8 @@
-//! Which ids were never used.
+//! A Bloom filter of the ids in use.
 //!
-//! Nearly every trigger that is scheduled has a new id, and a store of sorted files finds out what it does not have by asking all of its
-//! memtables and files. One Bloom filter over all ids (B. H. Bloom, "Space/time trade-offs in hash coding with allowable errors", 1970) answers
-//! first; the store is asked only when an id may have been used.
+//! Nearly every scheduled trigger has a new id, and an LSM store must check all its memtables and files to find that a
+//! key is absent. So one Bloom filter over all ids (B. H. Bloom, "Space/time trade-offs in hash coding with allowable
+//! errors", 1970) is checked first. The store is read only if the id may have been used.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -13,35 +13,36 @@ use crate::keys::{self, IdHash};
 use crate::record::corrupt;
 use crate::store::{Read, StoreError};
 
-/// Ids that the first filter of a partition is made for, in 80 KiB, and how many times as many each further one is.
+/// Capacity of a partition's first filter, which takes 80 KiB. Each further filter is `GROWTH` times larger.
 const CAPACITY_MIN: usize = 1 << 16;
 const GROWTH: usize = 4;
-/// Ids that the largest is made for, in 5 MiB. With more the store is asked in vain more often: for one id in eleven when there are twice as many.
+/// Capacity of the largest filter, which takes 5 MiB. Beyond it, false positives increase: to one in eleven with twice
+/// as many ids.
 const CAPACITY_MAX: usize = 1 << 22;
-/// With these one id in eighty is taken for a used one when a filter is full.
+/// With these parameters, a full filter has one false positive in eighty.
 const BITS_PER_ID: usize = 10;
 const HASHES: u32 = 4;
-/// Rows that are read at once for a new filter, so that an entry waits a millisecond for them and not longer.
+/// Number of rows read at once to build a filter. This delays an entry by at most a millisecond.
 const ROWS_AT_ONCE: usize = 2_048;
-/// Rows that are read for every command applied.
+/// Number of rows read for a new filter per applied command.
 const ROWS_PER_COMMAND: usize = 4;
 
 /// The ids of a partition.
 #[derive(Clone, Debug)]
 pub(crate) struct Ids {
-    /// Has all that have rows; `None` after a start, until the rows were read.
+    /// The filter of all ids that have rows. `None` after a start, until all rows have been read.
     whole: Option<Filter>,
-    /// Takes its place when it is whole.
+    /// The filter being built. It replaces `whole` when it is complete.
     next: Option<Partial>,
 }
 
-/// A filter that lacks ids used before it was begun.
+/// A filter under construction, which lacks some of the older ids.
 #[derive(Clone, Debug)]
 struct Partial {
     filter: Filter,
-    /// It lacks none below this.
+    /// The filter contains every id whose hash is below this.
     read_to: IdHash,
-    /// Rows that may be read for the commands applied since the last were.
+    /// Number of rows that may be read, earned by the commands applied since the last read.
     allowed: usize,
 }
 
@@ -49,35 +50,34 @@ struct Partial {
 struct Filter {
     bits: BloomFilter,
     capacity: usize,
-    /// Ids in it, without those that were taken for used when they came.
+    /// Number of ids inserted, excluding those that were false positives at insertion.
     count: usize,
-    /// How many are enough to begin another.
+    /// The count at which building the next filter starts.
     enough: usize,
 }
 
 impl Default for Ids {
-    /// Of a partition that has none.
+    /// Returns the filter of an empty partition.
     fn default() -> Self {
         Ids { whole: Some(Filter::new(CAPACITY_MIN)), next: None }
     }
 }
 
 impl Ids {
-    /// Of a partition with these rows: reads the first of them, which may be all.
+    /// Starts to build the filter from a store. Reads the first batch of rows, which may be all of them.
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
         let mut ids = Ids { whole: None, next: Some(Partial::new(CAPACITY_MIN)) };
         ids.read(store)?;
         Ok(ids)
     }
 
-    /// Whether no trigger has this id or had it; `false` also when that is not known.
+    /// Returns true if the id is certainly unused.
     pub fn is_new(&self, hash: IdHash) -> bool {
         let is_new = |filter: &Filter| !filter.bits.contains_hash(source(hash));
         self.whole.as_ref().is_some_and(is_new)
             || self.next.as_ref().is_some_and(|next| hash < next.read_to && is_new(&next.filter))
     }
 
-    /// From now on the id has a row.
     pub fn insert(&mut self, hash: IdHash) {
         if let Some(next) = &mut self.next {
             next.filter.insert(hash);
@@ -90,7 +90,7 @@ impl Ids {
         }
     }
 
-    /// So many commands are to be applied over these rows; some rows are read for them while a filter lacks any.
+    /// Continues to build the next filter, in proportion to the number of commands about to be applied.
     pub fn applying(&mut self, commands: usize, store: &dyn Read) -> Result<(), StoreError> {
         let Some(next) = &mut self.next else { return Ok(()) };
         next.allowed += commands * ROWS_PER_COMMAND;
@@ -115,7 +115,7 @@ impl Ids {
             return Err(corrupt("key of an id"));
         }
         if next.filter.count >= next.filter.capacity && next.filter.capacity < CAPACITY_MAX {
-            // There are more than it was begun for.
+            // The filter is too small, so start again with a larger one.
             *next = Partial::new(next.filter.capacity * GROWTH);
         } else if rows < ROWS_AT_ONCE {
             self.whole = self.next.take().map(|next| next.filter.whole());
@@ -140,7 +140,8 @@ impl Filter {
         self.count += usize::from(!self.bits.insert_hash(source(hash)));
     }
 
-    /// One that has got all ids is good until there are twice as many, however full it is: otherwise the largest would be read anew for ever.
+    /// Marks the filter as complete. However full it is, it is kept until the number of ids doubles. Otherwise the
+    /// largest filter would be rebuilt endlessly.
     fn whole(mut self) -> Self {
         self.enough = self.capacity.max(2 * self.count);
         self
@@ -153,7 +154,8 @@ impl fmt::Debug for Filter {
     }
 }
 
-/// What the filter makes its hashes of. The first bytes of an id's hash say how far the rows were read, so these are the last.
+/// Returns the input for the filter's hash functions. It uses the last bytes of the id's hash, because rows are read in
+/// order of the first bytes.
 fn source(hash: IdHash) -> u64 {
     let [.., a, b, c, d, e, f, g, h] = hash.0;
     u64::from_le_bytes([a, b, c, d, e, f, g, h])
@@ -174,7 +176,8 @@ mod tests {
         ids.insert(id(number));
     }
 
-    /// Turns red when a used id is taken for a new one, which would schedule it twice, or new ones are not recognised, which would be slow.
+    /// Fails if a used id counts as new, which would schedule it twice, or if new ids are not recognised, which would
+    /// be slow.
     fn check(ids: &Ids, used: usize) {
         assert_eq!((0..used).find(|&number| ids.is_new(id(number))), None, "{ids:?}");
         let asked = (used..used + 1_000).filter(|&number| !ids.is_new(id(number))).count();
@@ -217,7 +220,7 @@ mod tests {
             assert!(number < used + 10_000, "the rows were not all read: {ids:?}");
         }
         check(&ids, number);
-        // A small one is read at once.
+        // A small partition is read completely at load.
         let mut few = MemoryStore::default();
         write(&mut few, &mut ids, 0);
         check(&Ids::load(&few).unwrap(), 1);

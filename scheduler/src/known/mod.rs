@@ -1,7 +1,8 @@
-//! What applying entries knows of the rows without looking: which lanes have none of a kind, which ids were never used, and what fired lately.
+//! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which ids are
+//! unused, and the latest fire records.
 //!
-//! Finding out that there is no row between two keys is the dearest question a store of sorted files can be asked: every one of them
-//! must be looked into. A report about one trigger asked three of them.
+//! Finding that a key range is empty is the most expensive read in an LSM store, because every file must be checked.
+//! Without this cache, a report about one trigger needs three such reads.
 
 mod ids;
 
@@ -16,23 +17,23 @@ use crate::reply::Fired;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
-/// Entries of which it is remembered what they fired: a minute and more of a busy partition, in 256 KiB.
+/// Number of fire records kept in memory. They take 256 KiB, and cover more than a minute of a busy partition.
 const FIRINGS_MAX: usize = 16_384;
 
-/// Never more than the rows say, and what is not known is looked up: replicas that know more or less of it answer the same.
+/// The cache never contradicts the rows, and anything missing from it is read from the store. So replicas reply
+/// identically, whatever their caches hold.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Known {
-    /// Lanes that may have runs; no other has any.
+    /// Lanes that may have runs. Other lanes have none.
     runs: BTreeSet<LaneId>,
-    /// Lanes that may have releases; no other has any.
+    /// Lanes that may have releases. Other lanes have none.
     releases: BTreeSet<LaneId>,
-    /// The newest entries that moved the watermark, without a gap, in order.
+    /// The latest entries that advanced the watermark, in order and without gaps.
     firings: VecDeque<Fired>,
     pub ids: Ids,
 }
 
 impl Known {
-    /// Of a partition with these rows.
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
         Ok(Known {
             runs: lanes(store, keys::RUN)?,
@@ -42,17 +43,17 @@ impl Known {
         })
     }
 
-    /// From now on the lane may have runs.
+    /// Records that the lane may have runs.
     pub fn has_runs(&mut self, lane: LaneId) {
         self.runs.insert(lane);
     }
 
-    /// From now on the lane may have releases.
+    /// Records that the lane may have releases.
     pub fn has_releases(&mut self, lane: LaneId) {
         self.releases.insert(lane);
     }
 
-    /// An entry moved the watermark.
+    /// Records an entry that advanced the watermark.
     pub fn moved(&mut self, fired: Fired) {
         if self.firings.len() == FIRINGS_MAX {
             self.firings.pop_front();
@@ -60,25 +61,25 @@ impl Known {
         self.firings.push_back(fired);
     }
 
-    /// Whether the lane certainly has no runs.
+    /// Returns true if the lane certainly has no runs.
     pub fn without_runs(&self, lane: LaneId) -> bool {
         !self.runs.contains(&lane)
     }
 
-    /// Whether the lane certainly has no releases.
+    /// Returns true if the lane certainly has no releases.
     pub fn without_releases(&self, lane: LaneId) -> bool {
         !self.releases.contains(&lane)
     }
 
-    /// The first entry that moved the watermark to this moment or beyond; `None` when that is not remembered.
+    /// Returns the first entry that advanced the watermark to `due` or beyond, if it is cached.
     pub fn fired(&self, due: Timestamp) -> Option<Fired> {
-        // An older one, forgotten, may have been the first.
+        // Before the oldest cached entry, an evicted one may have been the first.
         self.firings.front().filter(|oldest| oldest.time <= due)?;
         self.firings.get(self.firings.partition_point(|fired| fired.time < due)).copied()
     }
 }
 
-/// The lanes that have rows of this kind: a seek for each.
+/// Returns the lanes that have rows with this tag. It costs one seek per lane.
 fn lanes(store: &dyn Read, tag: u8) -> Result<BTreeSet<LaneId>, StoreError> {
     let mut lanes = BTreeSet::new();
     let mut from = vec![tag];
@@ -113,7 +114,7 @@ mod tests {
         for time in [10, 20, 30] {
             known.moved(fired(time));
         }
-        // Before the first one remembered there may have been another.
+        // An uncached entry may precede the first cached one.
         assert_eq!(at(&known, 9), None);
         for (due, time) in [(10, 10), (11, 20), (20, 20), (21, 30), (30, 30)] {
             assert_eq!(at(&known, due), Some(fired(time)), "{due}");

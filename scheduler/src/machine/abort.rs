@@ -11,7 +11,7 @@ use super::{Step, Stop};
 
 impl Step<'_, '_> {
     /// Ends a fired trigger as aborted, and one that has not fired as cancelled. A report that comes later in the log
-    /// finds it decided.
+    /// gets the reply `AlreadyDecided`.
     pub(crate) fn abort(&mut self, command: Abort) -> Result<Reply, Stop> {
         self.check_request(&command.request)?;
         let found = self.find(&command.namespace, &command.id)?;

@@ -1,4 +1,4 @@
-//! Cancel, and what commands about an unfired trigger share.
+//! Cancel, and the checks shared by all commands that change an unfired trigger.
 
 use bytes::Bytes;
 
@@ -13,7 +13,8 @@ use super::step::Found;
 use super::{Step, Stop};
 
 impl Step<'_, '_> {
-    /// Cancels a trigger that has not fired. What is due in a lane that is held back has not fired.
+    /// Cancels a trigger that has not fired. A due trigger in a paused or rate-limited lane has not fired until it is
+    /// released.
     pub(crate) fn cancel(&mut self, command: Cancel) -> Result<Reply, Stop> {
         let found = match self.unfired(
             &command.namespace,
@@ -45,7 +46,7 @@ impl Step<'_, '_> {
         Ok(Reply::Ended(receipt))
     }
 
-    /// The trigger, when it is one that has not fired; the answer, when the request is a repeated one.
+    /// Finds a trigger that has not fired. For a duplicate request, returns the original receipt as the inner `Err`.
     pub(super) fn unfired(
         &self,
         namespace: &str,
@@ -63,7 +64,7 @@ impl Step<'_, '_> {
         self.waiting(found).map(Ok)
     }
 
-    /// The trigger, unless it has fired or ended.
+    /// Returns the trigger, or a rejection if it has fired or ended.
     pub(super) fn waiting(&self, found: Found) -> Result<Found, Stop> {
         match found.standing {
             Standing::Scheduled => Ok(found),
@@ -76,7 +77,7 @@ impl Step<'_, '_> {
     }
 }
 
-/// Refuses when the caller expects another version.
+/// Rejects the command if the caller expects another generation. 0 matches any.
 pub(super) fn expect(record: &IdRecord, expected: u64) -> Result<(), Refusal> {
     let found = record.position.generation.number();
     if expected == 0 || expected == found { Ok(()) } else { Err(Refusal::VersionMismatch { expected, found }) }

@@ -1,4 +1,4 @@
-//! Bounds of what a command may say. The edge checks them first; apply does not rely on that.
+//! Validates the fields of commands. The server validates requests first, but apply does not rely on that.
 
 use crate::command::{Label, LocalTime, Report, RetryPolicy, Schedule, TopicSettings, When};
 use crate::lane::Class;
@@ -9,7 +9,7 @@ use crate::upgrade::LEVEL_CORRECTED;
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
 
-/// Characters of an error that are kept.
+/// Error texts are truncated to this many characters.
 const ERROR_CHARS_MAX: usize = 1_024;
 
 fn require(holds: bool, field: &'static str, expected: &'static str) -> Result<(), Refusal> {
@@ -20,7 +20,7 @@ fn chars_within(text: &str, max: usize) -> bool {
     text.len() <= max || text.chars().count() <= max
 }
 
-/// A schedule command, with its class and moment.
+/// Validates a Schedule, and returns its class and due time.
 pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), Refusal> {
     names(&command.namespace, &command.id, &command.topic)?;
     let payload = if level < LEVEL_CORRECTED { command.payload.len() } else { sealed::plain_len(&command.payload) };
@@ -84,7 +84,7 @@ fn labels(labels: &[Label]) -> Result<(), Refusal> {
     require(labels.is_sorted_by(|one, next| one.key < next.key), "labels", "each key once, in order")
 }
 
-/// A retry policy; zero is allowed for what a trigger leaves to its topic.
+/// Validates a retry policy. If `partial`, a field may be 0, which means the topic's value.
 pub(super) fn retry(policy: &RetryPolicy, partial: bool) -> Result<(), Refusal> {
     let open = |value: u64| partial && value == 0;
     let attempts = policy.max_attempts;
@@ -125,7 +125,7 @@ pub(super) fn retry_after(retry_after_ms: u64) -> Result<(), Refusal> {
     require(retry_after_ms <= DAY_MS, "retry_after", "at most 24 h")
 }
 
-/// The part of an error that is kept.
+/// Truncates an error text to the stored length.
 pub(super) fn kept_error(mut error: String) -> String {
     if let Some((end, _)) = error.char_indices().nth(ERROR_CHARS_MAX) {
         error.truncate(end);

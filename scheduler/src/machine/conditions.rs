@@ -17,7 +17,7 @@ use super::step::{Found, keep_origin};
 use super::{Step, Stop, check};
 
 impl Step<'_, '_> {
-    /// Creates a trigger, or does what `if_exists` says with the one that was found.
+    /// Creates a trigger, or applies `if_exists` to the existing one.
     pub(super) fn schedule_if(&mut self, found: Option<Found>, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         match (IfExists::try_from(command.if_exists), found) {
             (Ok(IfExists::Replace), found) => self.create_or_replace(found, command, hash),
@@ -32,7 +32,7 @@ impl Step<'_, '_> {
         }
     }
 
-    /// Replaces a trigger that has not fired, and creates none.
+    /// Replaces a trigger that has not fired. It never creates one.
     pub(crate) fn replace(&mut self, command: Schedule) -> Result<Reply, Stop> {
         let found = self.find(&command.namespace, &command.id)?;
         self.replace_found(found, command)
@@ -62,7 +62,8 @@ impl Step<'_, '_> {
         Ok(reply)
     }
 
-    /// The id keeps the fingerprint and the answer of its first request, which may still be repeated.
+    /// Writes the replacement. The id keeps the fingerprint and reply of its first request, because a duplicate of that
+    /// request may still arrive.
     fn replace_found(&mut self, found: Found, mut command: Schedule) -> Result<Reply, Stop> {
         let (class, when) = check::schedule(&command, self.level)?;
         let has_ended = matches!(found.standing, Standing::Completed(_) | Standing::Dead | Standing::Ended);

@@ -1,4 +1,4 @@
-//! Requeue and drop: what a human decides about a dead letter.
+//! Requeue and Drop: an operator's two ways to resolve a dead letter.
 
 use bytes::Bytes;
 
@@ -15,18 +15,18 @@ use super::schedule::Due;
 use super::step::Found;
 use super::{Step, Stop};
 
-/// A dead letter and what its row says.
+/// A dead letter and the contents of its row.
 struct DeadLetter {
     found: Found,
     id: String,
     trigger: Trigger,
     progress: Progress,
-    /// Lane it had first.
+    /// The lane of its first attempt.
     lane: LaneId,
 }
 
 impl Step<'_, '_> {
-    /// Back to delivery as a new version that is due now, attempts counted afresh.
+    /// Requeues a dead letter as a new generation that is due now, with its attempt count reset.
     pub(super) fn requeue(&mut self, command: Requeue) -> Result<Reply, Stop> {
         let letter = match self.dead_letter(
             &command.namespace,
@@ -51,8 +51,8 @@ impl Step<'_, '_> {
         Ok(Reply::Moved(receipt))
     }
 
-    /// Gives a dead letter up. It stays what it was, dead-lettered: a trigger that fired is never told to have been
-    /// cancelled. It leaves the list of dead letters and is kept for its retention.
+    /// Removes a dead letter from the list of dead letters, and keeps it for its retention. Its outcome stays
+    /// dead-lettered, because a trigger that has fired is never reported as cancelled.
     pub(crate) fn drop_dead(&mut self, command: Drop) -> Result<Reply, Stop> {
         let letter = match self.dead_letter(
             &command.namespace,

@@ -1,7 +1,8 @@
-//! Repeated requests: the id's row remembers the last few request ids that changed it, and what they were answered.
+//! Detects duplicate requests. The row of a trigger's id stores the latest request ids that changed it, with their
+//! replies.
 //!
-//! A request id is 16 bytes. A UUIDv7 says when it was made, so one that comes too late to be known is refused. Any other is
-//! remembered for as long as a UUIDv7 of the moment it was decided.
+//! A request id has 16 bytes. A UUIDv7 contains its creation time, so it is rejected if it is too old to be recognised
+//! as a duplicate. Any other request id is remembered for the same window, counted from when it was applied.
 
 use bytes::Bytes;
 
@@ -15,13 +16,12 @@ use crate::upgrade::LEVEL_CORRECTED;
 
 use super::{REQUEST_WINDOW, Step, Stop};
 
-/// Requests an id remembers at most, in some 3 KiB.
+/// Maximum number of requests remembered per id. They take about 3 KiB.
 pub(crate) const REMEMBERED_MAX: usize = 32;
 
-/// Before [`LEVEL_CORRECTED`].
+/// The same limit below [`LEVEL_CORRECTED`].
 const REMEMBERED_MAX_FIRST: usize = 4;
 
-/// Bytes of a request id.
 const REQUEST_BYTES: usize = 16;
 
 /// Commands that take a request id, by their number in [`Kind`](crate::command::Kind).
@@ -38,10 +38,10 @@ pub(super) enum Asked {
     RetryNow = 21,
 }
 
-/// What a request was answered the first time.
+/// The original reply to a request.
 pub(super) struct FirstAnswer {
     pub receipt: Receipt,
-    /// A Schedule kept or replaced a trigger.
+    /// Whether the request was a Schedule that kept or replaced a trigger.
     pub existed: bool,
 }
 
@@ -51,7 +51,7 @@ impl FirstAnswer {
         Ok(FirstAnswer { receipt: stored.receipt()?, existed: remembered.existed })
     }
 
-    /// The reply to a repeated Schedule.
+    /// Returns the reply to a duplicate Schedule.
     pub fn scheduled_again(self, local: Option<LocalTime>) -> Reply {
         match self.existed {
             true => Reply::Existed { receipt: self.receipt, replayed: true, local },
@@ -64,7 +64,7 @@ pub(super) fn too_old() -> Stop {
     Refusal::RequestTooOld { window_ms: REQUEST_WINDOW.as_millis() }.into()
 }
 
-/// The time in a UUIDv7; no other request id has one.
+/// Returns the time in a UUIDv7, or `None` for any other request id.
 fn time_of(request: &[u8]) -> Option<Timestamp> {
     match request {
         [a, b, c, d, e, f, version, ..] if request.len() == REQUEST_BYTES && version >> 4 == 7 => {
@@ -79,7 +79,7 @@ fn decided(remembered: &Remembered) -> Timestamp {
 }
 
 impl Step<'_, '_> {
-    /// Refuses a request id that is none, or so old that its outcome may have been forgotten.
+    /// Rejects a request id that is malformed, or so old that its reply may have been forgotten.
     pub(super) fn check_request(&self, request: &[u8]) -> Result<(), Stop> {
         match time_of(request) {
             _ if request.is_empty() => Ok(()),
@@ -94,12 +94,13 @@ impl Step<'_, '_> {
         }
     }
 
-    /// What this request was answered, when it is a repeated one.
+    /// Returns the original receipt if the request is a duplicate.
     pub(super) fn recall(&self, record: &IdRecord, request: &[u8], asked: Asked) -> Result<Option<Receipt>, Stop> {
         Ok(self.recall_content(record, request, asked, 0)?.map(|first| first.receipt))
     }
 
-    /// As [`recall`](Self::recall), for a request that brings content. Other content under its id is refused: it would be lost.
+    /// Like [`recall`](Self::recall), for a request with content. Different content under the same request id is
+    /// rejected, because it would be silently lost.
     pub(super) fn recall_content(
         &self,
         record: &IdRecord,
@@ -112,7 +113,7 @@ impl Step<'_, '_> {
         }
         let mut remembered = record.tail.requests.iter().filter(|remembered| !self.is_over(remembered));
         let Some(remembered) = remembered.find(|remembered| remembered.request == request) else {
-            // Newer than one that had to make room: it may have made room itself, so nobody knows.
+            // If the request is no newer than an evicted one, it may have been evicted too, so its outcome is unknown.
             let forgotten = time_of(request).is_some_and(|time| time.as_millis() < record.tail.forgotten_before_ms);
             return if forgotten { Err(too_old()) } else { Ok(None) };
         };
@@ -122,7 +123,7 @@ impl Step<'_, '_> {
         FirstAnswer::of(remembered).map(Some)
     }
 
-    /// Remembers the reply to a request that brings content, in the row of an id that the request has just used.
+    /// Stores the reply to a request with content, in the id row that the request has just used.
     pub(super) fn remember_content(
         &mut self,
         hash: IdHash,
@@ -149,7 +150,7 @@ impl Step<'_, '_> {
         Ok(())
     }
 
-    /// Remembers what a request was answered.
+    /// Stores the reply to a request, evicting the oldest one if necessary.
     pub(super) fn remember(&self, tail: &mut Tail, request: &Bytes, asked: Asked, receipt: &Receipt) {
         if request.is_empty() {
             return;
@@ -160,7 +161,7 @@ impl Step<'_, '_> {
         if tail.requests.len() >= max {
             let forgotten = tail.requests.remove(0);
             if let Some(time) = time_of(&forgotten.request) {
-                // A clock that is ahead must not make the requests of all others too old.
+                // One client with a fast clock must not make the requests of all others too old.
                 let time = if corrected { time.min(decided(&forgotten)) } else { time };
                 tail.forgotten_before_ms = tail.forgotten_before_ms.max(time.as_millis() + 1);
             }
@@ -171,7 +172,7 @@ impl Step<'_, '_> {
         tail.requests.push(Remembered { request, kind: asked as u32, receipt, ..Remembered::default() });
     }
 
-    /// Whether the time is over in which this request is known.
+    /// Returns whether the deduplication window of this request has passed.
     fn is_over(&self, remembered: &Remembered) -> bool {
         let since = time_of(&remembered.request).unwrap_or_else(|| decided(remembered));
         self.level >= LEVEL_CORRECTED && self.now.since(since) > REQUEST_WINDOW

@@ -1,8 +1,8 @@
-//! Work that time alone makes due: counters of past minutes, ids past their retention, runs past theirs, and firing
-//! facts that nothing refers to any more.
+//! The sweep: deletes counters of past minutes, ids and runs past their retention, and fire records that no trigger
+//! needs.
 //!
-//! Readers judge visibility by the watermark, so none of this changes an answer; it only frees space. A round begins
-//! when the watermark passes into another minute and does a bounded amount of work in each entry until it is through.
+//! Readers derive visibility from the watermark, so the sweep only frees space and never changes a reply. A round
+//! begins when the watermark enters a new minute, and does a bounded amount of work per entry until it is finished.
 
 use std::ops::ControlFlow;
 
@@ -15,20 +15,22 @@ use crate::upgrade::LEVEL_CORRECTED;
 
 use super::Step;
 
-/// Rows passed in one entry, roughly a millisecond of work.
+/// Number of rows scanned per entry, roughly a millisecond of work.
 const BUDGET: usize = 4_096;
 
-/// What a seek costs in rows passed.
+/// The cost of a seek, in scanned rows.
 const SEEK_COST: usize = 8;
 
-/// Ids forgotten in one entry; each costs a get and three writes. A large entry forgets more, or ids would end faster than that.
+/// Number of ids deleted per entry. Each costs a get and three writes. A large entry deletes more, so that the sweep
+/// keeps up with the triggers that end.
 const IDS_MAX: usize = 256;
 
-/// Ids forgotten for every command of an entry, when that is more.
+/// Number of ids deleted per command of an entry, if that is more than `IDS_MAX`.
 const IDS_PER_COMMAND: usize = 2;
 
 impl Step<'_, '_> {
-    /// Does what is due by the watermark moving from `before` to this entry's time. The entry has so many commands.
+    /// Does this entry's share of the sweep. `before` is the previous watermark, and `commands` is the entry's number
+    /// of commands.
     pub(super) fn forget(&mut self, meta: &mut Meta, before: Timestamp, commands: usize) -> Result<(), StoreError> {
         let (last, minute) = (keys::minute_of(before), keys::minute_of(self.now));
         if minute > last {
@@ -52,7 +54,7 @@ impl Step<'_, '_> {
         Ok(())
     }
 
-    /// Drops ids that ended on their own and are past their retention, at most so many. Whether none is left.
+    /// Deletes up to `max` ids that ended individually and are past their retention. Returns whether none is left.
     fn forget_ids(&mut self, max: usize) -> Result<bool, StoreError> {
         let mut passed: Vec<(Timestamp, IdHash, Vec<u8>)> = Vec::new();
         let mut unreadable = false;
@@ -73,7 +75,7 @@ impl Step<'_, '_> {
             if history.first() == Some(&keys::HISTORY) {
                 self.overlay.delete(&history);
             }
-            // The id may have been used again since.
+            // The id may have been reused since.
             if let Some(value) = self.overlay.get(&keys::id(hash))? {
                 let record = IdRecord::decode(&value)?;
                 if record.stage == Stage::Ended && record.visible_until == visible_until {
@@ -84,7 +86,7 @@ impl Step<'_, '_> {
         Ok(done)
     }
 
-    /// Goes on with the round over lanes of first attempts. Whether it is through.
+    /// Continues the round over the first-attempt lanes. Returns whether it is finished.
     fn forget_lanes(&mut self, sweep: &mut Sweep) -> Result<bool, StoreError> {
         let mut budget = BUDGET;
         while let Some(lane) = self.sweep_lane(sweep) {
@@ -106,7 +108,7 @@ impl Step<'_, '_> {
         Ok(true)
     }
 
-    /// The lane of first attempts that the round is at.
+    /// Returns the first-attempt lane that the round has reached.
     fn sweep_lane(&self, sweep: &mut Sweep) -> Option<LaneId> {
         let lane = loop {
             match LaneId::from_number(sweep.lane) {
@@ -117,7 +119,7 @@ impl Step<'_, '_> {
         self.topics.topic(lane.topic()).map(|_| lane)
     }
 
-    /// When the first row of a lane is due, of those due at `from` or later.
+    /// Returns the earliest due time in a lane that is `from` or later.
     pub(super) fn first_due(&self, lane: LaneId, from: Timestamp) -> Result<Option<Timestamp>, StoreError> {
         let mut first = None;
         let from = keys::due(lane, self.topics.lane(lane).floor.max(Position { due: from, ..Position::MIN }));
@@ -128,12 +130,12 @@ impl Step<'_, '_> {
         Ok(first)
     }
 
-    /// Drops the runs at the beginning of a lane whose retention has passed, never beyond the floor, and moves the
-    /// `forgotten` mark behind them. Whether it came to an end within the budget.
+    /// Deletes the runs at the start of a lane whose retention has passed, never beyond the floor, and moves the
+    /// `forgotten` mark past them. Returns whether it finished within the budget.
     fn forget_runs(&mut self, lane: LaneId, budget: &mut usize) -> Result<bool, StoreError> {
         debug_assert!(lane.class() < Class::Retry);
         let marks = self.topics.lane(lane);
-        // A run that the floor divides stays whole.
+        // A run that spans the floor is kept whole.
         let end = Position { due: marks.floor.due, generation: Generation::new(marks.floor.generation.index(), 0) };
         if end <= marks.forgotten {
             return Ok(true);

@@ -1,6 +1,10 @@
-//! The replicated state machine: entries in, rows and replies out.
+//! The replicated state machine: applies log entries, and produces row changes and replies.
 //!
-//! Total over any bytes: an entry either applies, or halts the replica with a reason. It is never skipped.
+//! For any input bytes, an entry is either applied or halts the replica with a reason. It is never skipped.
+//!
+//! This file decodes an entry and routes its commands. `context` has the state and helpers that commands share, `check`
+//! validates their fields, and `idempotency` detects duplicate requests. `sweep` and `prune` delete expired rows. Each
+//! other file implements one command or a group of related ones.
 
 mod abort;
 mod cancel;
@@ -42,65 +46,62 @@ use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 use plain::Plain;
 pub(crate) use step::Step;
 
-/// The highest [`Entry::level`](crate::command::Entry::level) this build applies; it writes at it once all members know it ([`crate::upgrade`]).
+/// The highest [`Entry::level`](crate::command::Entry::level) that this build can apply. It writes at this level once
+/// all members support it ([`crate::upgrade`]).
 pub const FEATURE_LEVEL: u32 = if cfg!(feature = "next-level") { LEVEL_CONTROL + 1 } else { LEVEL_CONTROL };
 
 /// How far ahead a trigger may be due: ten years.
 pub const HORIZON: Delay = Delay::from_days(3_653);
 
-/// How long the answer to a request id is remembered, by the time in the id.
+/// How long the reply to a request id is remembered, counted from the time in the id.
 pub const REQUEST_WINDOW: Delay = Delay::from_days(1);
 
 /// How often a trigger can be postponed without using an attempt.
 pub const SNOOZES_MAX: u32 = 1_000;
 
-/// Topics a partition has room for.
+/// Maximum number of topics in a partition.
 pub const TOPICS_MAX: u32 = 4_096;
 
-/// Topics of them that one namespace may have.
+/// Maximum number of topics of one namespace in a partition.
 pub const TOPICS_PER_NAMESPACE_MAX: u32 = 1_024;
 
-/// Times from the year 10000 on are nobody's clock.
+/// The start of the year 10000. An entry time from then on is invalid.
 const TIME_END: Timestamp = Timestamp::from_millis(253_402_300_800_000);
 
-/// A replica of one partition's state. The rows are elsewhere; this holds what is read all the time: the watermark,
-/// topics and marks of lanes, all of them functions of the rows.
+/// The state machine of one replica. The rows live in the store. This struct caches what apply reads all the time, such
+/// as the watermark, topics and lane marks. All of it is derived from the rows.
 #[derive(Debug)]
 pub struct Machine<D: Domain = NoDomain> {
     domain: D,
-    /// The highest level it applies.
+    /// The highest feature level that it applies.
     build: u32,
     meta: Meta,
     topics: Topics,
     known: Known,
 }
 
-/// What applying one entry came to, beside the writes in the overlay.
+/// The result of applying one entry, apart from the writes in the overlay.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// Index of the entry.
     pub index: u64,
-    /// Replicated time now.
     pub watermark: Timestamp,
-    /// The feature level in force now.
+    /// The feature level in force after the entry.
     pub level: u32,
     /// One for each command, in order.
     pub replies: Vec<Reply>,
-    /// In the order they happened. Not replicated: they say what to look at.
+    /// In the order in which they happened. They are not replicated, and only point readers to what changed.
     pub effects: Vec<Effect>,
-    /// Internal work was left over; applying further entries, empty ones too, goes on with it.
+    /// Whether the sweep is unfinished. Further entries continue it, even empty ones.
     pub owed: bool,
 }
 
-/// The replica must stop: it met an entry or a row that it cannot interpret, and may not skip it.
+/// The replica must stop, because it cannot interpret an entry or a row and must not skip it.
 ///
-/// Nothing of the entry may be written, and the machine is of no use until [`Machine::restored`].
+/// The caller must discard the entry's writes. The machine is unusable until [`Machine::restored`] is called.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("halted at index {index}: {reason}")]
 pub struct Halt {
-    /// The entry.
     pub index: u64,
-    /// Why, for a human.
     pub reason: String,
 }
 
@@ -121,10 +122,10 @@ enum Decoded<'a> {
     General(Command),
 }
 
-/// Why a command did not apply.
+/// The reason why a command was not applied.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// A rule: the answer of this command. Boxed, because answers are large and refusals rare.
+    /// A rejection, which becomes the command's reply. Boxed, because it is large and rare.
     Refused(Box<Refusal>),
     /// The replica must stop.
     Halt(String),
@@ -143,28 +144,25 @@ impl From<StoreError> for Stop {
 }
 
 impl<D: Domain> Machine<D> {
-    /// Of a partition that has applied nothing.
+    /// Creates the machine of an empty partition.
     pub fn new(domain: D) -> Self {
         Machine::of_build(domain, FEATURE_LEVEL)
     }
 
-    /// As [`Machine::new`], and as a build that knows this feature level; to see how builds of different levels live together.
+    /// Like [`Machine::new`], but acts as a build with this feature level. For tests of clusters with mixed versions.
     pub fn of_build(domain: D, level: u32) -> Self {
         Machine { domain, build: level, meta: Meta::first(), topics: Topics::default(), known: Known::default() }
     }
 
-    /// Of a partition with these rows.
+    /// Creates the machine of a partition from its rows.
     pub fn open(domain: D, store: &dyn Read) -> Result<Self, StoreError> {
         let mut machine = Machine::new(domain);
         machine.restored(store)?;
         Ok(machine)
     }
 
-    /// Takes up the rows of another store: after a start, a snapshot or a [`Halt`].
-    ///
-    /// # Errors
-    ///
-    /// The rows cannot be read, or were written at a higher feature level than this build knows.
+    /// Reloads the state from a store, after a start, a snapshot or a [`Halt`]. Fails if the rows cannot be read, or
+    /// need a higher feature level than this build supports.
     pub fn restored(&mut self, store: &dyn Read) -> Result<(), StoreError> {
         let meta = crate::read::status(store)?;
         if meta.feature_level > self.build {
@@ -177,39 +175,37 @@ impl<D: Domain> Machine<D> {
         Ok(())
     }
 
-    /// Replicated time: that of the newest entry applied.
+    /// Returns the replicated time, which is the time of the latest applied entry.
     pub fn watermark(&self) -> Timestamp {
         self.meta.watermark()
     }
 
-    /// Index of the newest entry applied; 0 before the first.
+    /// Returns the index of the latest applied entry, or 0 if there is none.
     pub fn applied(&self) -> u64 {
         self.meta.applied
     }
 
-    /// The feature level in force: the highest of any entry applied, at least the first.
+    /// Returns the feature level in force: the highest of any applied entry, and at least [`LEVEL_FIRST`].
     pub fn level(&self) -> u32 {
         self.meta.feature_level.max(LEVEL_FIRST)
     }
 
-    /// Of the cluster, for fencing tokens.
+    /// Returns the cluster epoch, which is part of every fencing token.
     pub fn epoch(&self) -> u64 {
         self.meta.epoch
     }
 
-    /// Topics and marks of lanes as of the newest entry applied.
+    /// Returns the topics and lane marks as of the latest applied entry.
     pub fn topics(&self) -> &Topics {
         &self.topics
     }
 
-    /// Applies one entry: the watermark moves to its time, internal work that is due is done, then the commands in
-    /// order, each seeing what those before it wrote. A refused command leaves nothing.
+    /// Applies one entry: advances the watermark, continues the sweep, and runs the commands in order. Each command
+    /// sees the writes of earlier ones, and a rejected command writes nothing.
     ///
-    /// The overlay lies over the rows as the entry before left them, and may hold the writes of entries before.
+    /// The overlay must show the rows as the previous entry left them. It may still hold the writes of earlier entries.
     ///
-    /// # Errors
-    ///
-    /// [`Halt`] when the entry or a row cannot be interpreted, or the entry's index or time runs backwards.
+    /// Returns [`Halt`] if the entry or a row cannot be interpreted, or if the entry's index or time goes backwards.
     pub fn apply(&mut self, index: u64, entry: Bytes, overlay: &mut Overlay<'_>) -> Result<Applied, Halt> {
         self.apply_entry(index, entry, overlay).map_err(|reason| Halt { index, reason })
     }
@@ -282,7 +278,8 @@ impl<D: Domain> Machine<D> {
         Ok(applied)
     }
 
-    /// Checks everything about an entry that does not depend on rows, before anything is written.
+    /// Validates the parts of an entry that do not depend on rows, before anything is written. Returns the entry's
+    /// time.
     fn admit(&self, index: u64, entry: &Framed) -> Result<Timestamp, String> {
         let (applied, watermark) = (self.meta.applied, self.meta.watermark());
         let now = planted::now(Timestamp::from_millis(entry.time));
@@ -310,7 +307,7 @@ fn undecodable(error: prost::DecodeError) -> String {
     format!("entry cannot be decoded: {error}")
 }
 
-/// What this level does and the one before does not: it keeps the index of the last entry in a row of its own.
+/// The behaviour of the test-only next level: it stores the index of the latest entry in an extra row.
 #[cfg(feature = "next-level")]
 fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
     if level > LEVEL_CONTROL {
@@ -318,8 +315,8 @@ fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
     }
 }
 
-/// Hashes the ids that are scheduled and completed, and asks the store at once for the rows of those that are not new and for what the domain
-/// will read, if that helps it.
+/// Returns the id hashes of Schedule and Complete commands. Also prefetches, in one batch, the rows of ids that may
+/// exist and the rows that the domain will read.
 fn prefetch(
     domain: &dyn Domain,
     known: &Known,
@@ -412,7 +409,7 @@ fn run(domain: &dyn Domain, step: &mut Step<'_, '_>, kind: Kind, hash: Option<Id
         Kind::Transact(command) if step.level >= LEVEL_CORRECTED => step.transact(command),
         Kind::Abort(command) if step.level >= LEVEL_CONTROL => step.abort(command),
         Kind::RetryNow(command) if step.level >= LEVEL_CONTROL => step.retry_now(command),
-        // What a build that knows no more than this level says.
+        // Halt, as a build that supports only this level would.
         Kind::Clear(_)
         | Kind::SetNamespace(_)
         | Kind::Skip(_)
@@ -426,12 +423,12 @@ fn run(domain: &dyn Domain, step: &mut Step<'_, '_>, kind: Kind, hash: Option<Id
     }
 }
 
-/// The trigger a report is about.
+/// Returns the namespace and id of the trigger that a report refers to.
 fn named(report: Option<&Report>) -> Option<(String, String)> {
     report.map(|report| (report.namespace.clone(), report.id.clone()))
 }
 
-/// Tells the domain when a command made a dead letter.
+/// Notifies the domain if the command created a dead letter.
 fn given_up(
     domain: &dyn Domain,
     step: &mut Step<'_, '_>,
@@ -451,7 +448,6 @@ fn given_up(
     Ok(reply)
 }
 
-/// Why a command of a domain's did not apply.
 fn stop(error: DomainError) -> Stop {
     match error {
         DomainError::Refused(body) => Refusal::Business(body).into(),

@@ -1,4 +1,5 @@
-//! What executors report about one trigger: complete, retry, fail; and the skip of what came too late or is not wanted.
+//! Outcomes of single triggers: Complete, Retry and Fail from executors, and SkipLate and Skip, which dead-letter a
+//! trigger without an attempt.
 
 use crate::command::{Complete, Fail, Report, Retry, Skip, SkipLate, Token};
 use crate::keys::{self, IdHash};
@@ -14,29 +15,27 @@ use crate::upgrade::LEVEL_CONTROL;
 use super::step::{Found, keep_origin};
 use super::{SNOOZES_MAX, Step, Stop, check};
 
-/// What an attempt that did not end well left behind.
+/// The details of a failed attempt.
 struct Failure {
     error: String,
     executor: String,
     token: Option<Token>,
-    /// Attempts that failed by now.
+    /// Number of failed attempts, including this one.
     attempt: u32,
 }
 
-/// A fired trigger as its lane has it, before an outcome is written.
+/// A fired trigger as stored, before its outcome is written.
 struct Attempted {
     id: String,
     trigger: Trigger,
     first: First,
-    /// Attempts that failed so far.
+    /// Number of failed attempts so far.
     failed: u32,
-    /// As in [`Progress`].
     snoozes: u32,
-    /// As in [`Progress`].
     expired_leases: u32,
 }
 
-/// The first attempt of a fired trigger, which its outcome is told by however many follow.
+/// The lane, due time and firing of a trigger's first attempt. Receipts show these, however many attempts follow.
 #[derive(Clone, Copy)]
 struct First {
     lane: LaneId,
@@ -45,14 +44,14 @@ struct First {
 }
 
 impl First {
-    /// Of a trigger that waits for its first outcome.
+    /// Reads them from a trigger that has had no outcome yet.
     fn of(record: &IdRecord, fired: Fired) -> First {
         First { lane: record.lane, due: record.position.due, fired }
     }
 }
 
 impl Step<'_, '_> {
-    /// One success. The first of a generation wins, whatever its token.
+    /// Completes one trigger. The first success of a generation wins, regardless of its token.
     pub(super) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, Stop> {
         let report = check::report(command.report)?;
         let hash = hash.unwrap_or_else(|| IdHash::of(&report.namespace, &report.id));
@@ -68,7 +67,8 @@ impl Step<'_, '_> {
             Standing::Fired(_) | Standing::Retrying => {}
         }
         let first = match found.standing {
-            // The row of the trigger has nothing to add: it is not read, which most entries at a busy moment consist of.
+            // The trigger's row is not needed. Skipping the read matters, because this is the most common command under
+            // load.
             Standing::Fired(fired) => First::of(&found.record, fired),
             _ => self.attempted(&found)?.first,
         };
@@ -90,8 +90,8 @@ impl Step<'_, '_> {
         Ok(Reply::Decided(receipt))
     }
 
-    /// One failed attempt: to the retry lane, or to the dead letters when it was the last. A snooze goes to the retry
-    /// lane without counting.
+    /// Records a failed attempt. The trigger moves to the retry lane, or to the dead letters after its last attempt. A
+    /// snooze moves it to the retry lane without using an attempt.
     pub(super) fn retry(&mut self, command: Retry) -> Result<Reply, Stop> {
         let report = check::report(command.report)?;
         check::retry_after(command.retry_after_ms)?;
@@ -123,7 +123,7 @@ impl Step<'_, '_> {
         self.fail_over(&report.namespace, found, attempted, failure, Stage::Retry, not_before).map(Reply::Decided)
     }
 
-    /// One failure for good.
+    /// Dead-letters a trigger after a permanent failure.
     pub(super) fn fail(&mut self, command: Fail) -> Result<Reply, Stop> {
         let report = check::report(command.report)?;
         let found = match self.awaited(&report)? {
@@ -136,7 +136,7 @@ impl Step<'_, '_> {
         self.give_up(&report.namespace, found, attempted, failure).map(Reply::Decided)
     }
 
-    /// Dead-letters a fired trigger that nobody got in time.
+    /// Dead-letters a fired trigger that was not delivered within its late policy.
     pub(super) fn skip_late(&mut self, command: SkipLate) -> Result<Reply, Stop> {
         let found = self.find(&command.namespace, &command.id)?;
         super::cancel::expect(&found.record, command.generation)?;
@@ -156,7 +156,8 @@ impl Step<'_, '_> {
         self.give_up(&command.namespace, found, attempted, failure).map(Reply::Ended)
     }
 
-    /// Makes a dead letter of a trigger that is due in a paused topic. One that the pause held back fires with this entry.
+    /// Dead-letters a trigger that is due in a paused topic. If the pause held it back, it counts as fired by this
+    /// entry.
     pub(super) fn skip(&mut self, command: Skip) -> Result<Reply, Stop> {
         let mut found = self.find(&command.namespace, &command.id)?;
         super::cancel::expect(&found.record, command.generation)?;
@@ -175,7 +176,7 @@ impl Step<'_, '_> {
         self.give_up(&command.namespace, found, attempted, failure).map(Reply::Ended)
     }
 
-    /// The trigger, when this report is about the attempt it waits for; else the answer.
+    /// Finds the trigger if the report is about its current attempt. Otherwise returns the reply as the inner `Err`.
     fn awaited(&self, report: &Report) -> Result<Result<Found, Reply>, Stop> {
         let found = self.find(&report.namespace, &report.id)?;
         let position = found.record.position;
@@ -191,7 +192,8 @@ impl Step<'_, '_> {
             Standing::Retrying => {
                 let (_, trigger) = self.row(&found.record)?;
                 let progress = standing::progress(&trigger)?;
-                // After a snooze, several deliveries have one attempt number, and only the token tells them apart.
+                // After a snooze, several deliveries have the same attempt number, and only the token distinguishes
+                // them.
                 let is_snoozed = progress.snoozes > 0;
                 if (is_snoozed || progress.attempt == report.attempt) && progress.token == report.token {
                     return Ok(Err(Reply::AlreadyDecided(self.receipt(&found)?)));

@@ -1,7 +1,8 @@
-//! Plain new schedules, applied straight from the bytes of their commands.
+//! The fast path for common Schedule commands, which applies them directly from their encoded bytes.
 //!
-//! Most commands are such. They cannot be refused, so they need no savepoint, and their row is copied out of the command. Whatever is
-//! not plain, not new or not valid takes the general path in `schedule.rs`. Both write the same rows and give the same reply.
+//! A simple, valid Schedule with a new id cannot be rejected, so it needs no savepoint, and its row is copied from the
+//! command. Every other command takes the general path in `schedule.rs`. Both paths write the same rows and return the
+//! same reply.
 
 use prost::Message;
 use prost::encoding::{WireType, decode_varint, encoded_len_varint};
@@ -17,16 +18,17 @@ use crate::upgrade::LEVEL_CORRECTED;
 
 use super::{Step, check};
 
-/// Shard key, payload and labels are the fields 4 to 6 of a command, and 1 to 3 of a row.
+/// The difference between the encoded field keys: shard key, payload and labels are fields 4 to 6 of a command, and
+/// fields 1 to 3 of a row.
 const COMMAND_TO_ROW: u8 = 3 << 3;
 
-/// A valid Schedule without local time or condition, in the bytes that prost writes for it.
+/// A valid Schedule without a local time, late policy or condition, encoded exactly as prost encodes it.
 pub(super) struct Plain<'a> {
     pub hash: IdHash,
     namespace: &'a str,
     id: &'a str,
     topic: &'a str,
-    /// Shard key, payload and labels as they are encoded.
+    /// The encoded shard key, payload and labels.
     content: &'a [u8],
     class: Class,
     retry: Option<RetryPolicy>,
@@ -36,7 +38,7 @@ pub(super) struct Plain<'a> {
 }
 
 impl<'a> Plain<'a> {
-    /// Of an encoded [`Command`](crate::command::Command); `None` when it is anything else.
+    /// Parses an encoded [`Command`](crate::command::Command). Returns `None` if it needs the general path.
     pub fn parse(command: &'a [u8]) -> Option<Plain<'a>> {
         let mut outer = Fields(command);
         let mut fields = Fields(outer.bytes(1)?);
@@ -68,7 +70,7 @@ impl<'a> Plain<'a> {
         })
     }
 
-    /// The value of its row; `rest` has the fields behind the labels.
+    /// Returns the value of the trigger's row. `rest` has the fields that follow the labels.
     fn row(&self, rest: &Trigger) -> Vec<u8> {
         let mut row = begin_trigger(self.id, self.content.len() + rest.encoded_len());
         let mut at = row.len();
@@ -84,7 +86,8 @@ impl<'a> Plain<'a> {
 }
 
 impl Step<'_, '_> {
-    /// Creates the trigger. `None`: its id may be taken, its topic is new or its moment too far, and nothing was written.
+    /// Creates the trigger. Returns `None` and writes nothing if the id may be taken, the topic is new, or the due time
+    /// is beyond the horizon.
     pub(super) fn schedule_plain(&mut self, plain: &Plain<'_>) -> Option<Reply> {
         if !self.known.ids.is_new(plain.hash) {
             return None;
@@ -107,11 +110,12 @@ impl Step<'_, '_> {
     }
 }
 
-/// The rest of a message. Each method takes the next field if it has this number and is written as prost writes it, and else leaves it.
+/// The unparsed rest of a message. Each method consumes the next field only if it has the given number and is encoded
+/// as prost encodes it.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
-    /// What follows the key.
+    /// Returns the bytes after the field key, if the key matches.
     fn behind(&self, number: u8, wire_type: WireType) -> Option<&'a [u8]> {
         let key = number << 3 | wire_type as u8;
         if number < 16 { self.0.strip_prefix(&[key]) } else { self.0.strip_prefix(&[key, 1]) }
@@ -130,7 +134,7 @@ impl<'a> Fields<'a> {
         Some(u64::from_le_bytes(*value))
     }
 
-    /// Not empty: prost leaves such a field out, and so must a row.
+    /// Accepts only a non-empty field, because prost omits empty ones and a row must too.
     fn bytes(&mut self, number: u8) -> Option<&'a [u8]> {
         let field = self.behind(number, WireType::LengthDelimited)?;
         let mut rest = field;
@@ -190,7 +194,7 @@ mod tests {
         }
     }
 
-    /// Red when the short path is never taken: the property below would then compare the general path with itself.
+    /// Fails if the fast path is never taken. The property test below would then compare the general path with itself.
     #[test]
     fn common_schedules_are_plain() {
         let Schedule { namespace, id, topic, .. } = full();
@@ -200,7 +204,7 @@ mod tests {
         }
     }
 
-    /// Mostly valid, with few ids and topics, and each field on both sides of its bound.
+    /// Generates mostly valid commands, with few ids and topics, and with each field on both sides of its limit.
     fn schedule() -> impl Strategy<Value = Schedule> {
         let change = (0..24u8, any::<u8>());
         (0..40u8, vec(change, 0..3)).prop_map(|(id, changes)| {
@@ -236,7 +240,7 @@ mod tests {
         })
     }
 
-    /// One in sixteen has a byte changed.
+    /// Generates encoded commands. One in sixteen has a corrupted byte.
     fn command() -> impl Strategy<Value = Vec<u8>> {
         (schedule(), 0..16u8, any::<prop::sample::Index>(), any::<u8>()).prop_map(|(schedule, dice, at, byte)| {
             let mut bytes = encoded(schedule);
@@ -248,7 +252,7 @@ mod tests {
         })
     }
 
-    /// What each entry comes to, up to the first that halts. `prefix` is put before every command.
+    /// Returns the result of each entry, up to the first that halts. `prefix` is prepended to every command.
     fn applied(entries: &[Vec<Vec<u8>>], level: u32, prefix: &[u8]) -> Vec<Result<(Applied, Vec<Write>), u64>> {
         let (mut machine, mut store, mut all) = (Machine::new(NoDomain), MemoryStore::default(), Vec::new());
         for (index, commands) in (1..).zip(entries) {
@@ -273,7 +277,7 @@ mod tests {
     proptest! {
         #[test]
         fn both_paths_write_the_same_rows_and_give_the_same_replies(entries in vec(vec(command(), 1..8), 1..4), level in 1..=2u32) {
-            // Field 99, which nobody knows: prost passes it over, and nothing is plain behind it.
+            // An unknown field 99 forces the general path, where prost skips it.
             let general = applied(&entries, level, &[0x98, 0x06, 0]);
             prop_assert_eq!(applied(&entries, level, &[]), general);
         }

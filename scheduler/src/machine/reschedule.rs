@@ -1,4 +1,4 @@
-//! Reschedule and run-now: another version of a trigger that has not fired.
+//! Reschedule and RunNow: create a new generation of a trigger that has not fired.
 
 use bytes::Bytes;
 
@@ -15,7 +15,7 @@ use super::step::keep_origin;
 use super::{Step, Stop, check};
 
 impl Step<'_, '_> {
-    /// Moves a trigger that has not fired.
+    /// Changes the due time of a trigger that has not fired.
     pub(crate) fn reschedule(&mut self, command: Reschedule) -> Result<Reply, Stop> {
         let when = check::when(command.when)?;
         check::local(command.local.as_ref())?;
@@ -30,7 +30,7 @@ impl Step<'_, '_> {
         )
     }
 
-    /// Makes a trigger that has not fired due now. It fires with this entry unless its lane is held back.
+    /// Makes an unfired trigger due now. It fires with this entry, unless its lane is paused or rate-limited.
     pub(super) fn run_now(&mut self, command: RunNow) -> Result<Reply, Stop> {
         self.move_unfired(
             &command.namespace,
@@ -70,7 +70,7 @@ impl Step<'_, '_> {
         Ok(Reply::Moved(receipt))
     }
 
-    /// Writes a new version of a trigger whose old row is gone.
+    /// Writes a new generation of a trigger. The caller must have removed the old row.
     #[expect(clippy::too_many_arguments, reason = "everything a version consists of")]
     pub(super) fn new_version(
         &mut self,

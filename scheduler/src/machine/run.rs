@@ -1,4 +1,4 @@
-//! What the leader says about whole lanes: runs of plain successes, the floor, releases.
+//! The leader's commands for whole lanes: CompleteRun, RaiseFloor, Clear and Release.
 
 use crate::command::{Clear, CompleteRun, RaiseFloor, Release};
 use crate::keys;
@@ -15,13 +15,13 @@ use crate::time::Timestamp;
 
 use super::{Step, Stop, check};
 
-/// Positions one command may complete.
+/// Maximum number of positions that one command may complete.
 const POSITIONS_MAX: usize = 65_536;
 
-/// Rows one command may put below the floor, or look at to clear them.
+/// Maximum number of rows that one RaiseFloor or Clear may cover.
 const FLOOR_ROWS_MAX: usize = 100_000;
 
-/// Places completed before, in order, and the run that the entry being applied has begun itself.
+/// The places that are already completed, sorted, and the run that the current entry has already written, if any.
 type Completed = (Vec<u32>, Option<Run>);
 
 fn invalid(field: &'static str, expected: &'static str) -> Stop {
@@ -29,14 +29,15 @@ fn invalid(field: &'static str, expected: &'static str) -> Stop {
 }
 
 impl Step<'_, '_> {
-    /// A lane of a topic that exists, by its number.
+    /// Returns the lane with this number and its marks. Rejects the command if the topic does not exist.
     fn known_lane(&self, number: u32) -> Result<(LaneId, Lane), Stop> {
         let lane = LaneId::from_number(number).filter(|lane| self.topics.topic(lane.topic()).is_some());
         let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
         Ok((lane, self.topics.lane(lane)))
     }
 
-    /// Plain successes of first attempts. Positions that have not fired, are gone, or were completed before do not count.
+    /// Completes first attempts. Positions that have not fired, no longer exist or are already completed are returned
+    /// as rejected.
     pub(super) fn complete_run(&mut self, command: &CompleteRun) -> Result<Reply, Stop> {
         let (lane, marks) = self.known_lane(command.lane)?;
         if !(1..=POSITIONS_MAX).contains(&command.due_deltas.len()) {
@@ -104,7 +105,7 @@ impl Step<'_, '_> {
         Ok(Reply::RunDecided { rejected })
     }
 
-    /// The ids of the rows at these positions, where there are rows.
+    /// Returns the id of the row at each position, or `None` if there is no row.
     fn ids_at(&self, lane: LaneId, successes: &[Item<'_>]) -> Result<Vec<Option<String>>, StoreError> {
         let one = |success: &Item<'_>| (keys::due(lane, success.position), keys::due(lane, success.position.next()));
         let ranges: Vec<_> = successes.iter().map(one).collect();
@@ -116,8 +117,7 @@ impl Step<'_, '_> {
         Ok(ids)
     }
 
-    /// For each group of successes that one entry scheduled for one moment: the places completed before, and the run
-    /// that this entry has begun itself.
+    /// Reads the existing runs of each group of successes. A group shares one due time and one scheduling entry.
     fn completed_at(&self, lane: LaneId, entries: &[&[Item<'_>]]) -> Result<Vec<Completed>, StoreError> {
         let range = |successes: &&[Item<'_>]| {
             let (due, scheduling) = origin(&successes[0]);
@@ -141,7 +141,7 @@ impl Step<'_, '_> {
         Ok(completed)
     }
 
-    /// Puts everything before a position behind the lane's floor, after checking that it has ended.
+    /// Raises a lane's floor, after checking that every row before the new floor has ended.
     pub(super) fn raise_floor(&mut self, command: RaiseFloor) -> Result<Reply, Stop> {
         let (lane, marks) = self.known_lane(command.lane)?;
         if lane.class() == Class::Dead {
@@ -151,7 +151,7 @@ impl Step<'_, '_> {
         if floor <= marks.floor {
             return Ok(Reply::Done);
         }
-        // What comes later in the log stands after this.
+        // Later commands must be able to insert rows at or after the floor.
         if floor > self.here() {
             return Err(invalid("due", "not after the watermark"));
         }
@@ -167,7 +167,7 @@ impl Step<'_, '_> {
         Ok(Reply::Done)
     }
 
-    /// Removes rows that have ended between rows that have not. What became of them is in their runs.
+    /// Removes completed rows that lie between unfinished ones. Their outcomes stay in their runs.
     pub(super) fn clear(&mut self, command: Clear) -> Result<Reply, Stop> {
         let (lane, marks) = self.known_lane(command.lane)?;
         if !lane.class().is_first_attempt() {
@@ -201,7 +201,7 @@ impl Step<'_, '_> {
         if command.due > self.now.as_millis() {
             return Err(invalid("due", "not after the watermark"));
         }
-        // Not beyond this point of the log: what comes later in this millisecond is not covered.
+        // Stop at this point of the log, so that triggers created later in this millisecond are not released.
         let upper = position(command.due, command.generation).min(self.here());
         if upper > lower {
             self.fire_held(lane, lower, upper);
@@ -210,9 +210,9 @@ impl Step<'_, '_> {
         Ok(Reply::Done)
     }
 
-    /// Writes down that this entry fired what a lane held back after `lower` up to `upper`.
+    /// Records that this entry fired the held-back positions after `lower`, up to and including `upper`.
     pub(super) fn fire_held(&mut self, lane: LaneId, lower: Position, upper: Position) {
-        // Rows of retry lanes carry what fired them first.
+        // Rows in a retry lane store their first firing themselves.
         if lane.class() != Class::Retry {
             let fired = Fired { time: self.now, index: self.index };
             self.overlay.put(&keys::released(lane, upper), encode_release(lower, fired));
@@ -225,12 +225,12 @@ fn position(due: u64, generation: u64) -> Position {
     Position { due: Timestamp::from_millis(due), generation: Generation::from_number(generation) }
 }
 
-/// Due time and scheduling index: what a run is about.
+/// Returns the due time and scheduling index, which determine the run that a success belongs to.
 fn origin(success: &Item<'_>) -> (Timestamp, u64) {
     (success.position.due, success.position.generation.index())
 }
 
-/// What a leader's run must not be, as the refusal of it.
+/// Converts a decoding error into a rejection.
 fn malformed(error: run_codec::Malformed) -> Stop {
     match error {
         run_codec::Malformed::Lane(_) => invalid("lane", "of first attempts"),

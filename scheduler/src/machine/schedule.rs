@@ -1,4 +1,4 @@
-//! Schedule.
+//! Schedule: creates a trigger.
 
 use std::mem::take;
 
@@ -16,16 +16,16 @@ use super::idempotency::FirstAnswer;
 use super::step::Found;
 use super::{HORIZON, Step, Stop, check};
 
-/// A moment as the log resolved it.
+/// A resolved due time.
 pub(super) struct Due {
     /// Never before the entry's time.
     pub due: Timestamp,
-    /// As asked for, plus one, when that was before; else 0.
+    /// The requested time plus one if it was in the past, otherwise 0.
     pub requested_plus_one: u64,
 }
 
 impl Step<'_, '_> {
-    /// Creates a trigger, or answers a repeated request like the first.
+    /// Creates a trigger. A duplicate request gets the reply of the first one.
     pub(crate) fn schedule(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         let found = self.lookup(hash)?;
         if command.if_exists != IfExists::Same as i32 && self.level >= LEVEL_CORRECTED {
@@ -34,7 +34,8 @@ impl Step<'_, '_> {
         self.schedule_beside(found, command, hash, false)
     }
 
-    /// As [`schedule`](Self::schedule), for an id that holds a number of this entry: no older trigger has it.
+    /// Like [`schedule`](Self::schedule), for an id that contains a generation of this entry, so that no older trigger
+    /// can have it.
     pub(crate) fn schedule_numbered(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         let found = self.lookup_written(hash)?;
         self.schedule_beside(found, command, hash, true)
@@ -73,7 +74,7 @@ impl Step<'_, '_> {
         Ok(Reply::Scheduled { receipt, replayed: false, local: record.tail.local })
     }
 
-    /// The row of an id whose trigger is created now.
+    /// Returns the id row of a trigger that is created now.
     pub(super) fn new_id(
         &self,
         lane: LaneId,
@@ -93,7 +94,7 @@ impl Step<'_, '_> {
         }
     }
 
-    /// The row of a trigger, with the content taken out of its command.
+    /// Builds a trigger's row, moving the content out of the command.
     pub(super) fn content(&self, command: &mut Schedule, due: &Due, created: Timestamp) -> Trigger {
         let mut trigger = Trigger {
             shard_key: take(&mut command.shard_key),
@@ -113,8 +114,8 @@ impl Step<'_, '_> {
         trigger
     }
 
-    /// A moment within the horizon. One at or behind the entry's time becomes the entry's time, which is after
-    /// everything that has fired: it fires at once and is never skipped.
+    /// Resolves a due time, and checks it against the horizon. A time in the past becomes the entry's time. The trigger
+    /// then sorts after everything that has fired, so it fires at once and is never skipped.
     pub(super) fn resolve(&self, when: When) -> Result<Due, Refusal> {
         let asked = match when {
             When::At(ms) => planted::asked(Timestamp::from_millis(ms)),

@@ -1,4 +1,4 @@
-//! One entry being applied: what commands share.
+//! The state and helpers that all commands share while an entry is applied.
 
 use bytes::Bytes;
 
@@ -17,7 +17,7 @@ use crate::topics::Topics;
 
 use super::Stop;
 
-/// One entry being applied.
+/// The context of the entry that is being applied.
 pub(crate) struct Step<'s, 'o> {
     pub overlay: &'s mut Overlay<'o>,
     pub topics: &'s mut Topics,
@@ -27,13 +27,14 @@ pub(crate) struct Step<'s, 'o> {
     /// The feature level in force.
     pub level: u32,
     effects: &'s mut Vec<Effect>,
-    /// The place that the version made now gets, and how many must be left for the commands to come.
+    /// The place within the entry that a generation created now gets. `reserved` places must stay free for the
+    /// remaining commands.
     place: usize,
     next_place: usize,
     reserved: usize,
 }
 
-/// Where to take a command back to.
+/// The state to restore if a command is rejected.
 pub(super) struct Savepoint {
     overlay: overlay::Savepoint,
     topics: usize,
@@ -41,7 +42,7 @@ pub(super) struct Savepoint {
     next_place: usize,
 }
 
-/// A trigger that a command is about.
+/// A trigger that was looked up by id.
 pub(super) struct Found {
     pub hash: IdHash,
     pub record: IdRecord,
@@ -61,14 +62,15 @@ impl<'s, 'o> Step<'s, 'o> {
         Step { overlay, topics, known, now, index, level, effects, place: 0, next_place: 0, reserved: 0 }
     }
 
-    /// Begins the next command; `reserved` more follow it.
+    /// Begins the next command. `reserved` is the number of commands that follow it.
     pub(super) fn begin(&mut self, reserved: usize) {
         self.place = self.next_place;
         self.next_place += 1;
         self.reserved = reserved;
     }
 
-    /// Takes another place for a trigger that a business command makes. False when the entry has none to spare.
+    /// Takes a further place, for an additional trigger that the command creates. Returns false if the entry has none
+    /// left.
     pub(crate) fn take_place(&mut self) -> bool {
         let free = self.next_place + self.reserved < Generation::COMMANDS_PER_ENTRY_MAX;
         if free {
@@ -78,12 +80,12 @@ impl<'s, 'o> Step<'s, 'o> {
         free
     }
 
-    /// The version that this command makes.
+    /// Returns the generation that this command creates.
     pub(crate) fn generation(&self) -> Generation {
         Generation::new(self.index, self.place)
     }
 
-    /// Here in the log: after everything that was due so far.
+    /// Returns the position of this point in the log. It is after every trigger that was due so far.
     pub(super) fn here(&self) -> Position {
         Position { due: self.now, generation: self.generation() }
     }
@@ -112,12 +114,12 @@ impl<'s, 'o> Step<'s, 'o> {
         self.effects.push(effect);
     }
 
-    /// Tells watchers.
+    /// Notifies watchers.
     pub(super) fn changed(&mut self, namespace: &str, id: &str) {
         self.effects.push(Effect::Changed { namespace: namespace.to_owned(), id: id.to_owned() });
     }
 
-    /// The topic of a lane that a row names.
+    /// Returns the topic of a lane that a row refers to. A missing topic means corruption.
     pub(super) fn topic_of(&self, lane: LaneId) -> Result<&Topic, StoreError> {
         self.topics.topic(lane.topic()).ok_or_else(|| corrupt("topic"))
     }
@@ -129,7 +131,7 @@ impl<'s, 'o> Step<'s, 'o> {
         self.effect(Effect::LaneChanged { lane });
     }
 
-    /// The row of an id, and where it stands; `None` when there is none or its retention has passed.
+    /// Returns an id's row and its trigger's state, or `None` if the id does not exist or its retention has passed.
     pub(super) fn lookup(&self, hash: IdHash) -> Result<Option<Found>, StoreError> {
         if self.known.ids.is_new(hash) {
             return Ok(None);
@@ -137,7 +139,8 @@ impl<'s, 'o> Step<'s, 'o> {
         self.found(hash, self.overlay.get(&keys::id(hash))?)
     }
 
-    /// As [`lookup`](Self::lookup), for an id that nobody can have used before this entry.
+    /// Like [`lookup`](Self::lookup), for an id that cannot have been used before this entry. It reads only the
+    /// overlay.
     pub(super) fn lookup_written(&self, hash: IdHash) -> Result<Option<Found>, StoreError> {
         self.found(hash, self.overlay.written(&keys::id(hash)))
     }
@@ -150,12 +153,12 @@ impl<'s, 'o> Step<'s, 'o> {
         Ok(standing.map(|standing| Found { hash, record, standing }))
     }
 
-    /// The trigger with this id, or a refusal.
+    /// Returns the trigger with this id, or rejects the command with `NotFound`.
     pub(super) fn find(&self, namespace: &str, id: &str) -> Result<Found, Stop> {
         self.lookup(IdHash::of(namespace, id))?.ok_or_else(|| Refusal::NotFound.into())
     }
 
-    /// Whether a trigger has ended or is a dead letter; `None` when there is none.
+    /// Returns whether a trigger has ended or is a dead letter, or `None` if it does not exist.
     pub(crate) fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, StoreError> {
         let found = self.lookup(IdHash::of(namespace, id))?;
         Ok(found.map(|found| matches!(found.standing, Standing::Completed(_) | Standing::Dead | Standing::Ended)))
@@ -174,12 +177,12 @@ impl<'s, 'o> Step<'s, 'o> {
         standing::row(self.overlay, record.lane, record.position)
     }
 
-    /// Puts a trigger where it waits from now on.
+    /// Inserts a trigger's row into a lane, and updates the counters.
     pub(super) fn insert_row(&mut self, lane: LaneId, position: Position, id: &str, trigger: &Trigger) {
         self.insert_encoded(lane, position, encode_trigger(id, trigger));
     }
 
-    /// As [`insert_row`](Self::insert_row), with the value of the row.
+    /// Like [`insert_row`](Self::insert_row), for a row that is already encoded.
     pub(super) fn insert_encoded(&mut self, lane: LaneId, position: Position, row: Vec<u8>) {
         self.overlay.put(&keys::due(lane, position), row);
         self.overlay.add(&keys::live(lane), 1);
@@ -189,11 +192,11 @@ impl<'s, 'o> Step<'s, 'o> {
         self.effect(Effect::Inserted { lane, position });
     }
 
-    /// Takes a trigger from where it waited.
+    /// Removes a trigger's row from its lane, and updates the counters.
     pub(super) fn remove_row(&mut self, lane: LaneId, position: Position) {
         self.overlay.delete(&keys::due(lane, position));
         self.overlay.add(&keys::live(lane), -1);
-        // A minute that has passed has no counter any more.
+        // A minute that has passed no longer has a counter.
         if position.due > self.now && lane.class() != Class::Dead {
             self.overlay.add(&keys::count(keys::minute_of(position.due), lane), -1);
         }
@@ -206,7 +209,7 @@ impl<'s, 'o> Step<'s, 'o> {
         self.overlay.put(&keys::id(hash), record.encode());
     }
 
-    /// Writes down that a trigger ended on its own. Its row must be gone already.
+    /// Records that a trigger ended individually. The caller must have removed its row.
     pub(super) fn end(
         &mut self,
         hash: IdHash,
@@ -245,7 +248,8 @@ impl<'s, 'o> Step<'s, 'o> {
     }
 }
 
-/// Keeps the first version of a trigger, for whoever repeats the request that made it.
+/// Saves the trigger's first generation and due time, which are needed to answer a duplicate of the request that
+/// created it.
 pub(super) fn keep_origin(record: &mut IdRecord, due: Timestamp) {
     record.tail.origin.get_or_insert(Origin { generation: record.position.generation.number(), due: due.as_millis() });
 }

@@ -1,8 +1,8 @@
-//! Drops the firing facts between triggers that wait for long.
+//! Prunes the fire records between triggers that stay unfinished for a long time.
 //!
-//! Every entry that moves the watermark leaves a row. A trigger needs the first one at or after its due time, and no other. Each round
-//! passes a bounded number of those, and the next one goes on behind them. So the rows that are kept grow with the triggers that wait, not
-//! with time.
+//! Every entry that advances the watermark writes a fire record. A trigger needs only the first record at or after its
+//! due time. Each round passes a bounded number of needed records and deletes those between them, and the next round
+//! continues from there. So the number of records grows with the unfinished triggers, not with time.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -15,14 +15,16 @@ use crate::time::{Delay, Timestamp};
 
 use super::Step;
 
-/// Steps of one round. Each costs three seeks and a range delete at most.
+/// Maximum number of steps per round. Each costs at most three seeks and a range delete.
 const STEPS_MAX: usize = 256;
 
-/// Most triggers end sooner, and their facts then go with one range delete.
+/// Pruning starts at this age. Most triggers end sooner, and the sweep then removes their records with one range
+/// delete.
 const LONG: Delay = Delay::from_secs(60);
 
 impl Step<'_, '_> {
-    /// One round. No trigger that is due before `from` needs a fact at or after it, but for the first. Returns where the next round begins.
+    /// Runs one round, and returns where the next one starts. Of the records at or after `from`, triggers due before
+    /// `from` need only the first.
     pub(super) fn thin_fired(&mut self, from: Timestamp) -> Result<Timestamp, StoreError> {
         if self.now.since(from) < LONG {
             return Ok(Timestamp::MIN);
@@ -49,7 +51,7 @@ impl Step<'_, '_> {
         Ok(kept)
     }
 
-    /// The time of the first fact at or after a moment. There is one of the present.
+    /// Returns the time of the first fire record at or after `moment`. A record for the current time always exists.
     fn fact_from(&self, moment: Timestamp) -> Result<Timestamp, StoreError> {
         let mut found = Some(self.now);
         self.overlay.scan(&keys::fired(moment), &[keys::FIRED + 1], &mut |key, _| {

@@ -10,14 +10,14 @@ use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
 use super::{Step, Stop, check};
 
-/// Lanes that pause and rate limits hold back.
+/// The lanes that pauses and rate limits hold back.
 const HELD: [Class; 4] = [Class::High, Class::Normal, Class::Low, Class::Retry];
 
 impl Step<'_, '_> {
     /// Creates or replaces the settings of a topic.
     ///
-    /// A pause or a rate limit freezes what has fired at this point of the log: everything after it, in each lane, stays
-    /// scheduled until it is released. When both are gone, everything held that is due fires with this entry.
+    /// A pause or a rate limit stops firing at this point of the log. In each lane, later triggers stay scheduled until
+    /// they are released. When both are removed, all held-back triggers that are due fire with this entry.
     pub(super) fn set_topic(&mut self, command: SetTopic) -> Result<Reply, Stop> {
         check::namespace(&command.namespace)?;
         check::topic_name(&command.topic)?;
@@ -50,7 +50,7 @@ impl Step<'_, '_> {
         Ok(Reply::Done)
     }
 
-    /// Replaces the settings of a namespace, and holds or frees its topics.
+    /// Replaces the settings of a namespace, and pauses or resumes its topics.
     pub(super) fn set_namespace(&mut self, command: SetNamespace) -> Result<Reply, Stop> {
         let SetNamespace { namespace, version, pause, settings } = command;
         if namespace != EVERY_NAMESPACE {
@@ -76,7 +76,7 @@ impl Step<'_, '_> {
         Ok(Reply::Done)
     }
 
-    /// Writes a changed topic, and freezes or frees its lanes at `here`.
+    /// Writes a changed topic, and starts or stops holding back its lanes at `here`.
     pub(super) fn store_topic(&mut self, id: TopicId, here: Position) {
         let Some(topic) = self.topics.topic(id) else { return };
         let held = topic.is_held();

@@ -1,7 +1,7 @@
-//! Numbers of topics: a bounded number, shared by all tenants, so what nothing is in any more gives its number to another.
+//! Assigns topic numbers. They are limited and shared by all namespaces, so the numbers of empty topics are reused.
 //!
-//! A topic is made by whoever names it first, and nobody deletes one. The round of forgetting notes which are empty, in partitions and
-//! namespaces that have many; they stay as they are until a new topic needs the number of one.
+//! A topic is created on first use, and no command deletes one. In partitions and namespaces with many topics, the
+//! sweep marks the empty ones as idle. An idle topic remains until a new topic needs its number.
 
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
@@ -13,12 +13,12 @@ use crate::upgrade::LEVEL_CORRECTED;
 
 use super::{Step, Stop, TOPICS_MAX, TOPICS_PER_NAMESPACE_MAX};
 
-/// Idle topics that are looked into for one new topic: some may be in use again.
+/// Maximum number of idle topics checked for one new topic. Some may be in use again.
 const LOOKED_INTO_MAX: usize = 16;
 
 impl Step<'_, '_> {
-    /// The topic with this name, made when there is none. Those that the business domains need are few, and made however many others their
-    /// tenant has.
+    /// Returns the topic with this name, creating it if necessary. With `of_domain`, the limit per namespace does not
+    /// apply, because the business domains need only a few topics.
     pub(super) fn topic_named(&mut self, namespace: &str, name: &str, of_domain: bool) -> Result<TopicId, Stop> {
         if let Some(topic) = self.topics.find(namespace, name) {
             return Ok(topic.id);
@@ -38,7 +38,7 @@ impl Step<'_, '_> {
         let namespace_paused = corrected && read::paused_namespace(self.overlay, namespace, name)?.is_some();
         let mut settings = crate::record::default_settings();
         if corrected && name == crate::record::SERIES_TOPIC {
-            // There is a timer for every occurrence, and nobody asks for one that has ended.
+            // Every occurrence of a series has a timer, and ended timers are never read.
             settings.retention_ms = 1_000;
         }
         let topic = Topic {
@@ -59,20 +59,20 @@ impl Step<'_, '_> {
             self.topics.create(topic);
         }
         if namespace_paused {
-            // Just before this command: the trigger that makes the topic must not fire either.
+            // Pause just before this command, so that the trigger that creates the topic does not fire either.
             let generation = Generation::from_number(self.generation().number() - 1);
             self.store_topic(id, Position { due: self.now, generation });
         }
         Ok(id)
     }
 
-    /// Notes whether a topic is empty, where numbers may become scarce. How many seeks it took.
+    /// Updates a topic's idle flag, if topic numbers may become scarce. Returns the number of seeks used.
     pub(super) fn note_idle(&mut self, id: TopicId) -> Result<usize, StoreError> {
         let Some(topic) = self.topics.topic(id) else { return Ok(0) };
         let half = |max: u32| max as usize / 2;
         let scarce = self.topics.len() >= half(TOPICS_MAX)
             || self.topics.len_of(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
-        // What somebody has set is kept, whatever is in it.
+        // A topic with explicit settings is kept even if it is empty.
         if self.level < LEVEL_CORRECTED || !scarce || topic.version > 0 {
             return Ok(0);
         }
@@ -87,7 +87,7 @@ impl Step<'_, '_> {
         Ok(3)
     }
 
-    /// A topic that is empty, of this namespace or of any.
+    /// Finds an empty topic, in this namespace if one is given.
     fn empty_topic(&self, namespace: Option<&str>) -> Result<Option<TopicId>, StoreError> {
         let of_tenant = |topic: &&Topic| namespace.is_none_or(|namespace| namespace == topic.namespace);
         let idle = self.topics.iter().filter(|topic| topic.idle && topic.version == 0).filter(of_tenant);
@@ -99,7 +99,7 @@ impl Step<'_, '_> {
         Ok(None)
     }
 
-    /// Whether nothing waits in a topic, and nothing that has ended in it is known any more.
+    /// Returns whether a topic has no waiting triggers and no ended triggers that are still retained.
     fn is_empty(&self, id: TopicId) -> Result<bool, StoreError> {
         let (first, last) = (LaneId::new(id, Class::High), LaneId::new(id, Class::Dead));
         let any = |from: &[u8], tag| read::any_between(self.overlay, from, &keys::lane_end(tag, last));
@@ -108,7 +108,7 @@ impl Step<'_, '_> {
         {
             return Ok(false);
         }
-        // The last run of a lane stays until something comes after it.
+        // The last run of a lane is not swept until the floor passes it, so check its retention.
         let mut known = Ok(false);
         let (from, to) = (keys::run_from(first, Position::MIN), keys::lane_end(keys::RUN, last));
         self.overlay.scan(&from, &to, &mut |_, value| {
@@ -121,8 +121,8 @@ impl Step<'_, '_> {
         Ok(!known?)
     }
 
-    /// Makes a topic under the number of one that is empty. Its lanes go on where they are: whatever ids still name them is behind their
-    /// marks, so that nobody sees it.
+    /// Creates a topic with the number of an empty one. Its lanes continue after the old positions. So old id rows that
+    /// still refer to these lanes lie before the marks, and are invisible.
     fn take_number(&mut self, mut topic: Topic) {
         let id = topic.id;
         if let Some(old) = self.topics.topic(id) {

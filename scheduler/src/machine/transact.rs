@@ -1,6 +1,7 @@
-//! Transact: several changes under the savepoint of one command.
+//! Transact: applies several changes atomically, under the savepoint of one command.
 //!
-//! The row of every id remembers the request, with the answer to its own operation. A repeat is answered from those rows.
+//! The row of each id stores the request id with the reply to its own operation. A duplicate request is answered from
+//! those rows.
 
 use sha2::{Digest, Sha256};
 
@@ -11,14 +12,14 @@ use crate::reply::{Refusal, Reply};
 use super::idempotency::{Asked, FirstAnswer, too_old};
 use super::{Step, Stop};
 
-/// An operation and the id it is about.
+/// An operation and the hash of its id.
 struct Located {
     change: Change,
     hash: IdHash,
 }
 
 impl Step<'_, '_> {
-    /// Applies the operations in order. The first refusal is that of the command, which takes back all of them.
+    /// Applies the operations in order. The first rejection rejects the whole command, and rolls back all of them.
     pub(super) fn transact(&mut self, command: Transact) -> Result<Reply, Stop> {
         let request = command.request;
         let changes = command.operations.into_iter().map(|operation| operation.change).collect::<Option<Vec<_>>>();
@@ -31,7 +32,7 @@ impl Step<'_, '_> {
         }
         let mut replies = Vec::with_capacity(operations.len());
         for (index, Located { change, hash }) in operations.into_iter().enumerate() {
-            // The first has the place of the command.
+            // The first operation uses the command's own place.
             if index > 0 && !self.take_place() {
                 return Err(Refusal::Invalid { field: "entry", expected: "a place for each operation" }.into());
             }
@@ -51,7 +52,7 @@ impl Step<'_, '_> {
         }
     }
 
-    /// What the operations were answered, if the request is a repeated one.
+    /// Returns the original replies if the request is a duplicate.
     fn first_replies(
         &self,
         operations: &[Located],
@@ -72,7 +73,8 @@ impl Step<'_, '_> {
         match replies.len() {
             0 => Ok(None),
             count if count == operations.len() => Ok(Some(replies)),
-            // It was applied, and a part of its answer is forgotten. That part must not be applied again.
+            // The request was applied, but some of its replies are forgotten. Those operations must not be applied
+            // again.
             _ => Err(too_old()),
         }
     }
@@ -103,7 +105,8 @@ fn located(changes: Vec<Change>) -> Result<Vec<Located>, Stop> {
     Ok(operations)
 }
 
-/// Tells a repeat from another request with the same request id: by ids, kinds, and the content of schedules. It is stored.
+/// Hashes the ids, the kinds and the content of schedules, to distinguish a duplicate from a different request with the
+/// same request id. The result is stored, so this function must not change.
 fn fingerprint(operations: &[Located]) -> u64 {
     let mut hasher = Sha256::new();
     for Located { change, hash } in operations {
@@ -125,7 +128,7 @@ fn fingerprint(operations: &[Located]) -> u64 {
 fn again(change: &Change, first: FirstAnswer) -> Reply {
     match change {
         Change::Schedule(command) => {
-            // A trigger that was kept is not due at the local time of this request.
+            // A trigger that was kept is not due at this request's local time.
             let is_kept = first.existed && command.if_exists() == IfExists::Keep;
             first.scheduled_again(command.local.clone().filter(|_| !is_kept))
         }

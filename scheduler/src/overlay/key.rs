@@ -1,16 +1,17 @@
-//! A key as the overlay keeps it: compared as a few numbers, and without memory of its own when it is short, as nearly all are.
+//! The overlay's key type. It compares as a few integers, and needs no allocation if it is short, as nearly all keys
+//! are.
 
-/// Bytes that lie in the key itself.
+/// Number of bytes stored inline.
 const HEAD: usize = 32;
 
-/// The bytes of a key, in the same order.
+/// A key that sorts in the order of its bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key {
-    /// The first bytes, eight to a number, the first of them the highest; zeros where there are none.
+    /// The first bytes as big-endian integers, padded with zeros.
     head: [u64; HEAD / 8],
-    /// The others.
+    /// The remaining bytes.
     tail: Box<[u8]>,
-    /// How many there are in all. Tells a key from the same one with zeros behind it, of which it is the lesser.
+    /// The total length. It sorts a key before the same key with trailing zeros.
     length: usize,
 }
 
@@ -29,7 +30,7 @@ impl From<&[u8]> for Key {
 }
 
 impl Key {
-    /// Calls with the bytes.
+    /// Calls `then` with the key's bytes.
     pub(super) fn with<T>(&self, then: impl FnOnce(&[u8]) -> T) -> T {
         if !self.tail.is_empty() {
             return then(&self.to_vec());
@@ -59,7 +60,8 @@ mod tests {
 
     use super::*;
 
-    /// Few distinct bytes, zeros among them, and lengths around that of the head, so that one is often the beginning of another.
+    /// Generates keys with few distinct bytes, including zero, and lengths near `HEAD`, so that one is often a prefix
+    /// of another.
     fn bytes() -> impl Strategy<Value = Vec<u8>> {
         prop_oneof![
             proptest::collection::vec(0u8..2, 0..4),
@@ -73,7 +75,7 @@ mod tests {
     }
 
     proptest! {
-        /// Red when `length` is left out of the comparison, or comes before the bytes.
+        /// Fails if `length` is not compared, or is compared before the bytes.
         #[test]
         fn keys_are_in_the_order_of_their_bytes(one in bytes(), other in bytes()) {
             let (a, b) = (Key::from(one.as_slice()), Key::from(other.as_slice()));

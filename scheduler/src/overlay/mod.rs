@@ -1,4 +1,4 @@
-//! Writes that are not in the store yet, laid over it: whoever reads through the overlay sees them.
+//! A write buffer on top of a store. Reads through the overlay see the buffered writes.
 
 mod key;
 
@@ -12,22 +12,23 @@ use bytes::Bytes;
 use self::key::Key;
 use crate::store::{Change, Read, StoreError, Write};
 
-/// Reads of a store with writes on top, savepoints, and in the end the list of writes.
+/// Buffers writes over a base store, with savepoints.
 ///
-/// One overlay serves all entries of one write batch. Later writes to a key replace earlier ones and counters are
-/// summed, so the list that comes out is no longer than the keys touched.
+/// One overlay serves all entries of one write batch. Later writes to a key replace earlier ones, and counter deltas
+/// are summed, so each key yields at most one write.
 pub struct Overlay<'a> {
     base: &'a dyn Read,
     rows: BTreeMap<Key, Slot>,
-    /// Ranges removed from the base. Rows written before a removal are gone from `rows`, so that what is there wins.
+    /// Ranges deleted from the base. A range delete also removes earlier writes from `rows`, so `rows` always takes
+    /// precedence.
     ranges: Vec<(Vec<u8>, Vec<u8>)>,
-    /// What the base answered to `prefetch`, by key.
+    /// The results of `prefetch`, sorted by key.
     known: Vec<(Key, Option<Bytes>)>,
     undo: Vec<Undo>,
     savepoints: usize,
 }
 
-/// Where to roll back to. Roll back or release in the opposite order of making.
+/// A point to roll back to. Savepoints must be rolled back or released in reverse order of creation.
 #[must_use = "a savepoint is either rolled back or released"]
 #[derive(Debug)]
 pub struct Savepoint {
@@ -38,12 +39,12 @@ pub struct Savepoint {
 enum Slot {
     Put(Vec<u8>),
     Deleted,
-    /// On top of what the base has.
+    /// A delta to add to the base's counter.
     Add(i64),
 }
 
 impl Slot {
-    /// The value, on top of what a counter has below.
+    /// Returns the value. `below` is the base's value if the row is a counter.
     fn resolved(&self, below: i64) -> Option<Cow<'_, [u8]>> {
         match self {
             Slot::Put(value) => Some(Cow::Borrowed(value)),
@@ -59,17 +60,15 @@ enum Undo {
 }
 
 impl<'a> Overlay<'a> {
-    /// Nothing written yet.
     pub fn new(base: &'a dyn Read) -> Self {
         Overlay { base, rows: BTreeMap::new(), ranges: Vec::new(), known: Vec::new(), undo: Vec::new(), savepoints: 0 }
     }
 
-    /// Sets a value.
     pub fn put(&mut self, key: &[u8], value: Vec<u8>) {
         self.set(key, Slot::Put(value));
     }
 
-    /// Removes a key; fine when absent.
+    /// Removes a key, if it exists.
     pub fn delete(&mut self, key: &[u8]) {
         self.set(key, Slot::Deleted);
     }
@@ -121,8 +120,8 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    /// Asks the base for several rows at once, if it says that is cheaper; reads of them are answered from memory until the next call.
-    /// Only for keys of [`Read::get_many`].
+    /// Reads several rows from the base in one batch, if the base supports that. Until the next call, reads of these
+    /// rows are served from memory. Use it only for keys that [`Read::get_many`] allows.
     pub fn prefetch(&mut self, keys: &[Vec<u8>]) -> Result<(), StoreError> {
         if keys.len() < 2 {
             return Ok(());
@@ -131,7 +130,7 @@ impl<'a> Overlay<'a> {
             if values.len() != keys.len() {
                 return Err(StoreError(format!("{} values for {} keys", values.len(), keys.len())));
             }
-            // Those of the entry before are not asked for again.
+            // The previous entry's rows are no longer needed.
             self.known.clear();
             self.known.extend(keys.iter().map(|key| Key::from(key.as_slice())).zip(values));
             self.known.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
@@ -139,7 +138,7 @@ impl<'a> Overlay<'a> {
         Ok(())
     }
 
-    /// The value that was written here, if any was: what the base has does not count.
+    /// Returns the value written to this overlay, ignoring the base.
     pub fn written(&self, key: &[u8]) -> Option<Bytes> {
         match self.rows.get(&Key::from(key)) {
             Some(Slot::Put(value)) => Some(Bytes::copy_from_slice(value)),
@@ -147,13 +146,12 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    /// Remembers the present state.
     pub fn savepoint(&mut self) -> Savepoint {
         self.savepoints += 1;
         Savepoint { undo: self.undo.len() }
     }
 
-    /// Takes back every write since the savepoint.
+    /// Undoes every write since the savepoint.
     pub fn rollback(&mut self, savepoint: Savepoint) {
         for undo in self.undo.drain(savepoint.undo..).rev() {
             match undo {
@@ -168,7 +166,7 @@ impl<'a> Overlay<'a> {
         self.savepoints -= 1;
     }
 
-    /// Keeps the writes since the savepoint; an outer savepoint can still take them back.
+    /// Keeps the writes since the savepoint. An outer savepoint can still undo them.
     pub fn release(&mut self, savepoint: Savepoint) {
         let _ = savepoint;
         self.savepoints -= 1;
@@ -177,19 +175,18 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    /// Whether anything was written.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty() && self.ranges.is_empty()
     }
 
-    /// The writes, to be made in this order: removals of ranges first, then the rest by key.
+    /// Returns the writes in the order in which they must be applied: range deletes first, then the others by key.
     pub fn into_writes(self) -> Vec<Write> {
         let mut writes = Vec::with_capacity(self.ranges.len() + self.rows.len());
         self.each_change(|change| writes.push(change.into()));
         writes
     }
 
-    /// Calls with every write, in the order of [`into_writes`](Self::into_writes).
+    /// Calls `call` with every write, in the order of [`into_writes`](Self::into_writes).
     pub fn each_change(&self, mut call: impl FnMut(Change<'_>)) {
         for (from, to) in &self.ranges {
             call(Change::DeleteRange { from, to });
@@ -203,7 +200,7 @@ impl<'a> Overlay<'a> {
         }
     }
 
-    /// About as many bytes as its changes have, with their keys.
+    /// Returns the approximate size of the writes, including their keys.
     pub fn bytes(&self) -> usize {
         self.rows.values().map(|slot| if let Slot::Put(value) = slot { 64 + value.len() } else { 64 }).sum()
     }
@@ -280,7 +277,7 @@ impl Read for Overlay<'_> {
     }
 }
 
-/// Shows a row that the base does not have.
+/// Visits a row that exists only in the overlay.
 fn show(key: &Key, slot: &Slot, mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>) -> ControlFlow<()> {
     match slot.resolved(0) {
         Some(value) => key.with(|key| visit(key, &value)),
@@ -288,12 +285,12 @@ fn show(key: &Key, slot: &Slot, mut visit: impl FnMut(&[u8], &[u8]) -> ControlFl
     }
 }
 
-/// A counter as [`Write::Add`] keeps it.
+/// Encodes a counter in the format of [`Write::Add`].
 pub fn encode_counter(value: i64) -> Vec<u8> {
     value.to_le_bytes().to_vec()
 }
 
-/// A counter as [`Write::Add`] keeps it; anything that is not eight bytes counts as zero.
+/// Decodes a counter in the format of [`Write::Add`]. A value that is not eight bytes long counts as zero.
 pub fn decode_counter(value: &[u8]) -> i64 {
     value.try_into().map_or(0, i64::from_le_bytes)
 }
@@ -321,7 +318,7 @@ mod tests {
             4 => (0u8..12, any::<u8>()).prop_map(|(key, value)| Step::Put(key, value)),
             2 => (0u8..12).prop_map(Step::Delete),
             1 => (0u8..12, 0u8..13).prop_map(|(from, to)| Step::DeleteRange(from, to)),
-            // Counters live apart from other values, as in the real keys.
+            // Counters have their own key range, as in the real layout.
             3 => (12u8..16, any::<i8>()).prop_map(|(key, delta)| Step::Add(key, delta)),
             1 => (12u8..16, 12u8..17).prop_map(|(from, to)| Step::DeleteRange(from, to)),
             2 => Just(Step::Savepoint),
@@ -341,7 +338,7 @@ mod tests {
     }
 
     proptest! {
-        /// Red when `rollback` walks its log forwards.
+        /// Fails if `rollback` replays its undo log forwards.
         #[test]
         fn reads_like_a_store_written_at_once(before in proptest::collection::vec(step(), 0..20), steps in proptest::collection::vec(step(), 0..60)) {
             let mut base = MemoryStore::default();

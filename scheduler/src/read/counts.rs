@@ -1,4 +1,4 @@
-//! How many are where: for the wheel, the forecast and operators.
+//! Counts of triggers, for the wheel, the forecast and operators.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -13,39 +13,36 @@ use crate::time::Timestamp;
 use super::dispatch::{completed, first_rows};
 use super::{lane as lane_marks, status};
 
-/// Rows looked at together.
+/// Number of rows read in one batch.
 const ROWS_AT_ONCE: usize = 4_096;
 
-/// Rows of a lane that are due in a minute.
+/// The number of rows of a lane that are due in one minute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MinuteCount {
-    /// Its start.
+    /// The start of the minute.
     pub minute: Timestamp,
-    /// The lane, a retry lane too, never a dead one.
+    /// May be a retry lane, but never a dead lane.
     pub lane: LaneId,
-    /// How many.
     pub count: u64,
 }
 
-/// How many triggers of a topic are in which state.
+/// The number of a topic's triggers in each state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TopicCounts {
     /// Waiting for their due time, or held back.
     pub scheduled: u64,
-    /// Fired, first attempt not ended.
+    /// Fired, and the first attempt has not ended.
     pub fired: u64,
-    /// Failed, to be tried again.
     pub retrying: u64,
-    /// Given up, kept for a human.
     pub dead_lettered: u64,
     /// Completed since the partition began.
     pub completed_total: u64,
 }
 
-/// What is due in each minute from that of the watermark on, in order of minute and lane.
+/// Returns the counts for the watermark's minute and all later ones, ordered by minute and lane.
 ///
-/// Exact for minutes to come. The first minute counts what was to come when it was scheduled: what has passed of it
-/// must be taken off by [`count_dues`].
+/// Future minutes are exact. The watermark's minute also includes triggers that have fired since they were scheduled.
+/// Use [`count_dues`] to correct it.
 pub fn minute_counts(store: &dyn Read) -> Result<Vec<MinuteCount>, StoreError> {
     let from = keys::count(keys::minute_of(status(store)?.watermark()), LaneId::default());
     let mut counts = Vec::new();
@@ -65,11 +62,10 @@ pub fn minute_counts(store: &dyn Read) -> Result<Vec<MinuteCount>, StoreError> {
     failed.map_or(Ok(counts), Err)
 }
 
-/// How many rows of which lane are due at each millisecond with `from <= due < to`, by their keys alone, in order of
-/// time and lane. Dead lanes are left out.
+/// Counts rows by due millisecond and lane for `from <= due < to`, ordered by time and lane. It reads only keys, and
+/// omits dead lanes.
 ///
-/// Counts rows as they lie there: for moments not after the watermark these include what has been completed above the
-/// floor.
+/// At or before the watermark, the counts include completed rows that are still above the floor.
 pub fn count_dues(
     store: &dyn Read,
     from: Timestamp,
@@ -116,16 +112,11 @@ pub fn count_dues(
     }
 }
 
-/// How many dead letters a topic has.
 pub fn dead_letter_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreError> {
     Ok(lane_counts(store, LaneId::new(topic, Class::Dead))?.0)
 }
 
-/// The counters of a lane: triggers that have not ended, and completions since the partition began.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns a lane's counters: the triggers that have not ended, and the completions since the partition was created.
 pub fn lane_counts(store: &dyn Read, lane: LaneId) -> Result<(u64, u64), StoreError> {
     let counter = |key: [u8; 5]| -> Result<u64, StoreError> {
         let value = store.get(&key)?.map_or(0, |value| decode_counter(&value));
@@ -134,7 +125,7 @@ pub fn lane_counts(store: &dyn Read, lane: LaneId) -> Result<(u64, u64), StoreEr
     Ok((counter(keys::live(lane))?, counter(keys::done(lane))?))
 }
 
-/// How many triggers of a topic are in which state. Costs a scan of what has fired and not ended.
+/// Counts a topic's triggers by state. It scans the triggers that have fired and not ended.
 pub fn topic_counts(store: &dyn Read, topic: TopicId) -> Result<TopicCounts, StoreError> {
     let watermark = status(store)?.watermark();
     let mut counts = TopicCounts::default();

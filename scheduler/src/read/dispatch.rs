@@ -1,4 +1,4 @@
-//! Scans of lanes, for the leader that delivers them.
+//! Scans of lanes, for the dispatcher.
 
 use std::ops::ControlFlow;
 
@@ -19,39 +19,35 @@ use super::{lane as lane_marks, status, topics};
 /// A fired trigger that has not ended.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DueRow {
-    /// Lane it is in.
     pub lane: LaneId,
-    /// Where.
     pub position: Position,
-    /// Its id; namespace and topic are those of the lane.
+    /// The trigger's id. The lane determines its namespace and topic.
     pub id: String,
-    /// Due time of its version, which in a retry lane is not that of the position.
+    /// The due time of this generation. In a retry lane, it differs from the position's time.
     pub due: Timestamp,
-    /// What fired it, first.
+    /// The entry that first fired it.
     pub fired: Fired,
-    /// Attempts that failed; the next delivery is one more.
+    /// Number of failed attempts. The next delivery is attempt `attempt + 1`.
     pub attempt: u32,
-    /// Payload and the like.
     pub trigger: Trigger,
-    /// The same as it is stored, without a copy: what [`Trigger`] decodes from.
+    /// The stored encoding of `trigger`, shared without a copy.
     pub value: Bytes,
 }
 
 /// Part of a lane.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DueRows {
-    /// In order.
     pub rows: Vec<DueRow>,
-    /// The last position looked at, of a row that was left out too.
+    /// The last position scanned, even if its row was omitted.
     pub last: Option<Position>,
-    /// Where to go on, as `after`; `None` when everything asked for has been read.
+    /// The `after` argument for the next call, or `None` if the whole range has been read.
     pub next: Option<Position>,
 }
 
-/// Fired rows of a lane that have not ended, after `after` and up to and including `up_to`, in order.
+/// Returns the fired rows of a lane that have not ended, with `after < position <= up_to`, in order.
 ///
-/// Stops after `rows_max` rows or `bytes_max` bytes of rows, whichever is first, but not before one row. Only what has
-/// fired is returned, whatever `up_to` says, and reading starts at the lane's floor at the earliest.
+/// Stops at `rows_max` rows or `bytes_max` bytes, but always reads at least one row. The range is clamped to start at
+/// the lane's floor and to end at the last fired position.
 pub fn due_rows(
     store: &dyn Read,
     lane: LaneId,
@@ -87,7 +83,7 @@ pub fn due_rows(
     Ok(DueRows { rows, last, next })
 }
 
-/// The row of a trigger that has fired and not ended. Rows of one lane are asked for in order.
+/// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
 pub(super) fn due_row(
     store: &dyn Read,
     facts: &mut FiredFacts<'_>,
@@ -104,8 +100,8 @@ pub(super) fn due_row(
     Ok(DueRow { lane, position, id, due, fired, attempt, trigger, value })
 }
 
-/// Positions of rows in a lane after `after` and up to and including `up_to`, in order, at most `max`; held back or not,
-/// completed ones above the floor included. For whoever decides how far to release a rate-limited lane.
+/// Returns up to `max` positions of a lane with `after < position <= up_to`, in order. They include held-back rows, and
+/// completed rows above the floor. The dispatcher uses this to decide how far to release a rate-limited lane.
 pub fn due_positions(
     store: &dyn Read,
     lane: LaneId,
@@ -147,8 +143,8 @@ pub fn pending_with_prefix(
     Ok(found)
 }
 
-/// Positions at or after `from` that were completed in runs, in order, at most about `max` (the rest of the last run
-/// is returned too). A new leader begins at the lane's floor.
+/// Returns the positions at or after `from` that were completed in runs, in order. It stops after `max` positions plus
+/// the rest of the last run. A new leader starts at the lane's floor.
 pub fn ended_positions(
     store: &dyn Read,
     lane: LaneId,
@@ -158,7 +154,8 @@ pub fn ended_positions(
     let mut positions = Vec::new();
     let mut last = None;
     scan_runs(store, lane, from, &keys::lane_end(keys::RUN, lane), |due, scheduling, run| {
-        // Runs of one origin stay together, so that going on after the last position misses nothing.
+        // Keep runs with the same due time and scheduling entry together, so that continuing after the last position
+        // misses nothing.
         if positions.len() >= max && last != Some((due, scheduling)) {
             return ControlFlow::Break(());
         }
@@ -170,7 +167,7 @@ pub fn ended_positions(
     Ok(positions)
 }
 
-/// Whether every row of a lane with `from <= position < to` was completed in a run, and there are at most `max`.
+/// Returns whether a lane has at most `max` rows with `from <= position < to`, and all were completed in runs.
 pub(crate) fn all_ended(
     store: &dyn Read,
     lane: LaneId,
@@ -182,7 +179,7 @@ pub(crate) fn all_ended(
     Ok(completed(store, lane, &rows)?.into_iter().all(|completed| completed))
 }
 
-/// Positions of the rows of a lane with `from <= position < to`, in order; `None` when there are more than `max`.
+/// Returns the positions of a lane with `from <= position < to`, in order, or `None` if there are more than `max`.
 pub(crate) fn rows_between(
     store: &dyn Read,
     lane: LaneId,
@@ -194,7 +191,7 @@ pub(crate) fn rows_between(
     Ok((rows.len() <= max).then_some(rows))
 }
 
-/// Positions of the first rows of a lane with `from <= position < to`, at most `max`.
+/// Returns the first `max` positions of a lane with `from <= position < to`.
 pub(super) fn first_rows(
     store: &dyn Read,
     lane: LaneId,
@@ -210,8 +207,8 @@ pub(super) fn first_rows(
     Ok(rows)
 }
 
-/// Which of these positions of a lane, which are in order, were completed in runs. Reads the runs of what they are about and
-/// no others, however many lie between.
+/// Returns for each of these sorted positions whether it was completed in a run. It reads only the runs that can
+/// contain them.
 pub(crate) fn completed(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<bool>, StoreError> {
     let mut completed = vec![false; positions.len()];
     if !lane.class().is_first_attempt() {
@@ -239,7 +236,7 @@ pub(crate) fn completed(store: &dyn Read, lane: LaneId, positions: &[Position]) 
 }
 
 pub(super) fn positions_of(due: Timestamp, scheduling: u64, run: &Run) -> impl Iterator<Item = Position> {
-    // Places above the bound are damage that nothing can refer to.
+    // A place above the limit is corrupt, and no generation can refer to it.
     let places = run.places().filter(|&place| (place as usize) < Generation::COMMANDS_PER_ENTRY_MAX);
     places.map(move |place| Position { due, generation: Generation::new(scheduling, place as usize) })
 }
@@ -266,7 +263,7 @@ fn scan_lane(
     failed.map_or(Ok(()), Err)
 }
 
-/// Visits the runs that can hold `from` or a later position, before the key `to`.
+/// Visits the runs that can contain `from` or a later position, up to the key `to`.
 pub(super) fn scan_runs(
     store: &dyn Read,
     lane: LaneId,

@@ -1,4 +1,4 @@
-//! Where triggers stand that executors say they work on.
+//! Looks up the triggers whose leases executors claim to hold.
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
@@ -10,14 +10,14 @@ use crate::store::{Read, StoreError};
 use super::dispatch::{DueRow, completed, due_row};
 use super::{lane as lane_marks, status};
 
-/// Rows in memory at a time.
+/// Maximum number of rows in memory at a time.
 const ROWS_MAX: usize = 1_024;
 
-/// Visits, of these triggers, the rows that have fired and not ended, each with its number in `held`. A trigger that has another generation now
-/// is not visited.
+/// Visits those of the given triggers that have fired and not ended, each with its index in `held`. A trigger that now
+/// has another generation is skipped.
 ///
-/// Asked one by one, each would read again what else of its entry has ended: an executor that comes back with some thousand deliveries of a burst
-/// would keep everybody waiting for minutes.
+/// The lookup is batched, because each single lookup would read the same runs again. An executor that reconnects with
+/// thousands of deliveries from a burst would then block the dispatcher for minutes.
 pub fn held_rows(
     store: &dyn Read,
     namespace: &str,
@@ -44,7 +44,8 @@ pub fn held_rows(
     Ok(())
 }
 
-/// Where those stand that have this generation and wait for an attempt, in order, each with its number.
+/// Returns the lane, position and index in `held` of the triggers that still have this generation and wait for an
+/// attempt, sorted.
 fn places(
     store: &dyn Read,
     namespace: &str,
@@ -67,7 +68,7 @@ fn places(
     Ok(places)
 }
 
-/// The rows at these positions of a lane, which are in order, but for those that have ended.
+/// Returns the rows at these sorted positions, except those that have ended.
 fn rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<DueRow>, StoreError> {
     let ended = completed(store, lane, positions)?;
     let live: Vec<Position> = positions.iter().zip(ended).filter(|(_, ended)| !ended).map(|(at, _)| *at).collect();
@@ -77,7 +78,7 @@ fn rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<Du
         values.push(bytes::Bytes::copy_from_slice(value));
         Ok(())
     })?;
-    // An id's row names them.
+    // An id row refers to each of these rows, so they must exist.
     if values.len() != live.len() {
         return Err(corrupt("trigger"));
     }

@@ -19,71 +19,68 @@ use super::dispatch::positions_of;
 use super::status;
 use super::view::{TriggerView, assemble};
 
-/// Rows of each kind read at a time.
+/// Number of rows read from each table at a time.
 const CHUNK: usize = 512;
 
-/// Rows looked at for one page; a page that finds little may be short.
+/// Number of rows scanned for one page. If few match, the page may be short.
 const ROWS_MAX: usize = 20_000;
 
-/// Which triggers to list. Every condition must hold.
+/// The filter and page size of a list. A trigger must meet every condition.
 #[derive(Clone, Debug)]
 pub struct ListQuery {
-    /// Tenant.
     pub namespace: String,
-    /// Any when absent.
+    /// `None` matches every topic.
     pub topic: Option<String>,
-    /// Any when empty. Fired includes retrying.
+    /// An empty list matches every state. `Fired` also matches `Retrying`.
     pub states: Vec<Outcome>,
-    /// Due then or later.
+    /// Inclusive.
     pub due_from: Option<Timestamp>,
-    /// Due earlier.
+    /// Exclusive.
     pub due_to: Option<Timestamp>,
-    /// Each must be there with this value; what has ended has none.
+    /// Labels that must all be present with these values. Ended triggers have no labels.
     pub labels: Vec<Label>,
-    /// Triggers on a page.
+    /// Maximum number of triggers on a page.
     pub limit: usize,
-    /// Bytes after which a page ends, at least one trigger on it.
+    /// The size at which a page ends. It may be exceeded by one trigger.
     pub bytes: usize,
-    /// Retention is judged at this moment, if it is later than the watermark.
+    /// The time at which retention is evaluated, if it is later than the watermark.
     pub present: Timestamp,
 }
 
-/// Where a list goes on: after this place.
+/// The position after which a list continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cursor {
-    /// The lane.
     pub lane: LaneId,
-    /// The position in it.
     pub position: Position,
 }
 
 /// Part of a list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Page {
-    /// In order of topic, lane and position. A page may be short, also empty, and still have a next one.
+    /// Ordered by topic, lane and position. A page may be short or empty and still have a next page.
     pub items: Vec<TriggerView>,
     /// `None` on the last page.
     pub next: Option<Cursor>,
 }
 
-/// Part of the dead letters.
+/// A page of dead letters.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeadPage {
-    /// In order of death.
+    /// Ordered by the time at which they were dead-lettered.
     pub items: Vec<TriggerView>,
     /// `None` on the last page.
     pub next: Option<Position>,
 }
 
 impl Cursor {
-    /// As bytes, to hand out.
+    /// Encodes the cursor for clients.
     pub fn to_bytes(self) -> [u8; 20] {
         let mut bytes = [0; 20];
         bytes.copy_from_slice(&keys::due(self.lane, self.position)[1..]);
         bytes
     }
 
-    /// From the bytes handed out; `None` when they are no cursor.
+    /// Decodes a cursor, or returns `None` if the bytes are invalid.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let mut key = vec![keys::DUE];
         key.extend_from_slice(bytes);
@@ -108,7 +105,8 @@ impl Default for ListQuery {
 }
 
 impl ListQuery {
-    /// Whether a trigger meets the conditions on state, due time and labels. Namespace and topic are not looked at.
+    /// Returns whether a trigger meets the conditions on state, due time and labels. Namespace and topic are not
+    /// checked.
     pub fn matches(&self, view: &TriggerView) -> bool {
         let state = if view.state == Outcome::Retrying { Outcome::Fired } else { view.state };
         let labelled = |label: &Label| view.content.as_ref().is_some_and(|content| content.labels.contains(label));
@@ -118,7 +116,7 @@ impl ListQuery {
             && self.labels.iter().all(labelled)
     }
 
-    /// Where to begin in a lane.
+    /// Returns where to start in a lane.
     fn first(&self, lane: LaneId) -> Position {
         match self.due_from {
             Some(due) if lane.class().is_first_attempt() => Position { due, ..Position::MIN },
@@ -126,13 +124,13 @@ impl ListQuery {
         }
     }
 
-    /// Where nothing that matches can lie any more.
+    /// Returns whether no trigger at or after this position can match.
     fn is_past(&self, lane: LaneId, position: Position) -> bool {
         lane.class().is_first_attempt() && self.due_to.is_some_and(|to| position.due >= to)
     }
 }
 
-/// Triggers in order of topic, lane and position; those that have ended among them, as far as history holds them.
+/// Lists triggers by topic, lane and position. Ended triggers are included while they are retained.
 pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Result<Page, StoreError> {
     let topics = Topics::load(store)?;
     let watermark = status(store)?.watermark();
@@ -149,7 +147,7 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
                 Some(cursor) if lane == cursor.lane => cursor.position.next().max(query.first(lane)),
                 _ => query.first(lane),
             };
-            // Many short lanes count like one long one. No trigger stands at the first position.
+            // The scan limit applies across lanes. No trigger is at `Position::MIN`, so this cursor skips none.
             if rows >= ROWS_MAX {
                 page.next = Some(Cursor { lane, position: Position::MIN });
                 return Ok(page);
@@ -182,8 +180,8 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
     Ok(page)
 }
 
-/// Dead letters of a namespace in order of death, after `after`: at most `limit`, and none after the one that brings their
-/// rows to `bytes`.
+/// Lists the dead letters of a namespace after `after`, oldest first. It stops at `limit` items, or after the item
+/// whose row brings the total size to `bytes`.
 pub fn dead_letters(
     store: &dyn Read,
     namespace: &str,
@@ -195,7 +193,7 @@ pub fn dead_letters(
     let topics = Topics::load(store)?;
     let limit = limit.max(1);
     let from = after.map_or(Position::MIN, Position::next);
-    // Over all topics, the first ones; what is dropped at the end was read for nothing, but never kept.
+    // Keeps the oldest dead letters of all topics. Newer ones are evicted at once, which bounds memory.
     let mut found: BTreeMap<Position, (&Topic, Bytes)> = BTreeMap::new();
     let (mut held, mut more) = (0, false);
     for topic in topics.iter().filter(|own| own.namespace == namespace && topic.is_none_or(|name| name == own.name)) {
@@ -227,7 +225,7 @@ pub fn dead_letters(
     Ok(DeadPage { items, next })
 }
 
-/// A row of a retry or dead lane.
+/// Returns the view of a row in a retry or dead lane.
 fn failed_view(
     topic: &Topic,
     lane: LaneId,
@@ -241,15 +239,15 @@ fn failed_view(
     assemble(topic, id, lane, position, created, Some(trigger), receipt)
 }
 
-/// A stretch of a lane with everything in it: rows, runs and history.
+/// A range of a lane, with its rows, runs and history merged.
 struct Chunk {
     views: BTreeMap<Position, TriggerView>,
     rows: usize,
-    /// The last position covered; `None` when the lane ends within.
+    /// The last position covered, or `None` if the chunk reaches the end of the lane.
     end: Option<Position>,
 }
 
-/// What was found of one position.
+/// The data found for one position.
 enum Found {
     Row(Bytes),
     Run { id: String, visible_until: Timestamp, receipt: Receipt },
@@ -274,7 +272,7 @@ impl Chunk {
             ends.extend(read_keyed(store, keys::HISTORY, lane, from, |position, value| {
                 found.insert(position, Found::Ended(value));
             })?);
-            // Last, because a run says more than the row that is still there above the floor.
+            // Runs are read last, because a run overrides a row that is still above the floor.
             ends.extend(read_runs(store, lane, from, &mut found)?);
         }
         let end = ends.into_iter().min();
@@ -333,7 +331,7 @@ impl Found {
                 let id = trigger_id(&value)?;
                 let Some(record) = store.get(&keys::id(IdHash::of(&topic.namespace, id)))? else { return Ok(None) };
                 let record = IdRecord::decode(&record)?;
-                // The id may have been used again.
+                // The id may have been reused.
                 let same = record.position.generation == position.generation && record.visible_until > present;
                 let Some(stored) = record.tail.ended.as_ref().filter(|_| same) else { return Ok(None) };
                 assemble(topic, id, lane, position, record.created, None, stored.receipt()?).map(Some)
@@ -342,7 +340,7 @@ impl Found {
     }
 }
 
-/// Reads rows of a table keyed like triggers. The last position, when there may be more after it.
+/// Reads a chunk of a table that is keyed by lane and position. Returns the last position if there may be more.
 fn read_keyed(
     store: &dyn Read,
     tag: u8,
@@ -369,7 +367,8 @@ fn read_keyed(
     Ok(last.filter(|_| count == CHUNK))
 }
 
-/// Reads runs, whole origins at a time. The last position covered, when there may be more after it.
+/// Reads a chunk of runs, keeping together those with the same due time and scheduling entry. Returns the last position
+/// covered if there may be more.
 fn read_runs(
     store: &dyn Read,
     lane: LaneId,

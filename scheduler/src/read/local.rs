@@ -17,19 +17,16 @@ use super::{Cursor, status};
 /// A trigger that has not fired, and has a local time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalTrigger {
-    /// Tenant.
     pub namespace: String,
-    /// Its id.
     pub id: String,
-    /// This version.
     pub generation: Generation,
-    /// The moment that the local time was resolved to. The trigger is due later if that had passed.
+    /// The timestamp that the local time was resolved to. If that was in the past, the trigger is due later.
     pub resolved: Timestamp,
-    /// The local time.
     pub local: LocalTime,
 }
 
-/// Those among the next `rows_max` waiting triggers of all namespaces, and where to go on if there may be more.
+/// Scans the next `rows_max` waiting triggers of all namespaces. Returns those with a local time, and a cursor if there
+/// may be more.
 pub fn local_triggers(
     store: &dyn Read,
     after: Option<Cursor>,

@@ -1,7 +1,7 @@
-//! Reads of a partition's rows. Each takes one consistent store: a snapshot, or an overlay.
+//! Queries on a partition's rows. Each needs a consistent view: a snapshot or an overlay.
 //!
-//! Everything is evaluated in replicated time, at the watermark the store has: a trigger past its retention is not
-//! there, whether or not anything has been swept or compacted.
+//! Everything is evaluated in replicated time, at the store's watermark. A trigger past its retention is invisible,
+//! whether or not its rows have been swept or compacted.
 
 mod counts;
 mod dispatch;
@@ -31,17 +31,17 @@ pub use local::{LocalTrigger, local_triggers};
 pub use namespace::{namespace, namespaces, paused_namespace};
 pub use view::{TriggerView, first_reply, get, get_at, has_fingerprint};
 
-/// Watermark, applied index and the like.
+/// Returns the partition's metadata, such as the watermark and the applied index.
 pub fn status(store: &dyn Read) -> Result<Meta, StoreError> {
     store.get(&keys::meta())?.map_or_else(|| Ok(Meta::first()), |value| Meta::from_value(&value))
 }
 
-/// Every topic, in order of first use.
+/// Returns all topics, in order of their numbers.
 pub fn topics(store: &dyn Read) -> Result<Vec<Topic>, StoreError> {
     Ok(Topics::load(store)?.iter().cloned().collect())
 }
 
-/// A topic by number.
+/// Returns a topic by number.
 pub fn topic(store: &dyn Read, topic: TopicId) -> Result<Option<Topic>, StoreError> {
     let Some(value) = store.get(&keys::topic(topic))? else { return Ok(None) };
     let mut topic = Topic::decode(topic, &value)?;
@@ -51,7 +51,7 @@ pub fn topic(store: &dyn Read, topic: TopicId) -> Result<Option<Topic>, StoreErr
     Ok(Some(topic))
 }
 
-/// A topic by name.
+/// Returns a topic by name.
 pub fn find_topic(store: &dyn Read, namespace: &str, name: &str) -> Result<Option<Topic>, StoreError> {
     match store.get(&keys::topic_name(namespace, name))? {
         Some(value) => topic(store, decode_topic_number(&value)?),
@@ -59,12 +59,12 @@ pub fn find_topic(store: &dyn Read, namespace: &str, name: &str) -> Result<Optio
     }
 }
 
-/// The marks of a lane; as at the beginning when it has none.
+/// Returns the marks of a lane, or the initial marks if none are stored.
 pub fn lane(store: &dyn Read, lane: LaneId) -> Result<Lane, StoreError> {
     store.get(&keys::lane(lane))?.map_or_else(|| Ok(Lane::default()), |value| Lane::decode(&value))
 }
 
-/// Whether there is any key with `from <= key < to`.
+/// Returns whether any key has `from <= key < to`.
 pub(crate) fn any_between(store: &dyn Read, from: &[u8], to: &[u8]) -> Result<bool, StoreError> {
     let mut any = false;
     store.scan(from, to, &mut |_, _| {
@@ -74,7 +74,7 @@ pub(crate) fn any_between(store: &dyn Read, from: &[u8], to: &[u8]) -> Result<bo
     Ok(any)
 }
 
-/// Hash of everything a reader can see: equal on all replicas at one index, whatever compactions dropped.
+/// Hashes all rows except those that a compaction may drop. The result is equal on all replicas at the same index.
 pub fn digest(store: &dyn Read) -> Result<[u8; 32], StoreError> {
     let marks = retention::marks(store)?;
     let mut hasher = Sha256::new();

@@ -1,4 +1,4 @@
-//! Settings of namespaces, and which pause holds a topic.
+//! Reads the settings and pauses of namespaces.
 
 use std::ops::ControlFlow;
 
@@ -6,11 +6,7 @@ use crate::keys;
 use crate::record::{EVERY_NAMESPACE, Namespace, pauses_with_namespace};
 use crate::store::{Read, StoreError};
 
-/// The namespaces that somebody has set, by name.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the namespaces that have stored settings, sorted by name.
 pub fn namespaces(store: &dyn Read) -> Result<Vec<Namespace>, StoreError> {
     let mut found = Vec::new();
     store.scan(&[keys::NAMESPACE], &[keys::NAMESPACE + 1], &mut |_, value| {
@@ -20,11 +16,7 @@ pub fn namespaces(store: &dyn Read) -> Result<Vec<Namespace>, StoreError> {
     found.into_iter().collect()
 }
 
-/// The settings of a namespace; version 0 if nobody has set any.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the settings of a namespace. Their version is 0 if none are stored.
 pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> {
     match store.get(&keys::namespace(name))? {
         Some(value) => Namespace::from_value(&value),
@@ -32,11 +24,7 @@ pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> 
     }
 }
 
-/// The paused namespace that holds a topic: its own, or else `*`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the namespace whose pause applies to a topic: the topic's own namespace, or else `*`.
 pub fn paused_namespace(store: &dyn Read, name: &str, topic: &str) -> Result<Option<Namespace>, StoreError> {
     if pauses_with_namespace(topic) {
         for name in [name, EVERY_NAMESPACE] {

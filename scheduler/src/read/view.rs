@@ -1,4 +1,4 @@
-//! One trigger, as a reader sees it.
+//! Reads one trigger.
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
@@ -13,44 +13,41 @@ use super::{lane, status, topic};
 /// A trigger as a reader sees it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TriggerView {
-    /// Tenant.
     pub namespace: String,
-    /// Unique within it.
     pub id: String,
-    /// Name of the handler.
     pub topic: String,
-    /// Its number in this partition.
+    /// The topic's number in this partition.
     pub topic_id: TopicId,
-    /// Priority it was scheduled with; never retry or dead.
+    /// The priority that it was scheduled with. Never `Retry` or `Dead`.
     pub class: Class,
-    /// Where it stands. Retrying is FIRED in the public API.
+    /// The public API shows `Retrying` as FIRED.
     pub state: Outcome,
-    /// Lane it is in; of an ended trigger the one it had first.
+    /// Its current lane. For an ended trigger, the lane of its first attempt.
     pub lane: LaneId,
-    /// Where in that lane; of an ended trigger due time and generation.
+    /// Its position in that lane. For an ended trigger, its due time and generation.
     pub position: Position,
-    /// Due time of this version.
+    /// The due time of this generation.
     pub due: Timestamp,
-    /// As asked for, when that was behind the watermark.
+    /// The requested due time, if that was before the watermark.
     pub requested_due: Option<Timestamp>,
-    /// This version.
     pub generation: Generation,
-    /// Attempts that failed. Of a completed trigger one less than the attempt that ended it.
+    /// Number of failed attempts. For a completed trigger, one less than the number of the successful attempt.
     pub attempt: u32,
-    /// Replicated time of the first Schedule. Not kept in the history of runs: [`Timestamp::MIN`] in a list then.
+    /// Replicated time of the first Schedule. Runs do not store it, so lists show [`Timestamp::MIN`] for triggers
+    /// completed in a run.
     pub created: Timestamp,
-    /// When a failed attempt is due to be made again.
+    /// When the next retry is due.
     pub retry_at: Option<Timestamp>,
-    /// Why the last attempt failed, if one did and it has not ended.
+    /// The error of the last failed attempt. Empty if there is none, or the trigger has ended.
     pub last_error: String,
-    /// Payload, labels and the like; `None` once it has ended.
+    /// The payload, labels and other content. `None` once the trigger has ended.
     pub content: Option<Trigger>,
-    /// What the log decided last.
+    /// The log's latest decision about it.
     pub receipt: Receipt,
 }
 
 impl TriggerView {
-    /// What it takes in a message, roughly, in bytes.
+    /// Returns its approximate size in a message, in bytes.
     pub fn weight(&self) -> usize {
         let content = self.content.as_ref();
         let labels = |label: &crate::command::Label| label.key.len() + label.value.len();
@@ -59,12 +56,13 @@ impl TriggerView {
     }
 }
 
-/// A trigger by id, or `None` when there is none or its retention has passed.
+/// Returns a trigger by id, or `None` if it does not exist or its retention has passed.
 pub fn get(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<TriggerView>, StoreError> {
     get_at(store, namespace, id, Timestamp::MIN)
 }
 
-/// As [`get`], with retention judged at `present` if that is later than the watermark: on an idle partition no entry moves it.
+/// Like [`get`], but evaluates retention at `present` if that is later than the watermark. The watermark does not
+/// advance on an idle partition.
 pub fn get_at(
     store: &dyn Read,
     namespace: &str,
@@ -85,7 +83,7 @@ pub fn get_at(
     view(store, &topic, id, &record, &standing).map(Some)
 }
 
-/// The fingerprint of the request that took an id, and the reply to a repeat of it.
+/// Returns the fingerprint of the request that created an id, and the reply to a duplicate of that request.
 pub fn first_reply(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<(u64, Reply)>, StoreError> {
     let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(None) };
     let record = IdRecord::decode(&value)?;
@@ -93,7 +91,7 @@ pub fn first_reply(store: &dyn Read, namespace: &str, id: &str) -> Result<Option
     Ok(Some((record.fingerprint, Reply::Scheduled { receipt, replayed: true, local: record.tail.local })))
 }
 
-/// Whether a trigger that is visible at `present` got its content from a request with this fingerprint, or remembers one.
+/// Returns whether a trigger is visible at `present`, and was created by or remembers a request with this fingerprint.
 pub fn has_fingerprint(
     store: &dyn Read,
     namespace: &str,
@@ -108,7 +106,7 @@ pub fn has_fingerprint(
     Ok(known && get_at(store, namespace, id, present)?.is_some())
 }
 
-/// The view of a trigger whose standing is known.
+/// Returns the view of a trigger whose state is known.
 pub(super) fn view(
     store: &dyn Read,
     topic: &crate::record::Topic,
@@ -131,7 +129,7 @@ pub(super) fn view(
     assemble(topic, id, record.lane, record.position, record.created, content, receipt)
 }
 
-/// Puts a view together from what was read.
+/// Builds a view from rows that were already read.
 pub(super) fn assemble(
     topic: &crate::record::Topic,
     id: &str,

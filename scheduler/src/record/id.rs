@@ -1,4 +1,4 @@
-//! The row of an id: where its trigger is, and what it was answered.
+//! The row of an id: the location of its trigger, and the replies to recent requests.
 
 use bytes::Bytes;
 use prost::Message;
@@ -10,54 +10,52 @@ use crate::time::Timestamp;
 
 use super::{FORMAT, Fields, StoredReceipt, corrupt};
 
-/// What the row of an id says about its trigger. The public state of a live one depends on the watermark too.
+/// The stored stage of a trigger. The public state of a `Live` trigger also depends on the watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// In one of the lanes of first attempts, waiting, fired, or completed in a run.
+    /// In a first-attempt lane: waiting, fired, or completed in a run.
     Live = 0,
     /// In the retry lane.
     Retry = 1,
     /// In the dead lane.
     Dead = 2,
-    /// Ended on its own: cancelled, dropped, or completed by a report about itself.
+    /// Ended individually: cancelled, aborted, dropped, or completed by its own Complete command.
     Ended = 3,
 }
 
 /// The row of an id.
 #[derive(Clone, Debug, PartialEq)]
 pub struct IdRecord {
-    /// Which kind of place `lane` and `position` are.
     pub stage: Stage,
-    /// Lane of the row; of an ended trigger the lane it had first.
+    /// The lane of the trigger's row. For an ended trigger, the lane of its first attempt.
     pub lane: LaneId,
-    /// Position of the row; of an ended trigger due time and generation.
+    /// The position of the trigger's row. For an ended trigger, its due time and generation.
     pub position: Position,
     /// Hash of the request that scheduled it, as it was sent.
     pub fingerprint: u64,
     /// Replicated time of the first Schedule.
     pub created: Timestamp,
-    /// When an ended trigger stops being visible; [`Timestamp::MIN`] for others.
+    /// When an ended trigger stops being visible. [`Timestamp::MIN`] for other triggers.
     pub visible_until: Timestamp,
-    /// What most ids do not have.
     pub tail: Tail,
 }
 
-/// The part of an id's row that is empty for most.
+/// The optional fields of an id's row. They are empty for most ids.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Tail {
-    /// The first version, when the trigger has another now.
+    /// The first version, if the trigger has since been moved, replaced or retried.
     #[prost(message, optional, tag = "1")]
     pub origin: Option<Origin>,
-    /// How the due time of the first version was resolved, when it was a local time.
+    /// The local time of the first version, if it had one.
     #[prost(message, optional, tag = "2")]
     pub local: Option<LocalTime>,
-    /// How it ended, when it ended on its own.
+    /// The final receipt, if the trigger ended individually.
     #[prost(message, optional, tag = "3")]
     pub ended: Option<StoredReceipt>,
-    /// The last few requests that changed it, the newest last.
+    /// The latest requests that changed the trigger, oldest first.
     #[prost(message, repeated, tag = "4")]
     pub requests: Vec<Remembered>,
-    /// The newest time, by their own word, of requests that had to be forgotten to remember these, plus one.
+    /// The latest time in any request id that was evicted from `requests`, plus one.
     #[prost(uint64, tag = "5")]
     pub forgotten_before_ms: u64,
     /// The newest replacement, if its content differs from the first. Since feature level 2.
@@ -71,39 +69,37 @@ pub struct Tail {
 /// The first version of a trigger.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Origin {
-    /// Its number.
     #[prost(uint64, tag = "1")]
     pub generation: u64,
-    /// When that was due, in milliseconds.
+    /// In milliseconds.
     #[prost(uint64, tag = "2")]
     pub due: u64,
 }
 
-/// A request and its answer.
+/// A request and its reply.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Remembered {
     /// The request id.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
-    /// Which command, by its number in [`Kind`](crate::command::Kind).
+    /// The kind of command, by its number in [`Kind`](crate::command::Kind).
     #[prost(uint32, tag = "2")]
     pub kind: u32,
-    /// The answer.
     #[prost(message, optional, tag = "3")]
     pub receipt: Option<StoredReceipt>,
-    /// Of a replacement or a Transact: hash of what it asked for. Since feature level 2.
+    /// For a replacement or a Transact, the hash of its content. Since feature level 2.
     #[prost(fixed64, tag = "4")]
     pub fingerprint: u64,
-    /// Of a Schedule: it kept or replaced a trigger. Since feature level 2.
+    /// For a Schedule, whether it kept or replaced a trigger. Since feature level 2.
     #[prost(bool, tag = "5")]
     pub existed: bool,
-    /// When the request was applied, in milliseconds; 0: when its receipt says. A trigger that was kept has an older receipt.
+    /// When the request was applied, in milliseconds. 0 means the time in its receipt. The two differ for a trigger
+    /// that was kept, whose receipt is older.
     #[prost(uint64, tag = "6")]
     pub asked_ms: u64,
 }
 
 impl IdRecord {
-    /// The value.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = Vec::with_capacity(46 + self.tail.encoded_len());
         value.extend_from_slice(&[FORMAT, self.stage as u8]);
@@ -117,7 +113,6 @@ impl IdRecord {
         value
     }
 
-    /// From its value.
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
         let mut fields = Fields::new("id", value)?;
         let (stage, lane, position) = Self::place(&mut fields)?;
@@ -132,7 +127,7 @@ impl IdRecord {
         })
     }
 
-    /// Only where the trigger is, for filters that pass every row.
+    /// Decodes only the stage, lane and position. For filters that scan every row.
     pub fn decode_place(value: &[u8]) -> Result<(Stage, LaneId, Position), StoreError> {
         Self::place(&mut Fields::new("id", value)?)
     }

@@ -1,6 +1,7 @@
-//! What the values in the store say. Each begins with a format byte; everything behind it may differ in another format.
+//! The formats of stored values. Each starts with a format byte, which determines the rest.
 //!
-//! Records that a scan passes by the million have a few fixed fields in front, readable without decoding the rest.
+//! Records that are scanned in large numbers start with a few fixed fields, which can be read without decoding the
+//! rest.
 
 mod id;
 mod meta;
@@ -25,15 +26,15 @@ pub(crate) use trigger::{begin_trigger, decode_trigger, encode_history, encode_t
 
 use crate::store::StoreError;
 
-/// The one format there is so far.
+/// The only format so far.
 const FORMAT: u8 = 1;
 
-/// A row that cannot be read: the replica must halt.
+/// Returns the error for an unreadable row. It halts the replica.
 pub(crate) fn corrupt(row: &'static str) -> StoreError {
     StoreError(format!("{row} row cannot be read: damaged, or of a format this build does not know"))
 }
 
-/// Takes the format byte off.
+/// Checks and strips the format byte.
 fn behind_format<'a>(row: &'static str, value: &'a [u8]) -> Result<&'a [u8], StoreError> {
     match value {
         [FORMAT, rest @ ..] => Ok(rest),
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     proptest! {
-        /// Red when `Fields::bytes` splits without checking.
+        /// Fails if `Fields::bytes` splits without a bounds check.
         #[test]
         fn any_bytes_are_read_or_refused(mut bytes in proptest::collection::vec(any::<u8>(), 0..80), plausible in any::<bool>()) {
             if plausible && !bytes.is_empty() {

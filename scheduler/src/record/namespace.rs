@@ -13,19 +13,19 @@ pub const ALERT_TOPIC: &str = "operator.alert";
 /// The topic of the timers of series.
 pub const SERIES_TOPIC: &str = "bosingak.series";
 
-/// A namespace that somebody has set.
+/// The stored settings of a namespace.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Namespace {
     /// Its name, or [`EVERY_NAMESPACE`].
     #[prost(string, tag = "1")]
     pub namespace: String,
-    /// Grows with every change.
+    /// Increases with every change.
     #[prost(uint64, tag = "2")]
     pub version: u64,
     /// Set while it is paused.
     #[prost(message, optional, tag = "3")]
     pub pause: Option<Pause>,
-    /// Absent while it has no quota and is not sealed.
+    /// Absent if the namespace has no quota and no payload encryption.
     #[prost(message, optional, tag = "4")]
     pub settings: Option<NamespaceSettings>,
 }
@@ -37,24 +37,18 @@ impl From<Namespace> for SetNamespace {
 }
 
 impl Namespace {
-    /// The value of its row.
     pub fn to_value(&self) -> Vec<u8> {
         let mut value = vec![FORMAT];
         self.encode_raw(&mut value);
         value
     }
 
-    /// Reads the value of its row.
-    ///
-    /// # Errors
-    ///
-    /// The rows cannot be read.
     pub fn from_value(value: &[u8]) -> Result<Self, StoreError> {
         Namespace::decode(behind_format("namespace", value)?).map_err(|_| corrupt("namespace"))
     }
 }
 
-/// Whether a pause of its namespace holds this topic. The server's own work and alerts go on.
+/// Returns whether a pause of its namespace applies to this topic. Internal topics and alerts are exempt.
 pub fn pauses_with_namespace(topic: &str) -> bool {
     !topic.starts_with("bosingak.") && topic != ALERT_TOPIC
 }

@@ -1,4 +1,4 @@
-//! Receipts at rest.
+//! The stored form of receipts.
 
 use crate::command::Token;
 use crate::lane::Generation;
@@ -8,19 +8,18 @@ use crate::time::Timestamp;
 
 use super::corrupt;
 
-/// A [`Receipt`] as a row keeps it.
+/// A [`Receipt`] as stored in a row.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct StoredReceipt {
-    /// Entry that decided.
+    /// The index of the entry that decided the outcome.
     #[prost(uint64, tag = "1")]
     pub log_index: u64,
-    /// Version.
     #[prost(uint64, tag = "2")]
     pub generation: u64,
-    /// Due time of that version, in milliseconds.
+    /// The due time of that generation, in milliseconds.
     #[prost(uint64, tag = "3")]
     pub due: u64,
-    /// Index of the entry that fired it; 0 when it did not fire.
+    /// The index of the entry that fired it, or 0 if it did not fire.
     #[prost(uint64, tag = "4")]
     pub fired_index: u64,
     /// Time of that entry, in milliseconds.
@@ -32,18 +31,18 @@ pub struct StoredReceipt {
     /// Time of the entry that decided, in milliseconds.
     #[prost(uint64, tag = "7")]
     pub decided: u64,
-    /// Whose report was accepted.
+    /// The executor whose report was accepted.
     #[prost(string, tag = "8")]
     pub executor: String,
     /// Counted from 1; 0 when it never fired.
     #[prost(uint32, tag = "9")]
     pub attempt: u32,
-    /// Of the delivery that ended it.
+    /// The token of the delivery that ended it.
     #[prost(message, optional, tag = "10")]
     pub token: Option<Token>,
 }
 
-/// Numbers of outcomes, never to be changed.
+/// Outcomes by their stored numbers, which must never change.
 const OUTCOMES: [Outcome; 7] = [
     Outcome::Scheduled,
     Outcome::Fired,
@@ -81,7 +80,6 @@ impl From<&Receipt> for StoredReceipt {
 }
 
 impl StoredReceipt {
-    /// The receipt.
     pub fn receipt(&self) -> Result<Receipt, StoreError> {
         let outcome = usize::try_from(self.outcome).ok().and_then(|number| OUTCOMES.get(number));
         Ok(Receipt {

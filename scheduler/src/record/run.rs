@@ -1,4 +1,4 @@
-//! Runs: the plain successes that one entry reported of what one entry had made.
+//! Runs: the stored form of merged successes. A run holds triggers that one entry created and one entry completed.
 
 use prost::Message;
 
@@ -17,7 +17,7 @@ pub struct Run {
     pub visible_until: Timestamp,
     /// Time of the entry that reported them.
     pub decided: Timestamp,
-    /// One for each entry that fired some of them: more than one only in a rate-limited lane.
+    /// One group per entry that fired some of them. Only a rate-limited lane has more than one.
     pub groups: Vec<RunGroup>,
 }
 
@@ -30,25 +30,23 @@ pub struct RunGroup {
     /// Index of that entry.
     #[prost(uint64, tag = "2")]
     pub fired_index: u64,
-    /// Places in the entry that scheduled them, ascending within a command.
+    /// Their places in the entry that scheduled them, ascending within one command.
     #[prost(uint32, repeated, tag = "3")]
     pub places: Vec<u32>,
-    /// Their ids.
     #[prost(string, repeated, tag = "4")]
     pub ids: Vec<String>,
-    /// Who did the next `executor_counts` of them.
+    /// Run-length coded: `executors[i]` completed the next `executor_counts[i]` items.
     #[prost(string, repeated, tag = "5")]
     pub executors: Vec<String>,
-    /// See above.
     #[prost(uint32, repeated, tag = "6")]
     pub executor_counts: Vec<u32>,
-    /// Of the tokens.
+    /// The epoch of their tokens.
     #[prost(uint64, tag = "7")]
     pub epoch: u64,
-    /// Of the tokens.
+    /// The term of their tokens.
     #[prost(uint64, tag = "8")]
     pub term: u64,
-    /// Counters of the tokens: each from the one before, from 0 at first.
+    /// Each token counter as the difference from the previous one. The first is relative to 0.
     #[prost(sint64, repeated, tag = "9")]
     pub counter_deltas: Vec<i64>,
 }
@@ -60,7 +58,7 @@ struct Groups {
 }
 
 impl Run {
-    /// The value: format, visible until, time, groups.
+    /// Encodes the format byte, `visible_until`, `decided` and the groups, in that order.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = Vec::with_capacity(64);
         value.push(FORMAT);
@@ -72,7 +70,6 @@ impl Run {
         value
     }
 
-    /// From its value.
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
         let mut fields = Fields::new("run", value)?;
         let visible_until = Timestamp::from_millis(fields.u64()?);
@@ -90,12 +87,12 @@ impl Run {
         Ok(Run { visible_until, decided, groups })
     }
 
-    /// Every place in it.
+    /// Returns the places of all items.
     pub fn places(&self) -> impl Iterator<Item = u32> + '_ {
         self.groups.iter().flat_map(|group| group.places.iter().copied())
     }
 
-    /// Group and number within it of the item at this place.
+    /// Returns the group that has this place, and the item's index in it.
     pub fn find(&self, place: u16) -> Option<(&RunGroup, usize)> {
         self.groups.iter().find_map(|group| {
             let item = group.places.iter().position(|&item| item == u32::from(place))?;
@@ -105,12 +102,12 @@ impl Run {
 }
 
 impl RunGroup {
-    /// The entry that fired them.
+    /// Returns the entry that fired them.
     pub fn fired(&self) -> Fired {
         Fired { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }
     }
 
-    /// Who did the item with this number; empty when the row does not say.
+    /// Returns the executor of the item at this index, or an empty string if the row has none.
     pub fn executor(&self, item: usize) -> &str {
         let mut before = 0;
         for (executor, &count) in self.executors.iter().zip(&self.executor_counts) {
@@ -122,7 +119,7 @@ impl RunGroup {
         ""
     }
 
-    /// Token of the delivery of the item with this number.
+    /// Returns the token of the item at this index.
     pub fn token(&self, item: usize) -> Token {
         let deltas = self.counter_deltas.iter().take(item + 1);
         let counter = deltas.fold(0u64, |counter, &delta| counter.wrapping_add_signed(delta));
@@ -144,7 +141,7 @@ impl RunGroup {
     }
 }
 
-/// When a run stops being visible, without decoding it.
+/// Returns when a run stops being visible, without decoding the rest.
 pub(crate) fn run_visible_until(value: &[u8]) -> Result<Timestamp, StoreError> {
     Ok(Timestamp::from_millis(Fields::new("run", value)?.u64()?))
 }

@@ -15,30 +15,28 @@ use super::{FORMAT, Fields, behind_format, corrupt};
 pub struct Topic {
     /// Its number in this partition.
     pub id: TopicId,
-    /// Tenant.
     pub namespace: String,
-    /// Name of the handler.
     pub name: String,
-    /// Complete: every field set, the retry policy too.
+    /// Every field is set, including the retry policy.
     pub settings: TopicSettings,
-    /// Of the settings; 0 as long as they are the defaults.
+    /// The version of the settings. 0 while they are the defaults.
     pub version: u64,
-    /// Nothing was in it when somebody looked: its number may be given to another.
+    /// Whether the last sweep found it empty, so that its number may be reused.
     pub idle: bool,
-    /// A pause of its namespace, or of all namespaces, holds it.
+    /// Whether its namespace, or all namespaces, are paused.
     pub namespace_paused: bool,
-    /// By class.
+    /// Indexed by class.
     pub lanes: [Lane; 5],
 }
 
-/// How far a lane has come.
+/// The marks of a lane.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Lane {
-    /// Everything before it has ended and its rows are gone.
+    /// Every trigger before this position has ended, and its row is deleted.
     pub floor: Position,
-    /// Everything before it is past its retention. Never beyond the floor.
+    /// Every trigger before this position is past its retention. Never after the floor.
     pub forgotten: Position,
-    /// The last position that may fire; `None`: everything due has fired.
+    /// The last position that may fire. `None` means that everything due has fired.
     pub released: Option<Position>,
 }
 
@@ -58,7 +56,7 @@ struct TopicRow {
     namespace_paused: bool,
 }
 
-/// What holds for a topic that nobody has set up.
+/// Returns the settings of a topic that has not been configured.
 pub fn default_settings() -> TopicSettings {
     TopicSettings {
         paused: false,
@@ -82,22 +80,22 @@ pub fn default_settings() -> TopicSettings {
 }
 
 impl Topic {
-    /// Whether any pause holds it.
+    /// Returns whether the topic or its namespace is paused.
     pub fn is_paused(&self) -> bool {
         self.settings.paused || self.namespace_paused
     }
 
-    /// Whether its triggers fire only when they are released: it is paused or has a rate.
+    /// Returns whether its triggers fire only when released, because it is paused or rate-limited.
     pub fn is_held(&self) -> bool {
         self.is_paused() || self.settings.rate_milli_per_second > 0
     }
 
-    /// Its settings for a dispatcher, to which all pauses are the same.
+    /// Returns its settings for the dispatcher, with `paused` set for any kind of pause.
     pub fn settings_in_force(&self) -> TopicSettings {
         TopicSettings { paused: self.is_paused(), ..self.settings.clone() }
     }
 
-    /// The value, without the lanes, which have rows of their own.
+    /// Encodes the topic without its lanes, which have their own rows.
     pub fn encode(&self) -> Vec<u8> {
         let row = TopicRow {
             namespace: self.namespace.clone(),
@@ -112,7 +110,7 @@ impl Topic {
         value
     }
 
-    /// From its value; the lanes as they are at the beginning.
+    /// Decodes a topic. Its lanes get the initial marks.
     pub fn decode(id: TopicId, value: &[u8]) -> Result<Self, StoreError> {
         let row = TopicRow::decode(behind_format("topic", value)?).map_err(|_| corrupt("topic"))?;
         Ok(Topic {
@@ -127,25 +125,23 @@ impl Topic {
         })
     }
 
-    /// Its lane of this class.
     pub fn lane(&self, class: Class) -> LaneId {
         LaneId::new(self.id, class)
     }
 }
 
 impl Lane {
-    /// Whether a row at this position has fired at this watermark.
+    /// Returns whether a row at this position has fired at this watermark.
     pub fn has_fired(&self, position: Position, watermark: Timestamp) -> bool {
         position.due <= planted::due_by(watermark) && self.released.is_none_or(|released| position <= released)
     }
 
-    /// The last position that can have fired at this watermark.
+    /// Returns the last position that can have fired at this watermark.
     pub fn fired_up_to(&self, watermark: Timestamp) -> Position {
         let due = Position::end_of(planted::due_by(watermark));
         self.released.map_or(due, |released| released.min(due))
     }
 
-    /// The value.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = vec![FORMAT];
         for position in [Some(self.floor), Some(self.forgotten), self.released].into_iter().flatten() {
@@ -155,7 +151,6 @@ impl Lane {
         value
     }
 
-    /// From its value.
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
         let mut fields = Fields::new("lane", value)?;
         let mut position = || -> Result<Position, StoreError> {
@@ -168,14 +163,13 @@ impl Lane {
     }
 }
 
-/// The value under a topic's name.
+/// Encodes the value that is stored under a topic's name.
 pub(crate) fn encode_topic_number(topic: TopicId) -> Vec<u8> {
     let mut value = vec![FORMAT];
     value.extend_from_slice(&topic.0.to_be_bytes());
     value
 }
 
-/// The number under a topic's name.
 pub(crate) fn decode_topic_number(value: &[u8]) -> Result<TopicId, StoreError> {
     let number = Fields::new("topic name", value)?.u32()?;
     if number >= 1 << 28 {

@@ -1,4 +1,4 @@
-//! The row of a trigger: what executors get, and how its attempts went.
+//! The row of a trigger: the content that executors receive, and the history of its attempts.
 
 use std::fmt::Write;
 
@@ -11,37 +11,37 @@ use crate::store::StoreError;
 
 use super::{FORMAT, Fields, corrupt};
 
-/// Everything about a trigger but its id, topic, class and position, which its row has beside it.
+/// The content of a trigger. Its id precedes this in the value, and its topic, class and position are in the key.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Trigger {
-    /// The id when empty.
+    /// If empty, the id is used.
     #[prost(string, tag = "1")]
     pub shard_key: String,
-    /// Opaque.
     #[prost(bytes = "bytes", tag = "2")]
     pub payload: Bytes,
     /// Sorted by key.
     #[prost(message, repeated, tag = "3")]
     pub labels: Vec<Label>,
-    /// As the topic says when absent.
+    /// If absent, the topic's policy applies.
     #[prost(message, optional, tag = "4")]
     pub retry: Option<RetryPolicy>,
-    /// Dead-letter instead of a first delivery later than this after due; 0: deliver however late.
+    /// If the first delivery would be more than this late, the trigger is dead-lettered instead. 0 means no limit.
     #[prost(uint64, tag = "5")]
     pub skip_when_later_ms: u64,
-    /// How the due time of this version was resolved, when it was a local time.
+    /// The local time of this generation, if it had one.
     #[prost(message, optional, tag = "6")]
     pub local: Option<LocalTime>,
-    /// The due time asked for, in milliseconds, plus one, when it was behind the watermark; else 0.
+    /// The requested due time in milliseconds plus one, if it was before the watermark. Otherwise 0.
     #[prost(uint64, tag = "7")]
     pub requested_due_plus_one: u64,
     /// Replicated time of the first Schedule, in milliseconds.
     #[prost(uint64, tag = "8")]
     pub created: u64,
-    /// Replicated time of the command that made this version, in milliseconds, plus one; 0 when that is the first Schedule.
+    /// Replicated time of the command that created this generation, in milliseconds, plus one. 0 if that was the first
+    /// Schedule.
     #[prost(uint64, tag = "9")]
     pub moved_plus_one: u64,
-    /// In the retry and dead lanes: what the position no longer says.
+    /// Set in the retry and dead lanes, where the key no longer has the original class and due time.
     #[prost(message, optional, tag = "10")]
     pub progress: Option<Progress>,
     /// W3C trace context of the call that gave it its content, or empty. Since feature level 2.
@@ -68,10 +68,10 @@ impl Trigger {
     }
 }
 
-/// How the attempts of a version went so far.
+/// The history of a generation's attempts.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Progress {
-    /// Number of the class it had first.
+    /// The number of the class of its first attempt.
     #[prost(uint32, tag = "1")]
     pub class: u32,
     /// Due time of the version, in milliseconds.
@@ -83,19 +83,19 @@ pub struct Progress {
     /// Index of that entry.
     #[prost(uint64, tag = "4")]
     pub fired_index: u64,
-    /// Attempts that failed.
+    /// Number of failed attempts.
     #[prost(uint32, tag = "5")]
     pub attempt: u32,
-    /// Why the last one did.
+    /// The error of the last failed attempt.
     #[prost(string, tag = "6")]
     pub error: String,
-    /// Who made it.
+    /// The executor of that attempt.
     #[prost(string, tag = "7")]
     pub executor: String,
-    /// Token of its delivery.
+    /// The token of that attempt.
     #[prost(message, optional, tag = "8")]
     pub token: Option<Token>,
-    /// Time of the entry that said so, in milliseconds.
+    /// Time of the entry that recorded the failure, in milliseconds.
     #[prost(uint64, tag = "9")]
     pub decided: u64,
     /// Index of that entry.
@@ -109,18 +109,16 @@ pub struct Progress {
     pub expired_leases: u32,
 }
 
-/// The value of a trigger's row: format, id with its length, then the rest.
+/// Encodes a trigger's row: the format byte, the id with its length, and the trigger.
 ///
-/// # Panics
-///
-/// If the id has more than 255 bytes; commands are checked before.
+/// Panics if the id has more than 255 bytes. Commands are validated earlier.
 pub(crate) fn encode_trigger(id: &str, trigger: &Trigger) -> Vec<u8> {
     let mut value = begin_trigger(id, trigger.encoded_len());
     trigger.encode_raw(&mut value);
     value
 }
 
-/// Format and id of [`encode_trigger`], with room for so many bytes more.
+/// Encodes the format byte and the id, and reserves space for `more` bytes.
 pub(crate) fn begin_trigger(id: &str, more: usize) -> Vec<u8> {
     let length = u8::try_from(id.len()).unwrap_or_else(|_| panic!("id of {} bytes", id.len()));
     let mut value = Vec::with_capacity(2 + id.len() + more);
@@ -129,19 +127,19 @@ pub(crate) fn begin_trigger(id: &str, more: usize) -> Vec<u8> {
     value
 }
 
-/// The value of a history row, which is a trigger's row with nothing but the id.
+/// Encodes a history row, which is a trigger's row with only the id.
 pub(crate) fn encode_history(id: &str) -> Vec<u8> {
     encode_trigger(id, &Trigger::default())
 }
 
-/// The id alone.
+/// Decodes only the id.
 pub(crate) fn trigger_id(value: &[u8]) -> Result<&str, StoreError> {
     let mut fields = Fields::new("trigger", value)?;
     let length = fields.u8()?.into();
     std::str::from_utf8(fields.bytes(length)?).map_err(|_| corrupt("trigger"))
 }
 
-/// Id and trigger.
+/// Decodes the id and the trigger.
 pub(crate) fn decode_trigger(value: &Bytes) -> Result<(String, Trigger), StoreError> {
     let id = trigger_id(value)?;
     // Sliced rather than borrowed, so that the payload shares the row's memory.

@@ -1,4 +1,4 @@
-//! Counters against the sums of what they count.
+//! Checks the counters against the rows that they count.
 
 use super::{Check, is_counted, name};
 use crate::keys;
@@ -39,7 +39,7 @@ impl Check<'_> {
             );
             self.tell(&key, wrong, name::MISCOUNT);
         }
-        // What was completed long ago has left no row, so this has a lower bound only.
+        // Old completions leave no row, so only a lower bound can be checked.
         let key = keys::done(lane);
         let done = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
         let known = (tally.items + tally.completed_alone) as i64;
@@ -49,7 +49,8 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Minutes that are counted and have no rows. Those that have were compared when the rows were passed.
+    /// Checks the minute counters, and finds those without rows. Minutes with rows were compared during the scan of
+    /// triggers.
     fn minutes(&mut self) -> Result<(), StoreError> {
         let now = keys::minute_of(self.watermark());
         self.table(keys::COUNT, |check, key, value| {

@@ -1,4 +1,4 @@
-//! What ended on its own: the rows it is swept by and listed by.
+//! Checks the expiry and history rows of triggers that ended individually.
 
 use super::{Check, name};
 use crate::keys::{self, IdHash};
@@ -28,14 +28,14 @@ impl Check<'_> {
                         check.tell(key, format!("names the history of {id:?}, which is another id"), name::MISLISTED);
                     }
                 }
-                // Told of where the history is passed.
+                // The scan of the history reports this row.
                 Some(Err(_)) => listed += 1,
                 None => {
                     let row = name::of(history, &check.topics);
                     check.tell(key, format!("names a row that is missing: {row}"), name::MISLISTED);
                 }
             }
-            // The mark of a restarted id. Its run may be swept a few milliseconds before it.
+            // This history row hides a run item of a restarted id. The run may be swept a few milliseconds earlier.
             if check.is_retired(lane, position)?
                 && (position < check.marks(lane).forgotten || check.is_in_a_run(lane, position, hash)?)
                 && !check.names_end(hash, position)?
@@ -63,7 +63,7 @@ impl Check<'_> {
         if rows > listed { self.unlisted() } else { Ok(()) }
     }
 
-    /// Returns whether the row of an id says that its trigger ended on its own at this position.
+    /// Returns whether an id's row records that its trigger ended individually at this position.
     fn names_end(&self, hash: IdHash, position: Position) -> Result<bool, StoreError> {
         let place = self.store.get(&keys::id(hash))?.and_then(|value| IdRecord::decode_place(&value).ok());
         Ok(place.is_some_and(|(stage, _, at)| stage == Stage::Ended && at == position))
@@ -88,7 +88,7 @@ impl Check<'_> {
         Ok(rows)
     }
 
-    /// Says which rows of the history no end names: those that no id names either, as far as that can be told.
+    /// Reports the history rows that no expiry row refers to, as far as they can be identified.
     fn unlisted(&mut self) -> Result<(), StoreError> {
         let mut told = false;
         let mut suspect = None;
@@ -114,7 +114,7 @@ impl Check<'_> {
             }
             Ok(())
         })?;
-        // Ids that were used again since hide which of their rows should have gone.
+        // If ids were reused, the exact row cannot be identified, so report the first candidate.
         if let Some(key) = suspect.filter(|_| !told) {
             self.tell(&key, "or another like it is named by no end and by no id", name::MISLISTED);
         }

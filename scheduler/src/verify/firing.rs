@@ -1,4 +1,4 @@
-//! What fired when: the entries that moved the watermark, and releases of lanes that were held back.
+//! Checks the fire records, and the releases of paused or rate-limited lanes.
 
 use super::{Check, name};
 use crate::keys;

@@ -1,4 +1,4 @@
-//! Rows of ids: what they say of themselves, and, counted, whether what they name is there.
+//! Checks each id row, and checks by counting that the rows it refers to exist.
 
 use super::{Check, Pointed, name};
 use crate::keys::{self, IdHash};
@@ -8,16 +8,16 @@ use crate::record::{IdRecord, Run, Stage, StoredReceipt, trigger_id};
 use crate::reply::Outcome;
 use crate::store::StoreError;
 
-/// What the row of an id names.
+/// What an id row refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Names {
-    /// The row of a trigger, or, where rows may be cleared, an item of a run.
+    /// A trigger row. If the feature level allows Clear, it may be an item of a run instead.
     Row,
-    /// An item of a run: its row is gone.
+    /// An item of a run, whose trigger row is deleted.
     Item,
-    /// Rows of what has ended.
+    /// The expiry and history rows of an ended trigger.
     End,
-    /// Nothing any more: whatever it was, it is forgotten.
+    /// Nothing, because the trigger is past its retention.
     Nothing,
 }
 
@@ -54,7 +54,7 @@ impl Check<'_> {
             }
             Ok(())
         })?;
-        // Every row that is named was counted from its own side, unless it is not there.
+        // The earlier scans counted each referenced row that exists, so equal counts mean that none is missing.
         if named == self.pointed { Ok(()) } else { self.name_ids() }
     }
 
@@ -101,7 +101,7 @@ impl Check<'_> {
         }
     }
 
-    /// Says which ids name what is not there.
+    /// Reports the ids that refer to missing rows.
     fn name_ids(&mut self) -> Result<(), StoreError> {
         self.table(keys::ID, |check, key, value| {
             check.summary.rows -= 1;

@@ -1,16 +1,16 @@
-//! Whether the rows of a partition agree with each other: everything derived is what it is derived from, everything that
-//! names a row names one that is there, and every row can be read.
+//! Checks the rows of a partition for consistency: every row is readable, derived data matches its source, and every
+//! reference points to an existing row.
 //!
-//! Pure, like the rest: it reads a consistent store and says what is wrong. Memory does not grow with the rows: what is
-//! kept are the topics, a few sums per lane, and the runs of one (lane, due, scheduling index) at a time.
+//! It only reads a consistent store. Memory does not grow with the rows: it holds the topics, a few sums per lane, and
+//! the runs of one (lane, due, scheduling index) at a time.
 //!
-//! Each table is passed once, in order of its keys. A row of DUE, ENDED, HISTORY and a run's item cost a get of the row
-//! they name, mostly that of an id; so a partition of *n* triggers costs *n* random gets and a scan of everything. The
-//! opposite direction, from ids to what they name, is counted while passing; only when the sums differ are ids passed
-//! again, with a get each, to say which.
+//! Each table is scanned once, in key order. Each DUE, ENDED or HISTORY row and each run item costs one get of the row
+//! that it refers to, usually an id row. So *n* triggers cost *n* random gets and a full scan. References in the other
+//! direction, from id rows, are only counted. If the counts differ, the ids are scanned again with one get each, to
+//! find the wrong ones.
 //!
-//! What is lazy by design is no problem: ids and runs past their retention that no sweep has come to, id rows behind
-//! `forgotten` that no compaction has come to, rows of completed triggers above the floor, counters that are zero.
+//! Data that is removed lazily is not a problem: expired ids and runs that the sweep has not reached, id rows before
+//! `forgotten` that no compaction has dropped, completed rows above the floor, and counters that are zero.
 
 mod counters;
 mod ended;
@@ -35,51 +35,44 @@ use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_CORRECTED;
 
-/// Something that is wrong with a row, or with what it should agree with.
+/// An inconsistency in a row, or between rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Its key.
     pub key: Vec<u8>,
-    /// What row that is, in words: `trigger of shop/mail, normal, due 5 ms, generation 8192 (entry 2, place 0)`.
+    /// A description of the row, such as `trigger of shop/mail, normal, due 5 ms, generation 8192 (entry 2, place 0)`.
     pub row: String,
-    /// What is wrong with it, with the numbers.
+    /// The inconsistency, with the values involved.
     pub wrong: String,
-    /// What comes of it when nothing is done.
+    /// The consequence if the problem is not repaired.
     pub means: &'static str,
 }
 
-/// How much was looked at.
+/// The state of the partition, and the number of rows checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Index of the newest entry applied.
+    /// The index of the latest applied entry.
     pub applied: u64,
-    /// Its time.
     pub watermark: Timestamp,
-    /// Topics.
     pub topics: u64,
-    /// Rows of triggers, completed ones above the floor among them.
+    /// Trigger rows, including completed ones above the floor.
     pub triggers: u64,
-    /// Rows of ids.
     pub ids: u64,
-    /// Successes in runs.
     pub completed_in_runs: u64,
-    /// Triggers that ended on their own and are kept for their retention.
+    /// Triggers that ended individually and are still retained.
     pub ended: u64,
-    /// Counters of minutes to come.
+    /// Minute counters.
     pub minutes: u64,
-    /// Rows of the business domains, which are not looked into.
+    /// Rows of the business domains, which are counted but not checked.
     pub domain: u64,
     /// All rows.
     pub rows: u64,
-    /// Problems told.
     pub problems: u64,
 }
 
-/// Checks the rows of a partition and tells `problem` of everything that is wrong, in no particular order.
+/// Checks the rows of a partition, and calls `problem` for each inconsistency, in no particular order.
 ///
-/// # Errors
-///
-/// The store cannot be read, or holds rows of a higher feature level than this build knows. What was told until then holds; what comes after is not known.
+/// Fails if the store cannot be read, or needs a higher feature level than this build supports. The problems reported
+/// until then are valid, but the remaining rows are unchecked.
 pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summary, StoreError> {
     let mut check = Check {
         store,
@@ -93,7 +86,7 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
     check.meta()?;
     let (level, build) = (check.meta.feature_level, FEATURE_LEVEL);
     if level > build {
-        // What they mean is not known here: every answer would be a guess.
+        // This build cannot interpret such rows, so any result would be a guess.
         return Err(StoreError(format!(
             "the rows need feature level {level}, this build has {build}: use the newer one"
         )));
@@ -115,24 +108,25 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
 /// Sums of one lane.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tally {
-    /// Rows of triggers.
+    /// Trigger rows.
     rows: u64,
-    /// Of those, completed in a run.
+    /// The part of `rows` that was completed in a run.
     completed: u64,
     /// Items of runs.
     items: u64,
-    /// Ids that say that they were completed by a report of their own.
+    /// Ids that were completed individually.
     completed_alone: u64,
 }
 
-/// Rows that an id's row was found to name, counted from the row's side. Ids count from theirs.
+/// Counts of references from id rows. They are counted once from the referenced rows and once from the id rows, and
+/// then compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Pointed {
-    /// Rows of triggers.
+    /// Trigger rows.
     rows: u64,
-    /// Items of runs behind the floor.
+    /// Run items before the floor.
     items: u64,
-    /// Rows of ids that ended.
+    /// Expiry rows.
     ended: u64,
 }
 
@@ -141,7 +135,7 @@ struct Check<'a> {
     problem: &'a mut dyn FnMut(Problem),
     summary: Summary,
     meta: Meta,
-    /// By number; `None` for one that cannot be read.
+    /// Indexed by topic number. `None` for a topic that cannot be read.
     topics: Vec<Option<Topic>>,
     tallies: BTreeMap<LaneId, Tally>,
     pointed: Pointed,
@@ -154,7 +148,7 @@ impl Check<'_> {
         (self.problem)(Problem { key: key.to_vec(), row, wrong: wrong.into(), means });
     }
 
-    /// Tells of a row that does not decode.
+    /// Reports a row that cannot be decoded.
     fn unreadable(&mut self, key: &[u8], why: impl std::fmt::Display) {
         self.tell(key, format!("cannot be read: {why}"), name::HALTS);
     }
@@ -175,17 +169,15 @@ impl Check<'_> {
         failed.map_or(Ok(()), Err)
     }
 
-    /// The topic of a lane.
     fn topic(&self, lane: LaneId) -> Option<&Topic> {
         self.topics.get(lane.topic().0 as usize)?.as_ref()
     }
 
-    /// The marks of a lane.
     fn marks(&self, lane: LaneId) -> Lane {
         self.topic(lane).map_or_else(Lane::default, |topic| topic.lanes[lane.class() as usize])
     }
 
-    /// Whether rows above a floor may have been removed after they were completed.
+    /// Returns whether completed rows above a floor may have been removed.
     fn may_be_cleared(&self) -> bool {
         self.meta.feature_level >= LEVEL_CORRECTED
     }
@@ -198,7 +190,7 @@ impl Check<'_> {
         self.tallies.entry(lane).or_default()
     }
 
-    /// Whether the lane in a key is one of a topic that is there; tells when it is not.
+    /// Returns the lane in a key. Reports a problem and returns `None` if its topic does not exist.
     fn lane_in(&mut self, key: &[u8]) -> Option<LaneId> {
         let lane = keys::lane_of(key);
         let known = lane.filter(|lane| self.topic(*lane).is_some());
@@ -238,7 +230,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Rows of no known table.
+    /// Reports rows that belong to no known table, and counts the domain rows.
     fn strangers(&mut self) -> Result<(), StoreError> {
         let store = self.store;
         for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (keys::NAMESPACE + 1, keys::DOMAIN_FIRST)] {
@@ -265,7 +257,7 @@ impl Check<'_> {
     }
 }
 
-/// Whether triggers of this lane are counted by minutes.
+/// Returns whether this lane has minute counters.
 fn is_counted(lane: LaneId) -> bool {
     lane.class() != Class::Dead
 }

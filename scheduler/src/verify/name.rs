@@ -1,4 +1,4 @@
-//! Keys in words, and what a problem with a row comes to.
+//! Texts for reports: descriptions of keys, and the consequences of problems.
 
 use std::fmt::Write;
 
@@ -6,24 +6,17 @@ use crate::keys;
 use crate::lane::{Class, LaneId, Position};
 use crate::record::Topic;
 
-/// A replica that meets the row stops.
 pub const HALTS: &str = "a replica that reads it halts";
-/// Nobody finds the row.
 pub const UNREACHABLE: &str =
     "nothing leads to it: it takes room, and shows that rows were lost or are of another version";
-/// The replica answers otherwise than the others.
 pub const DIVERGES: &str = "this replica can answer or decide otherwise than the others";
-/// A trigger is lost on this replica.
 pub const LOST: &str = "a trigger is lost on this replica: as leader it would not deliver it";
-/// A trigger is there twice, or without its id.
 pub const ORPHAN: &str = "as leader this replica would deliver a trigger that its id does not know";
-/// A figure is wrong.
 pub const MISCOUNT: &str =
     "the forecast and the figures of the topic are wrong; delivery is not affected by more than a recount";
-/// A list is wrong.
 pub const MISLISTED: &str = "a list or a sweep of what has ended misses it or shows it twice";
 
-/// The key in words.
+/// Describes a key.
 pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
     let place = || match (keys::lane_of(key), keys::position_of(key)) {
         (Some(lane), Some(position)) => format!(" of {}, {}", self::lane(lane, topics), self::position(position)),
@@ -75,13 +68,13 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
     }
 }
 
-/// The number in a key of a topic.
+/// Returns the number in a topic's key.
 pub fn topic_number(key: &[u8]) -> Option<u32> {
     let number = u32::from_be_bytes(key.get(1..)?.try_into().ok()?);
     (number < 1 << 28).then_some(number)
 }
 
-/// A lane in words.
+/// Describes a lane.
 pub fn lane(lane: LaneId, topics: &[Option<Topic>]) -> String {
     let class = match lane.class() {
         Class::High => "high",
@@ -100,7 +93,7 @@ fn topic(number: u32, topics: &[Option<Topic>]) -> String {
     }
 }
 
-/// A position in words.
+/// Describes a position.
 pub fn position(position: Position) -> String {
     let Position { due, generation } = position;
     let (index, place) = (generation.index(), generation.place());

@@ -1,4 +1,4 @@
-//! Runs against the ids they name, the floor, and the rows of triggers above it.
+//! Checks runs against their ids, the floor, and the trigger rows above the floor.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::upgrade::LEVEL_CONTROL;
 
 impl Check<'_> {
     pub(super) fn runs(&mut self) -> Result<(), StoreError> {
-        // Places completed of one origin, by all its runs.
+        // The places completed by all runs with the current lane, due time and scheduling entry.
         let mut origin: Option<(LaneId, Timestamp, u64)> = None;
         let mut places = BTreeSet::new();
         self.table(keys::RUN, |check, key, value| {
@@ -88,12 +88,13 @@ impl Check<'_> {
         }
     }
 
-    /// Returns whether the id of a run's item was restarted, and so no longer names that item.
+    /// Returns whether the id of a run's item was restarted, and so no longer refers to that item.
     pub(super) fn is_retired(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
         Ok(self.meta.feature_level >= LEVEL_CONTROL && self.store.get(&keys::history(lane, position))?.is_some())
     }
 
-    /// One success: its id names it for as long as it is visible, and above the floor its row is still there, unless it was cleared.
+    /// Checks one success. Its id must refer to it while it is visible. Above the floor its row must exist, unless it
+    /// was cleared.
     fn item(
         &mut self,
         key: &[u8],
@@ -111,7 +112,7 @@ impl Check<'_> {
         let above = position >= marks.floor;
         let row = if above { self.store.get(&keys::due(lane, position))? } else { None };
         if above && (row.is_some() || !self.may_be_cleared()) {
-            // Its id was looked at from there, and whether the ids are the same.
+            // The scan of triggers has already checked this row's id row.
             let same = row.as_ref().map(|row| trigger_id(row).is_ok_and(|other| other == id));
             if same != Some(true) {
                 let what = if same.is_none() { "has no row" } else { "has another id" };

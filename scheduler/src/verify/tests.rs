@@ -1,4 +1,4 @@
-//! Every kind of row, damaged in every way that a checksum would not notice.
+//! Damages every kind of row in ways that a checksum would not detect.
 
 use bytes::Bytes;
 use prost::Message;
@@ -63,12 +63,12 @@ fn run(lane: LaneId, positions: &[Position]) -> Kind {
     Kind::CompleteRun(crate::run_codec::encode(lane, 1, 1, successes.iter()))
 }
 
-/// A partition with rows of every kind:
+/// Returns a partition with rows of every kind:
 ///
-/// - `a` completed in a run behind the floor, `c` in one above it, `b` fired between them;
-/// - `far` and `later` to come; `gone` cancelled, `alone` completed by a report of its own;
-/// - `again` in the retry lane, `dead` among the dead letters;
-/// - `s0` released in a rate-limited lane, `s1` held back there.
+/// - `a` was completed in a run before the floor, and `c` above it; `b` has fired and lies between them;
+/// - `far` and `later` are not due yet; `gone` was cancelled; `alone` was completed individually;
+/// - `again` is in the retry lane, and `dead` is a dead letter;
+/// - `s0` was released in a rate-limited lane, and `s1` is held back there.
 fn partition() -> MemoryStore {
     let limited = TopicSettings { rate_milli_per_second: 1_000, ..crate::record::default_settings() };
     let limits = SetTopic { namespace: "shop".into(), topic: "slow".into(), version: 1, settings: Some(limited) };
@@ -167,7 +167,6 @@ fn a_partition_with_rows_of_every_kind_has_no_problem() {
     assert_eq!(summary.rows, store.rows().len() as u64);
 }
 
-/// Red when any of the checks of what is missing is left out.
 #[test]
 fn a_row_that_is_missing_is_missed() {
     let whole = partition();
@@ -175,7 +174,7 @@ fn a_row_that_is_missing_is_missed() {
         let mut store = whole.clone();
         store.write(vec![Write::Delete { key: key.clone() }]);
         let row = name::of(key, &[]);
-        // Derived from nothing else: what fired long ago, in which entry, and what has fired in the minute of the watermark.
+        // No other row can confirm these: releases, old fire records, and the counter of the watermark's minute.
         let now = keys::fired(Timestamp::from_millis(3_000));
         let lost_for_good = match key[0] {
             keys::REL => true,
@@ -183,7 +182,7 @@ fn a_row_that_is_missing_is_missed() {
             keys::COUNT => keys::count_fields(key).is_some_and(|(minute, _)| minute == Timestamp::MIN),
             _ => false,
         };
-        // Marks at their beginning, and a counter that is zero, are what their absence means.
+        // Initial marks and a zero counter are equivalent to an absent row.
         let says_nothing = (key[0] == keys::LANE && value.len() == 33 && value[1..].iter().all(|&byte| byte == 0))
             || value[..] == encode_counter(0);
         if !lost_for_good && !says_nothing {
@@ -199,13 +198,13 @@ fn a_row_that_cannot_be_read_is_told_of() {
         for value in [&b""[..], b"\x07", b"\x01", b"\x01\xff\xff"] {
             let mut store = whole.clone();
             store.write(vec![put(key, value)]);
-            // The names of a topic and of a lane are not there when its own row is not.
+            // Describe the key without topic names, because the damaged row may be the topic's.
             assert!(!problems(&store).is_empty(), "{} is {value:?}", name::of(key, &[]));
         }
     }
 }
 
-/// Every case must be told of with these words.
+/// Each case must be reported with the given words.
 #[test]
 fn what_disagrees_is_told_of() {
     let whole = partition();
@@ -341,7 +340,7 @@ fn keys_are_told_in_words() {
     store.write(vec![put(&keys::due(mail(Class::Normal), at(1_000, 1, 1)), encode_trigger("x", &Default::default()))]);
     let row = "trigger of shop/mail, normal, due 1000 ms, generation 4097 (entry 1, place 1)";
     assert!(problems(&store).iter().any(|problem| problem.row == row), "{:#?}", problems(&store));
-    // Any bytes.
+    // Any key can be described.
     for tag in 0..=0xffu8 {
         for length in 0..40 {
             let key: Vec<u8> = std::iter::once(tag).chain((0..length).map(|byte| byte ^ tag)).collect();
@@ -369,7 +368,7 @@ fn a_store_that_cannot_be_read_is_an_error() {
     assert!(rows(&Broken(partition()), &mut |_| ()).is_err());
 }
 
-/// Red when rows of a newer build are judged by this one: what it would find are its own mistakes.
+/// Fails if this build checks rows of a newer build. It would report false problems.
 #[test]
 fn rows_of_a_newer_level_are_not_judged() {
     let mut store = MemoryStore::default();

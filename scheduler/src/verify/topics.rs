@@ -1,4 +1,4 @@
-//! Topics, their numbers by name, and the marks of their lanes.
+//! Checks topics, their name index, namespaces, and the marks of lanes.
 
 use super::{Check, name};
 use crate::keys;
@@ -7,7 +7,7 @@ use crate::record::{Lane, Namespace, Topic, decode_topic_number};
 use crate::store::StoreError;
 
 impl Check<'_> {
-    /// Settings of namespaces, and that each topic knows whether they pause it.
+    /// Checks the settings of namespaces, and that each topic's pause flag matches them.
     pub(super) fn namespaces(&mut self) -> Result<(), StoreError> {
         self.table(keys::NAMESPACE, |check, key, value| {
             match Namespace::from_value(value) {
@@ -36,7 +36,7 @@ impl Check<'_> {
             if number != expected {
                 check.tell(key, format!("comes where topic number {expected} is expected"), name::HALTS);
             }
-            // A gap was told; what comes behind it is still looked at under its own number.
+            // The gap was reported. Later topics are still checked under their own numbers.
             check.topics.resize_with((number as usize).max(check.topics.len()), || None);
             match Topic::decode(TopicId(number), value) {
                 Ok(topic) => check.topics.push(Some(topic)),
@@ -112,7 +112,7 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// What holds for the marks of every lane, whether it has a row or not.
+    /// Checks the invariants of a lane's marks, whether or not they are stored.
     fn lane_marks(&mut self, topic: &Topic, class: Class) {
         let lane = LaneId::new(topic.id, class);
         let key = keys::lane(lane);

@@ -1,4 +1,4 @@
-//! Rows of triggers against their ids, the runs they were completed in, and the counters over them.
+//! Checks trigger rows against their ids, their runs and the minute counters.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -11,7 +11,7 @@ use crate::record::{IdRecord, Run, Stage, Trigger, decode_trigger};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
-/// The runs of what one entry scheduled for one moment in one lane: until when each place is visible, and its id.
+/// The runs of one lane, due time and scheduling entry: for each place, the end of its visibility and its id.
 #[derive(Default)]
 struct Origin {
     of: Option<(LaneId, Timestamp, u64)>,
@@ -19,7 +19,7 @@ struct Origin {
 }
 
 impl Origin {
-    /// The run that has this position. Asked in order of position it reads every run once.
+    /// Looks up the run item at this position. Lookups in order of position read each run once.
     fn find(
         &mut self,
         store: &dyn Read,
@@ -32,7 +32,7 @@ impl Origin {
             self.of = Some(of);
             let (from, to) = (keys::run(lane, of.1, of.2, 0), keys::run(lane, of.1, of.2, u64::MAX));
             store.scan(&from, &to, &mut |_, value| {
-                // A run that cannot be read is told of where runs are passed.
+                // The scan of runs reports unreadable runs.
                 for group in Run::decode(value).into_iter().flat_map(|run| {
                     let until = run.visible_until;
                     run.groups.into_iter().map(move |group| (until, group))
@@ -48,13 +48,12 @@ impl Origin {
     }
 }
 
-/// How many rows of one lane are due in one minute.
+/// The number of rows of one lane that are due in one minute.
 #[derive(Default)]
 struct Minute {
     of: Option<(LaneId, Timestamp)>,
-    /// All of them.
     rows: i64,
-    /// Those after the watermark.
+    /// The part of `rows` that is due after the watermark.
     to_come: i64,
 }
 
@@ -102,7 +101,7 @@ impl Check<'_> {
                 check.tell(key, format!("has the id {id:?}, and the run that has it the id {other:?}"), name::DIVERGES);
             }
             check.tally(lane).completed += u64::from(run.is_some());
-            // The id of what was completed may have been used again once that is not visible any more.
+            // The id of a completed trigger may have been reused after its retention, or restarted.
             let must = match run {
                 Some((until, _)) => until > check.watermark() && !check.is_retired(lane, position)?,
                 None => true,
@@ -112,7 +111,7 @@ impl Check<'_> {
         self.minute(&minute)
     }
 
-    /// What the row says about its attempts must be what its lane says.
+    /// Checks that a row's attempt history matches the class of its lane.
     fn progress(&mut self, key: &[u8], lane: LaneId, trigger: &Trigger) {
         let watermark = self.meta.watermark_ms;
         match (&trigger.progress, lane.class().is_first_attempt()) {
@@ -140,7 +139,7 @@ impl Check<'_> {
         }
     }
 
-    /// The row of an id must name the row of a trigger with that id.
+    /// Checks that the id row refers to this trigger row. A mismatch is a problem only if `must` is set.
     fn id_of(&mut self, key: &[u8], lane: LaneId, position: Position, id: &str, must: bool) -> Result<(), StoreError> {
         let Some(topic) = self.topic(lane) else { return Ok(()) };
         let hash = IdHash::of(&topic.namespace, id);
@@ -150,7 +149,7 @@ impl Check<'_> {
             _ => Stage::Live,
         };
         let wrong = match self.store.get(&keys::id(hash))?.map(|value| IdRecord::decode_place(&value)) {
-            // What cannot be read is told of where ids are passed.
+            // The scan of ids reports unreadable id rows.
             Some(Err(_)) => return Ok(()),
             Some(Ok(place)) if place == (stage, lane, position) => {
                 self.pointed.rows += 1;
@@ -168,7 +167,8 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// A minute to come is counted exactly; in that of the watermark what has fired since it was counted is still in it.
+    /// Checks a minute counter. A future minute must be exact. The watermark's minute may also include triggers that
+    /// have fired.
     fn minute(&mut self, minute: &Minute) -> Result<(), StoreError> {
         let Some((lane, start)) = minute.of.filter(|(lane, _)| is_counted(*lane)) else { return Ok(()) };
         let now = keys::minute_of(self.watermark());

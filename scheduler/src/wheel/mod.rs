@@ -1,6 +1,6 @@
-//! The hierarchical timing wheel of counts: how many triggers of which lane are due when.
+//! A hierarchical timing wheel that counts how many triggers of each lane are due when.
 //!
-//! Four levels with calendar edges. Ahead of the moment the wheel has reached it knows
+//! It has four levels, aligned to calendar units. Each covers a window ahead of the wheel's current time:
 //!
 //! | level | width of a slot | reaches at least | edge of its window |
 //! |---|---|---|---|
@@ -9,27 +9,29 @@
 //! | [`Level::Minute`] | 1 min | 24 h | a whole hour |
 //! | [`Level::Hour`] | 1 h | everything beyond | none |
 //!
-//! A slot holds a count per lane, never triggers: those lie on disk in due order, and the wheel says where to look. So
-//! memory depends on how many slots are in use, not on how many triggers are pending, and insert and remove touch one
-//! slot and one total.
+//! A slot holds only a count per lane. The triggers stay on disk in due order, and the wheel shows where to look. So
+//! memory depends on the number of slots in use, not on the number of pending triggers. Insert and remove each change
+//! one slot and one total.
 //!
 //! # Splits
 //!
-//! When a window moves forward over a slot of the level above, the counts of that slot must be spread over finer slots,
-//! and only the rows know how. The wheel says which slots ([`Wheel::splits_owed`]); the caller counts the rows and hands
-//! the counts in. Counting may take a while and needs no lock:
+//! When a window advances over a slot of the next coarser level, that slot's counts must be distributed over finer
+//! slots. Only the rows have the exact due times. So the wheel lists such slots ([`Wheel::splits_owed`]), and the
+//! caller counts their rows. Counting may be slow, and needs no lock:
 //!
-//! 1. under the lock, [`Wheel::begin_split`], and take a snapshot of the store that has applied exactly what the wheel
-//!    has. From here on triggers of that range are counted one level finer, and such a count may be negative for now;
-//! 2. without the lock, count the rows of the range in the snapshot with a [`Recount`]: per minute for an hour (the stored
-//!    minute counts have them), per second for a minute, per millisecond for a second;
-//! 3. under the lock, [`Wheel::finish_split`] adds them.
+//! 1. Under the lock, call [`Wheel::begin_split`], and take a snapshot of the store that has applied exactly the same
+//!    entries as the wheel. From now on, changes in that range are counted one level finer, where a count may be
+//!    negative for a while.
+//! 2. Without the lock, count the range in the snapshot with a [`Recount`]: an hour by minute (from the stored minute
+//!    counters), a minute by second, a second by millisecond.
+//! 3. Under the lock, add the counts with [`Wheel::finish_split`].
 //!
-//! The rule that makes this sound: a trigger is counted in the coarsest level that has its slot in use, is not being
-//! split there and starts where the finer level reaches; so inserting and removing it name the same cell, whatever
-//! happened in between. A slot that is empty when a window moves over it needs no split.
+//! This is correct because of one rule. A trigger is counted in the coarsest level where its slot is beyond the finer
+//! level's window, or is in use and not being split. So its removal finds the slot that currently counts it, whatever
+//! happened since its insertion. A slot that is empty when a window advances over it needs no split.
 //!
-//! Until a split is finished its slot counts as possibly due at its start: [`Wheel::next_due`] may be early, never late.
+//! Until its split is finished, a slot counts as possibly due at its start. So [`Wheel::next_due`] may be early, but is
+//! never late.
 
 mod recount;
 mod slot;
@@ -42,74 +44,70 @@ pub use recount::Recount;
 use slot::Slot;
 use slots::Slots;
 
-/// See the [module](self).
+/// The timing wheel. See the [module documentation](self).
 #[derive(Debug)]
 pub struct Wheel {
     now: Timestamp,
-    /// By [`Level`].
+    /// Indexed by [`Level`].
     levels: [Slots; 4],
-    /// By [`Level`]: the first moment behind its window.
+    /// The exclusive end of each level's window.
     ends: [u64; 4],
     splitting: Vec<Splitting>,
     pending: Pending,
-    /// No insert, remove, advance or split so far.
+    /// True until the first insert, remove, advance or split.
     loading: bool,
 }
 
-/// One of the levels, finest first.
+/// A level of the wheel, finest first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Level {
-    /// Slots of one millisecond.
     Millisecond = 0,
-    /// Slots of one second.
     Second = 1,
-    /// Slots of one minute.
     Minute = 2,
-    /// Slots of one hour.
     Hour = 3,
 }
 
-/// A slot whose counts have to be spread over the next finer level.
+/// A slot whose counts must be distributed over the next finer level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Split {
     /// The level of the slot; never [`Level::Millisecond`].
     pub level: Level,
-    /// Its first millisecond. It may lie behind the moment the wheel has reached.
+    /// The slot's first millisecond. It may be before the wheel's current time.
     pub from: Timestamp,
-    /// The first millisecond after it.
+    /// The first millisecond after the slot.
     pub to: Timestamp,
 }
 
-/// When the wheel has to be looked at next.
+/// The next time at which triggers may be due.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextDue {
-    /// Nothing is due before this moment.
+    /// Nothing is due before this time.
     pub at: Timestamp,
-    /// Whether something is due in the very millisecond `at`, and `lanes` is all of it. Otherwise `at` is where the
-    /// earliest slot that is still coarse begins, and its triggers may be due anywhere in it.
+    /// If true, `lanes` is exactly what is due in the millisecond `at`. Otherwise `at` is the start of the earliest
+    /// coarse slot, whose triggers may be due anywhere in it.
     pub exact: bool,
-    /// To what moment to advance the wheel for it to know more; `at` when exact. At most two seconds before a slot that
-    /// no finer level reaches yet, so that its split is finished when it begins. While [`Wheel::splits_owed`] names
-    /// anything, finishing that tells more than advancing.
+    /// The time to which the wheel must be advanced to learn more. It equals `at` if `exact`. For a slot beyond the
+    /// finer level's window, it is up to two seconds earlier, so that the split can finish in time. While
+    /// [`Wheel::splits_owed`] returns any slots, split them before advancing.
     pub wake: Timestamp,
-    /// What the slot at `at` holds. While not exact, advice on which lanes to look at.
+    /// The counts of the slot at `at`. Unless `exact`, they are only a hint about which lanes to check.
     pub lanes: LaneCounts,
 }
 
-/// How many triggers in which lanes, in order of lane, without zeros.
+/// Non-zero trigger counts, sorted by lane.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LaneCounts(Vec<(LaneId, u64)>);
 
-/// Where a recount of rows differed from what the wheel had counted: recounted minus counted, in order of lane. Empty
-/// unless rows and changes told to the wheel have come apart, which is a bug that the recount has just mended.
+/// The differences (rows minus wheel) that a recount found, sorted by lane. A difference indicates a bug: the wheel
+/// missed a change. The recount has already corrected it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Drift(pub Vec<(LaneId, i64)>);
 
 #[derive(Debug)]
 struct Splitting {
     split: Split,
-    /// What to compare the recount with; `None` when the wheel was already inside the slot as the split began, since the
-    /// slot then counts triggers that have fired.
+    /// The counts to compare with the recount. `None` if the wheel's time was already inside the slot when the split
+    /// began, because the slot then includes triggers that have fired.
     counted: Option<Vec<(LaneId, i64)>>,
 }
 
@@ -117,15 +115,16 @@ struct Splitting {
 #[derive(Debug, Default)]
 struct Pending {
     total: i64,
-    /// By number of the lane, up to the highest seen: topics are numbered in order of first use.
+    /// Indexed by lane number, up to the highest seen. The numbers are dense, because topics are numbered in order of
+    /// first use.
     lanes: Vec<i64>,
 }
 
-/// How long before a coarse slot begins the wheel asks to be advanced: as late as the millisecond level still reaches it.
+/// How long before a coarse slot the wheel asks to be advanced. This is the reach of the millisecond level.
 const LEAD: Delay = Delay::from_secs(2);
 
 impl Wheel {
-    /// An empty wheel that has reached `now`.
+    /// Creates an empty wheel whose current time is `now`.
     pub fn new(now: Timestamp) -> Self {
         let mut wheel = Wheel {
             now,
@@ -139,13 +138,11 @@ impl Wheel {
         wheel
     }
 
-    /// Counts the triggers of a lane due in the minute that begins at `minute`, as stored: once per lane and minute, after
-    /// [`Wheel::new`] and before anything else. Minutes already past are ignored. The count of the minute under way
-    /// may include triggers that have fired; a recount sorts that out. Then finish the splits owed.
+    /// Loads a stored minute counter. Call it once per lane and minute, directly after [`Wheel::new`], and then finish
+    /// the pending splits. Past minutes are ignored. The current minute may include triggers that have fired, which its
+    /// split corrects.
     ///
-    /// # Panics
-    ///
-    /// If `minute` is not a whole minute, or the wheel has been used for anything but loading.
+    /// Panics if `minute` is not a whole minute, or the wheel has been used for anything but loading.
     pub fn load_minute(&mut self, lane: LaneId, minute: Timestamp, count: i64) {
         assert!(self.loading, "minute counts are loaded into a fresh wheel, and this one has been used");
         assert!(minute.as_millis().is_multiple_of(Level::Minute.width()), "{minute} is not a whole minute");
@@ -156,39 +153,32 @@ impl Wheel {
         self.count(level, minute, lane, count);
     }
 
-    /// The newest moment the wheel was advanced to. Everything it counts is due later.
+    /// Returns the wheel's current time. Everything that it counts is due later.
     pub fn now(&self) -> Timestamp {
         self.now
     }
 
-    /// Counts one more trigger of this lane due at `due`.
+    /// Counts a trigger of this lane that is due at `due`.
     ///
-    /// # Panics
-    ///
-    /// If `due` is not later than [`Wheel::now`]: such a trigger has fired and is not the wheel's any more.
+    /// Panics if `due` is not after [`Wheel::now`], because such a trigger has already fired.
     pub fn insert(&mut self, lane: LaneId, due: Timestamp) {
         self.change(lane, due, 1);
     }
 
-    /// Counts one trigger less of this lane due at `due`: it was cancelled or moved.
+    /// Stops counting a trigger that was cancelled or rescheduled.
     ///
-    /// Removing what was never inserted leaves a count below zero. The slot then counts as in use, so that it is
-    /// recounted and [`Wheel::finish_split`] reports the drift.
+    /// Removing a trigger that was never inserted leaves a negative count. The slot then counts as in use, so it is
+    /// recounted, and [`Wheel::finish_split`] reports the drift.
     ///
-    /// # Panics
-    ///
-    /// If `due` is not later than [`Wheel::now`].
+    /// Panics if `due` is not after [`Wheel::now`].
     pub fn remove(&mut self, lane: LaneId, due: Timestamp) {
         self.change(lane, due, -1);
     }
 
-    /// Drops everything due at `now` or earlier, moves the windows, and returns how many splits are owed.
+    /// Drops everything due at `now` or earlier, advances the windows, and returns the number of pending splits.
     ///
-    /// The cost is that of the slots in use that are passed, however long the way.
-    ///
-    /// # Panics
-    ///
-    /// If `now` is before a moment the wheel was already given: replicated time does not run backwards.
+    /// The cost is proportional to the slots in use that are passed, not to the time. Panics if `now` is before the
+    /// wheel's current time, because replicated time never goes back.
     pub fn advance(&mut self, now: Timestamp) -> usize {
         assert!(now >= self.now, "the wheel is at {} and cannot go back to {now}", self.now);
         self.loading = false;
@@ -201,7 +191,8 @@ impl Wheel {
         self.splits_owed().count()
     }
 
-    /// The slots to be split, most urgent first. Those being split are not named, nor anything inside them.
+    /// Returns the slots that must be split, most urgent first. It omits slots that are being split, and the slots
+    /// inside them.
     pub fn splits_owed(&self) -> impl Iterator<Item = Split> + use<> {
         let mut owed = Vec::new();
         for level in [Level::Hour, Level::Minute, Level::Second] {
@@ -222,11 +213,11 @@ impl Wheel {
         owed.into_iter()
     }
 
-    /// Begins a split: from here on triggers due in this range are counted one level finer. False, and nothing changes,
-    /// when the split is not owed (any more): the slot has emptied or passed, or is being split already.
+    /// Begins a split. From now on, triggers due in this range are counted one level finer. Returns false and changes
+    /// nothing if the split is not needed: the slot is empty, has passed, or is already being split.
     ///
-    /// The caller takes its snapshot of the store before the wheel sees another change. A split that was begun is either
-    /// finished or passed; until then [`Wheel::next_due`] names its range.
+    /// The caller must take its snapshot of the store before the wheel's next change. Until the split is finished or
+    /// its slot has passed, [`Wheel::next_due`] treats its range as possibly due.
     pub fn begin_split(&mut self, split: Split) -> bool {
         self.loading = false;
         let number = split.level.slot(split.from);
@@ -240,13 +231,11 @@ impl Wheel {
         true
     }
 
-    /// Finishes a split with what the snapshot held, usually a [`Recount`]: how many triggers of which lane were due when.
-    /// A moment may be anywhere in the finer slot, may come more than once, and may lie behind [`Wheel::now`]: finer slots
-    /// that have passed are left out. Nothing happens when the slot itself has passed.
+    /// Finishes a split with the snapshot's counts by lane and due time, usually a [`Recount`]. A time may lie anywhere
+    /// in its finer slot, and may occur more than once. Finer slots that have passed are omitted. Does nothing if the
+    /// whole slot has passed.
     ///
-    /// # Panics
-    ///
-    /// If a moment is outside the range of the split.
+    /// Panics if a time is outside the range of the split.
     pub fn finish_split(&mut self, split: Split, counts: impl IntoIterator<Item = (LaneId, Timestamp, i64)>) -> Drift {
         let Some(place) = self.splitting.iter().position(|s| s.split == split) else { return Drift::default() };
         let counted = self.splitting.swap_remove(place).counted;
@@ -259,7 +248,7 @@ impl Wheel {
             let (from, to) = (split.from, split.to);
             assert!(from <= at && at < to, "a trigger at {at} in the split of {from} to {to}");
             recounted.add(lane, count);
-            // A slot that has begun is kept whole: it has to be split in its turn, unless it is a millisecond.
+            // A finer slot that has begun is kept whole. Unless it is a millisecond, it will be split too.
             if finer.split_at(at).to > self.first_open() && !planted::is(Bug::WheelDropsSplits) {
                 kept.add(lane, count);
                 self.levels[finer as usize].add(finer.slot(at), lane, count);
@@ -276,19 +265,16 @@ impl Wheel {
         Drift(drift)
     }
 
-    /// The first moment after `after` at which something may be due: exact within the millisecond level, otherwise the
-    /// start of the earliest coarse slot in use (or the millisecond after `after` inside that slot). Never later than
-    /// the first trigger due after `after`. `None` when nothing is scheduled at all.
+    /// Returns the first time after `after` at which triggers may be due, or `None` if nothing is scheduled. The result
+    /// is never later than the first such trigger. It is exact within the millisecond level. Otherwise it is the start
+    /// of the earliest coarse slot in use, or the next millisecond if `after` is inside that slot.
     ///
-    /// Counts include triggers of paused lanes; the caller knows what it may release.
-    ///
-    /// # Panics
-    ///
-    /// If `after` is before a moment the wheel was already given: replicated time does not run backwards.
+    /// The counts include triggers of paused lanes. Panics if `after` is before the wheel's current time.
     pub fn next_due(&self, after: Timestamp) -> Option<NextDue> {
         assert!(after >= self.now, "the wheel is at {} and forgot what was due after {after}", self.now);
         let earliest = after.after(Delay::from_millis(1));
-        // Finest first, and `<=`: where a millisecond and a coarse slot meet, the coarse one may hide more of it.
+        // Finest first, with `<=`, so that a coarse slot wins a tie. It may contain more triggers of the same
+        // millisecond.
         let mut next: Option<(Timestamp, Level, &Slot)> = None;
         for level in Level::ALL {
             if let Some((number, slot)) = self.levels[level as usize].next(level.slot(earliest)) {
@@ -309,28 +295,27 @@ impl Wheel {
         Some(NextDue { at, exact, wake, lanes: LaneCounts::of(slot.iter()) })
     }
 
-    /// How many triggers are due after [`Wheel::now`].
+    /// Returns the number of triggers due after [`Wheel::now`].
     ///
-    /// Inside a slot that the wheel entered before it was split, what has fired is included until it is split. This
-    /// happens after a load, a jump of more than two seconds, or when splits are finished late.
+    /// If the wheel's time entered a slot before it was split, the number includes that slot's fired triggers until the
+    /// split. This happens after loading, after a jump of more than two seconds, or if splits finish late.
     pub fn pending(&self) -> u64 {
         self.pending.total.max(0) as u64
     }
 
-    /// [`Wheel::pending`] of one lane.
+    /// Returns [`Wheel::pending`] for one lane.
     pub fn pending_in(&self, lane: LaneId) -> u64 {
         self.pending.lanes.get(lane.number() as usize).map_or(0, |count| (*count).max(0) as u64)
     }
 
-    /// [`Wheel::pending`] of every lane that has any.
+    /// Returns [`Wheel::pending`] for every lane with pending triggers.
     pub fn pending_by_lane(&self) -> LaneCounts {
         let numbered = (0..).zip(&self.pending.lanes);
         LaneCounts::of(numbered.filter_map(|(number, count)| Some((LaneId::from_number(number)?, *count))))
     }
 
-    /// Shows every count of the slots that begin before `to`, with the range of its slot. While a split is under way its
-    /// coarse slot and the finer ones below it come with the range of the split: only together do they say what is due
-    /// there.
+    /// Visits every count of the slots that begin before `to`, with the slot's range. During a split, the coarse slot
+    /// and the finer slots within it are all visited with the split's range, because only their sum is meaningful.
     pub(crate) fn visit(&self, to: Timestamp, mut visit: impl FnMut(Split, LaneId, i64)) {
         for level in Level::ALL {
             let mut from = level.slot(self.first_open());
@@ -354,7 +339,7 @@ impl Wheel {
         self.count(self.level_of(due), due, lane, delta);
     }
 
-    /// The level that counts triggers due at `due`; see the module on why.
+    /// Returns the level that counts triggers due at `due`. The module documentation explains the rule.
     fn level_of(&self, due: Timestamp) -> Level {
         for level in [Level::Hour, Level::Minute, Level::Second] {
             if due.as_millis() >= self.reach_below(level) {
@@ -376,22 +361,22 @@ impl Wheel {
         self.pending.add(lane, delta);
     }
 
-    /// Whether this slot, or a coarser one around it, is being split.
+    /// Returns whether this slot, or a coarser one that contains it, is being split.
     fn is_splitting(&self, split: Split) -> bool {
         self.splitting.iter().any(|s| s.split.covers(split))
     }
 
-    /// The first moment that can still be due.
+    /// Returns the earliest time at which a counted trigger can be due.
     fn first_open(&self) -> Timestamp {
         self.now.after(Delay::from_millis(1))
     }
 
-    /// The first moment that the level finer than this one does not reach.
+    /// Returns the exclusive end of the next finer level's window.
     fn reach_below(&self, level: Level) -> u64 {
         self.ends[level.finer() as usize]
     }
 
-    /// Drops what is past, and lets each window reach as far ahead of `now` as it promises.
+    /// Drops past slots, and extends each window to its minimum reach from `now`.
     fn move_windows(&mut self) {
         let open = self.first_open();
         for level in Level::ALL {
@@ -402,7 +387,8 @@ impl Wheel {
             let number = level.slot(self.now) + 1 + ahead;
             number.saturating_mul(level.width())
         };
-        // The slot under way, and then as many as the window promises. Never moves back, since `now` does not.
+        // Each window covers the current coarser slot plus its minimum reach. It never moves back, because `now` does
+        // not.
         self.ends = [end(Level::Second, 2), end(Level::Minute, 60), end(Level::Hour, 24), u64::MAX];
     }
 }
@@ -411,7 +397,7 @@ impl Level {
     /// Finest first.
     pub const ALL: [Level; 4] = [Level::Millisecond, Level::Second, Level::Minute, Level::Hour];
 
-    /// How long a slot of this level lasts.
+    /// Returns the width of this level's slots.
     pub const fn step(self) -> Delay {
         Delay::from_millis(self.width())
     }
@@ -425,12 +411,12 @@ impl Level {
         }
     }
 
-    /// The next finer level; the finest stays.
+    /// Returns the next finer level, or the finest level itself.
     fn finer(self) -> Level {
         Level::ALL[(self as usize).saturating_sub(1)]
     }
 
-    /// The number of the slot that this moment lies in.
+    /// Returns the number of the slot that contains `at`.
     fn slot(self, at: Timestamp) -> u64 {
         // Spelled out, so that each division is by a constant.
         match self {
@@ -441,7 +427,7 @@ impl Level {
         }
     }
 
-    /// The range of a slot.
+    /// Returns the range of a slot.
     fn split(self, number: u64) -> Split {
         let edge = |number: u64| Timestamp::from_millis(number.saturating_mul(self.width()));
         Split { level: self, from: edge(number), to: edge(number.saturating_add(1)) }
@@ -466,17 +452,15 @@ impl LaneCounts {
         LaneCounts(counts)
     }
 
-    /// The lanes and their counts, in order of lane.
+    /// Returns the lanes and their counts, sorted by lane.
     pub fn iter(&self) -> impl Iterator<Item = (LaneId, u64)> + '_ {
         self.0.iter().copied()
     }
 
-    /// All lanes together.
     pub fn total(&self) -> u64 {
         self.iter().map(|(_, count)| count).sum()
     }
 
-    /// The count of one lane.
     pub fn of_lane(&self, lane: LaneId) -> u64 {
         self.0.binary_search_by_key(&lane, |(lane, _)| *lane).map_or(0, |i| self.0[i].1)
     }

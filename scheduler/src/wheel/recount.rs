@@ -1,14 +1,14 @@
-//! Adding up the rows of a split, outside whatever lock the wheel is under.
+//! Adds up the rows of a split, without holding the wheel's lock.
 
 use super::Split;
 use crate::lane::LaneId;
 use crate::time::Timestamp;
 
-/// What a snapshot of the store holds in the range of a split, in slots of the next finer level.
+/// The row counts in the range of a split, by slot of the next finer level.
 ///
-/// Rows come lane by lane in order of due time, as they lie on disk; then its size is that of the finer slots in use, so
-/// that [`Wheel::finish_split`](super::Wheel::finish_split) has little to do however many rows there were. Another order
-/// is as right, and takes more room.
+/// Add rows lane by lane in due order, as they are stored. The size is then proportional to the finer slots in use, so
+/// that [`Wheel::finish_split`](super::Wheel::finish_split) is fast for any number of rows. Any other order is also
+/// correct, but uses more memory.
 #[derive(Clone, Debug)]
 pub struct Recount {
     split: Split,
@@ -16,7 +16,6 @@ pub struct Recount {
 }
 
 impl Recount {
-    /// Of nothing yet.
     pub fn new(split: Split) -> Self {
         Recount { split, counts: Vec::new() }
     }

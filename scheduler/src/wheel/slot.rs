@@ -1,22 +1,23 @@
-//! How many triggers of which lanes are due within one slot.
+//! The trigger counts of one slot, by lane.
 
 use std::collections::BTreeMap;
 
 use crate::lane::LaneId;
 
-/// Counts by lane. Most slots know one or two lanes and keep them in place; more go to a map.
+/// Counts by lane. Most slots have one or two lanes, which are stored inline. More lanes use a map.
 ///
-/// A count is signed because while a coarser slot is being split, removals arrive before the count they are removed from.
+/// Counts are signed, because during the split of a coarser slot, a removal can arrive before the count that it
+/// reduces.
 #[derive(Clone, Debug)]
 pub(super) enum Slot {
-    /// A count of zero marks a free place.
+    /// A count of zero marks an unused element.
     Few { lanes: [LaneId; 2], counts: [i64; 2] },
     /// Never holds a zero.
     Many(BTreeMap<LaneId, i64>),
 }
 
 impl Slot {
-    /// Adds to the count of a lane; a lane that reaches zero is forgotten.
+    /// Adds to the count of a lane. A lane whose count reaches zero is removed.
     pub(super) fn add(&mut self, lane: LaneId, delta: i64) {
         if delta == 0 {
             return;
@@ -45,7 +46,6 @@ impl Slot {
         }
     }
 
-    /// Whether every count is zero.
     pub(super) fn is_empty(&self) -> bool {
         match self {
             Slot::Few { counts, .. } => counts == &[0, 0],
@@ -53,7 +53,7 @@ impl Slot {
         }
     }
 
-    /// The lanes whose count is not zero, in no particular order.
+    /// Returns the lanes whose count is not zero, in no particular order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (LaneId, i64)> + '_ {
         let (few, many) = match self {
             Slot::Few { lanes, counts } => (Some(lanes.iter().zip(counts)), None),

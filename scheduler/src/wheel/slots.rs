@@ -1,7 +1,7 @@
-//! The slots of one level, by number, with occupancy words that make the next non-empty one quick to find.
+//! The slots of one level, with occupancy bitmaps to find the next non-empty slot quickly.
 //!
-//! A page is 64 slots and one word. A bounded level is a ring of 64 pages under one more word, so that finding the next
-//! slot in use reads two words; the hours, which reach as far as anybody schedules, are a sparse map of the same pages.
+//! A page has 64 slots and a one-word bitmap. A bounded level is a ring of 64 pages with one more bitmap, so finding
+//! the next slot in use reads two words. The hour level is unbounded, and uses a sparse map of the same pages.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ enum Pages {
     Sparse(BTreeMap<u64, Box<Page>>),
 }
 
-/// Pages `base .. base + 64`, page `p` at place `p % 64`.
+/// Holds pages `base .. base + 64`. Page `p` is at index `p % 64`.
 #[derive(Debug)]
 struct Ring {
     base: u64,
@@ -39,29 +39,25 @@ struct Page {
 }
 
 impl Slots {
-    /// A level whose slots in use always lie within 63 × 64 of the lowest one it was last told of by [`Self::pass`].
+    /// Creates a bounded level. Its slots in use must lie within 63 × 64 of the `low` last given to [`Self::pass`].
     pub(super) fn ring() -> Self {
         let pages = (0..PAGES_IN_RING).map(|_| Page::default()).collect();
         Slots(Pages::Ring(Ring { base: 0, occupied: 0, pages }))
     }
 
-    /// A level without bounds.
+    /// Creates an unbounded level.
     pub(super) fn sparse() -> Self {
         Slots(Pages::Sparse(BTreeMap::new()))
     }
 
-    /// The slot of this number if it is in use.
+    /// Returns the slot with this number, if it is in use.
     pub(super) fn get(&self, slot: u64) -> Option<&Slot> {
         let page = self.page(slot / PER_PAGE)?;
         let place = slot % PER_PAGE;
         (page.occupied >> place & 1 == 1).then(|| &page.slots[place as usize])
     }
 
-    /// Adds to the count of a lane in a slot.
-    ///
-    /// # Panics
-    ///
-    /// If a ring does not reach the slot.
+    /// Adds to the count of a lane in a slot. Panics if the slot is outside the ring.
     pub(super) fn add(&mut self, slot: u64, lane: LaneId, delta: i64) {
         let (number, place) = (slot / PER_PAGE, slot % PER_PAGE);
         let page = match &mut self.0 {
@@ -96,7 +92,7 @@ impl Slots {
         taken
     }
 
-    /// The first slot in use with this number or a higher one.
+    /// Returns the first slot in use whose number is at least `from`.
     pub(super) fn next(&self, from: u64) -> Option<(u64, &Slot)> {
         let mut from = from;
         loop {
@@ -112,7 +108,8 @@ impl Slots {
         }
     }
 
-    /// Empties every slot below `low`, showing each that was in use; nothing will be asked below `low` again.
+    /// Empties every slot below `low`, calling `passed` for each that was in use. Slots below `low` must not be
+    /// accessed afterwards.
     pub(super) fn pass(&mut self, low: u64, mut passed: impl FnMut(&Slot)) {
         while let Some((slot, _)) = self.next(0)
             && slot < low
@@ -138,13 +135,13 @@ impl Slots {
         }
     }
 
-    /// The first page in use with this number or a higher one.
+    /// Returns the first page in use whose number is at least `from`.
     fn next_page(&self, from: u64) -> Option<u64> {
         match &self.0 {
             Pages::Ring(ring) => {
                 let from = from.max(ring.base);
                 let ahead = if ring.reaches(from) {
-                    // Rotated, the bit of the base page is the lowest.
+                    // After the rotation, the base page's bit is the lowest.
                     ring.occupied.rotate_right((ring.base % PAGES_IN_RING) as u32) >> (from - ring.base)
                 } else {
                     0
@@ -188,7 +185,7 @@ mod tests {
         std::iter::successors(slots.next(0), |(n, _)| slots.next(n + 1)).map(|(n, _)| n).collect()
     }
 
-    /// The same steps for both kinds of level: slots are found in order across pages and across the seam of the ring.
+    /// In both kinds of level, slots are found in order across pages and across the wrap-around of the ring.
     #[test]
     fn slots_in_use_are_found_in_order() {
         let lane = LaneId::new(TopicId(1), Class::High);
