@@ -1,5 +1,5 @@
-//! What the dispatcher costs by itself: a burst of 100,000 rows due at one millisecond, handed out to four executors
-//! and completed, with a source and a log that cost next to nothing.
+//! Measures the dispatcher alone. A burst of 100,000 rows due in one millisecond is dispatched to four executors and
+//! completed. The row source and the log are fakes that cost almost nothing.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ const DUE: Timestamp = Timestamp::from_millis(2_000);
 const NOW: Now = Now { time: DUE, up: Uptime::from_millis(2_000) };
 const FIRED: Fired = Fired { time: DUE, index: 1_000 };
 
-/// One lane of rows in memory, as a sequential read would give them.
+/// One lane of rows in memory, in the order of a sequential read.
 struct Source {
     rows: Vec<Row>,
 }
@@ -97,7 +97,7 @@ fn dispatcher(source: &Source, in_flight_max: u32) -> Dispatcher {
     d
 }
 
-/// Delivers; with `complete`, executors succeed at once and the log decides each run one poll later.
+/// Delivers the burst. With `complete`, executors succeed at once, and the log decides each run one poll later.
 fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
     let names: Vec<Arc<str>> = (0..EXECUTORS).map(|n| format!("executor-{n}").into()).collect();
     let (mut actions, mut proposals, mut delivered, mut answered) = (Vec::new(), Vec::new(), 0, 0);

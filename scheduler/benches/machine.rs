@@ -1,6 +1,6 @@
-//! What apply costs without a store below: the share of the machine in the price of a schedule and of a completion.
+//! Measures the state machine's share of the cost of a schedule and a completion, on an in-memory store.
 //!
-//! `cargo bench --bench machine`; each figure is for an entry of 1,000 triggers with payloads of 200 bytes.
+//! Run `cargo bench --bench machine`. Each result is for an entry of 1,000 triggers with payloads of 200 bytes.
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
@@ -21,7 +21,7 @@ fn entry(time: u64, kinds: impl Iterator<Item = Kind>) -> Bytes {
     Entry { time, commands, level: 1 }.encode_to_vec().into()
 }
 
-/// Schedules for one millisecond, or for one each.
+/// Returns an entry of schedules whose due times are `apart` milliseconds apart.
 fn schedules(apart: u64) -> Bytes {
     let one = |number: usize| {
         Kind::Schedule(Schedule {

@@ -1,9 +1,9 @@
-//! The clock of the bench: processor time of this thread. Nothing measured here waits for anything, and what else runs on
-//! the machine then costs the figures caches, not time slices.
+//! The benchmark's clock: the CPU time of this thread. The measured code never blocks, so other processes affect the
+//! results only through the CPU caches.
 
 use std::time::Duration;
 
-/// How long this thread has been running.
+/// Returns the CPU time that this thread has used.
 #[expect(unsafe_code, reason = "the standard library does not tell a thread's processor time")]
 pub fn now() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };

@@ -1,15 +1,19 @@
-//! Inserts, cancels and firing with 10^4 to 10^7 pending: the wheel of counts beside what else there is.
+//! Compares the wheel with other timer structures: insert, cancel and fire, with 10^4 to 10^7 pending items.
 //!
-//! `cargo bench -p scheduler`. All run in one process on the same random due times, spread evenly over seven days; compare
-//! within one run only. Every structure first fires the same sequence as the map, id by id. Times are processor time.
+//! Run `cargo bench -p scheduler`. All structures run in one process on the same random due times, spread evenly over
+//! seven days. Compare results only within one run. Each structure is first checked to fire the same ids as the map.
+//! Times are CPU time.
 //!
-//! What the rows do and do not say: the wheel *counts*, in eight lanes, while the others hold the items and hand them
-//! out. It is what it is because the items are on disk in due order anyway; a store without that order would need one
-//! of the others. Its firing includes counting the rows of each slot to be split, here from a `BTreeSet` in memory,
-//! about twice per trigger (once into seconds, once into milliseconds); from RocksDB each such row costs about 0.3 µs.
-//! It goes from one due millisecond to the next, as does the hash wheel; delay queue, heap and map are asked once per
-//! step. With few pending these milliseconds are minutes apart, and every trigger pays for the way to it alone.
-//! The heap's cancel leaves the item where it is and pays when it comes up.
+//! When reading the results, note these differences:
+//!
+//! - The wheel only *counts*, in eight lanes, while the others store and return the items. That is possible because the
+//!   items are on disk in due order anyway. A store without that order would need one of the other structures.
+//! - The wheel's firing time includes counting the rows of each split, about twice per trigger (into seconds, then into
+//!   milliseconds). Here the rows come from a `BTreeSet`. From RocksDB, each costs about 0.3 µs.
+//! - The wheel and the hash wheel advance from one due millisecond to the next. The delay queue, heap and map advance
+//!   once per step. With few pending items, due times are minutes apart, so each trigger bears the whole cost of
+//!   advancing to it.
+//! - The heap cancels lazily, and pays when the item reaches the top.
 
 mod clock;
 mod queues;
@@ -23,15 +27,15 @@ use queues::{Counts, Delays, HashWheel, Heap, Item, Map, Queue};
 /// 2030-03-17T00:00:00Z.
 const START: u64 = 1_899_936_000_000;
 const WINDOW: u64 = 7 * 86_400_000;
-/// Operations per iteration; firing steps are as long as that many take to come due.
+/// Operations per iteration. A firing step is as long as this many items take to become due.
 const BATCH: usize = 1_000;
 const NAMES: [&str; 5] = ["counts (ours)", "DelayQueue", "hash wheel", "BinaryHeap", "BTreeSet"];
 
-/// A structure and what is pending in it.
+/// A structure and its pending items.
 struct World<Q> {
     queue: Q,
     now: u64,
-    /// By id, for the ids below the number pending.
+    /// Due times, indexed by id.
     dues: Vec<u64>,
     random: Random,
     fired: Vec<u32>,
@@ -40,7 +44,7 @@ struct World<Q> {
 /// splitmix64, so that every structure sees the same numbers.
 struct Random(u64);
 
-/// Does some thousand operations, and says how long they took and how many they were.
+/// Runs a batch of operations, and returns their duration and number.
 type Operation<Q> = fn(&mut World<Q>) -> (Duration, usize);
 
 /// Operation, pending, name, nanoseconds per operation.
@@ -54,7 +58,7 @@ fn main() {
         .measurement_time(Duration::from_millis(1_000))
         .without_plots()
         .configure_from_args();
-    // `--test` and `--list` are asked by test runners, which do not want to wait for ten million of anything.
+    // Test runners pass `--test` and `--list`, and should not wait for the large sizes.
     let trial = std::env::args().any(|arg| arg == "--test" || arg == "--list");
     let sizes: &[usize] = if trial { &[10_000] } else { &[10_000, 100_000, 1_000_000, 10_000_000] };
 
@@ -78,7 +82,7 @@ fn main() {
 }
 
 fn measure<Q: Queue>(criterion: &mut Criterion, name: &'static str, pending: usize, measured: &Measured) {
-    // Built when the first of the three wants it: a filter on the command line may want none.
+    // Built on first use, because a command-line filter may exclude all three operations.
     let world = RefCell::new(None);
     let operations: [(&'static str, Operation<Q>); 3] =
         [("insert", World::insert), ("cancel", World::cancel), ("fire", World::fire)];
@@ -91,7 +95,7 @@ fn measure<Q: Queue>(criterion: &mut Criterion, name: &'static str, pending: usi
             let world = world.get_or_insert_with(|| World::<Q>::build(pending));
             bencher.iter_custom(|iterations| {
                 let (mut busy, mut done) = (Duration::ZERO, 0);
-                // How many fall due in a step varies, so an iteration is a thousand of them, not a step.
+                // The number of items due per step varies, so an iteration is 1,000 items, not one step.
                 let wanted = iterations as usize * BATCH;
                 while done < wanted {
                     let (time, count) = run(world);
@@ -111,7 +115,7 @@ fn measure<Q: Queue>(criterion: &mut Criterion, name: &'static str, pending: usi
     }
 }
 
-/// The ids that fire in each of some steps between inserts and cancels.
+/// Returns the ids that fire in each of 20 steps, with inserts and cancels between them.
 fn history<Q: Queue>() -> Vec<Vec<u32>> {
     let mut world = World::<Q>::build(20_000);
     let step = |_| {
@@ -133,7 +137,7 @@ impl<Q: Queue> World<Q> {
         World { queue, now: START, dues, random, fired: Vec::new() }
     }
 
-    /// Inserts a batch; what it added is cancelled off the clock.
+    /// Times the insertion of a batch, then cancels it untimed.
     fn insert(&mut self) -> (Duration, usize) {
         let first = self.dues.len();
         let batch: Vec<Item> = (first..first + BATCH).map(|id| (id as u32, self.random.due(self.now))).collect();
@@ -142,12 +146,12 @@ impl<Q: Queue> World<Q> {
         (busy, BATCH)
     }
 
-    /// Cancels a batch taken anywhere; as much is inserted off the clock.
+    /// Times the cancellation of a random batch, then replaces it untimed.
     fn cancel(&mut self) -> (Duration, usize) {
         let mut ids: Vec<_> = (0..BATCH).map(|_| (self.random.next() % self.dues.len() as u64) as u32).collect();
         ids.sort_unstable();
         ids.dedup();
-        // Back into random order: nobody cancels in the order of ids.
+        // Shuffle again, because real cancellations do not come in id order.
         for i in (1..ids.len()).rev() {
             ids.swap(i, (self.random.next() % (i as u64 + 1)) as usize);
         }
@@ -157,14 +161,14 @@ impl<Q: Queue> World<Q> {
         (busy, batch.len())
     }
 
-    /// Fires what a step makes due; as much is inserted off the clock.
+    /// Times one firing step, then replaces the fired items untimed.
     fn fire(&mut self) -> (Duration, usize) {
         self.now += (WINDOW * BATCH as u64 / self.dues.len() as u64).max(1);
         let mut fired = std::mem::take(&mut self.fired);
         fired.clear();
         let busy = self.queue.advance(self.now, &mut fired);
         assert!(fired.iter().all(|id| self.dues[*id as usize] <= self.now), "fired early");
-        // In order of id, so that every structure goes on with the same due times.
+        // Sort by id, so that every structure continues with the same due times.
         fired.sort_unstable();
         self.replace(&fired);
         let count = fired.len();

@@ -1,5 +1,5 @@
-//! What is measured, behind one seam. Every method takes a batch and says how long the structure itself was busy with
-//! it, so that what the bench keeps beside it (rows to count, keys by id) costs nobody anything.
+//! The measured structures, behind one trait. Each method takes a batch and returns only the time spent in the
+//! structure itself, excluding the benchmark's own bookkeeping (rows to count, keys by id).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -20,21 +20,21 @@ use crate::clock;
 pub type Item = (u32, u64);
 
 pub trait Queue {
-    /// Holds these items at the moment `now`; ids are below `ids`.
+    /// Builds a structure with these items at time `now`. All ids are below `ids`.
     fn build(now: u64, ids: usize, items: &[Item]) -> Self
     where
         Self: Sized;
     fn insert(&mut self, batch: &[Item]) -> Duration;
-    /// The items are pending, and due when it is said.
+    /// The items must be pending, with the given due times.
     fn cancel(&mut self, batch: &[Item]) -> Duration;
     /// Fires all that is due at `to` or earlier, and appends the ids in any order.
     fn advance(&mut self, to: u64, fired: &mut Vec<u32>) -> Duration;
 }
 
-/// Ours: counts in eight lanes. It holds no items; the rows beside it stand for the store.
+/// This crate's wheel, with eight lanes. It holds no items, so `rows` acts as the store.
 pub struct Counts {
     wheel: Wheel,
-    /// By due time, like the rows on disk. Counting a slot reads them, and that is part of the time of `advance`.
+    /// Sorted by due time, like the rows on disk. Reading them for a split counts in the time of `advance`.
     rows: BTreeSet<(u64, u32)>,
     /// The stored minute counts, from which hours are split.
     minutes: BTreeMap<(u64, LaneId), i64>,
@@ -115,7 +115,7 @@ impl Queue for Counts {
         busy
     }
 
-    /// As a leader does it: from one due millisecond to the next, waking before coarse slots to have them recounted.
+    /// Advances as a leader does: from one due millisecond to the next, waking before coarse slots to split them.
     fn advance(&mut self, to: u64, fired: &mut Vec<u32>) -> Duration {
         let start = clock::now();
         while let Some(next) = self.wheel.next_due(self.wheel.now())
@@ -187,7 +187,7 @@ impl Queue for Delays {
         let Delays { runtime, queue, now, .. } = self;
         let step = Duration::from_millis(to - *now);
         *now = to;
-        // Without tokio's budget per poll, which would have it yield every few items.
+        // Disable tokio's cooperative budget, which would force a yield every few items.
         runtime.block_on(tokio::task::unconstrained(async {
             let start = clock::now();
             tokio::time::advance(step).await;
@@ -200,7 +200,8 @@ impl Queue for Delays {
     }
 }
 
-/// The crate `hierarchical_hash_wheel_timer`: its cancellable wheel, ticked every millisecond it does not let us skip.
+/// The cancellable wheel of the crate `hierarchical_hash_wheel_timer`, ticked for every millisecond that it cannot
+/// skip.
 pub struct HashWheel {
     wheel: QuadWheelWithOverflow<IdOnlyTimerEntry<u32>>,
     now: u64,
@@ -251,10 +252,10 @@ impl Queue for HashWheel {
     }
 }
 
-/// The standard library's heap. A cancelled item stays until it comes up, or until the dead outnumber the living.
+/// The standard library's heap. A cancelled item stays until it reaches the top, or until most items are cancelled.
 pub struct Heap {
     heap: BinaryHeap<Reverse<(u64, u32, u32)>>,
-    /// By id: which of its entries in the heap is alive, and none when even.
+    /// The version of each id's live heap entry. An even number means that it has none.
     versions: Vec<u32>,
     dead: usize,
 }

@@ -1,4 +1,4 @@
-//! Abort: what the receipt may claim, and the notice to the executor.
+//! Tests of Abort: what the receipt may claim, and how the executor is notified.
 
 use scheduler::command::Abort;
 use scheduler::dispatcher::{Config, Done, Origin};

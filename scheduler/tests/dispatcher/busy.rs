@@ -1,4 +1,4 @@
-//! Executors that hang, have too much to do or are sick: how long they hold up others. Each test's doc names the one-line change that turns it red.
+//! Tests of how long an executor that hangs, is overloaded or keeps failing can delay the others.
 
 use super::world::*;
 use scheduler::dispatcher::{Config, shard_of};
@@ -9,7 +9,7 @@ fn world() -> World {
     World::new(Config { grace: Delay::from_millis(500), lease_slack: Delay::ZERO, ..Config::default() })
 }
 
-/// Red when `relieve` moves nothing: the look-ahead is full of the rows of the one that hangs.
+/// Fails if rebalancing moves nothing. The rows of the hung executor then fill the look-ahead.
 #[test]
 fn an_executor_that_hangs_holds_up_the_others_for_a_second_at_most() {
     let mut w = World::new(Config { lookahead_rows_max: 64, ..Config::default() });
@@ -26,11 +26,11 @@ fn an_executor_that_hangs_holds_up_the_others_for_a_second_at_most() {
     w.wait(1_000);
     delivered.extend(w.poll());
     delivered.extend(w.poll());
-    // All but what has to wait for the one it works on.
+    // Everything is delivered, except the rows in the shard that the hung executor is working on.
     let working = of(&delivered, hung);
     let behind = (0..1_000).filter(|n| shard_of(n.to_string().as_bytes()) == working[0].row.shard).count() - 1;
     assert_eq!((of(&delivered, live).len(), working.len()), (999 - behind, 1));
-    // It shows life: it takes part again.
+    // When it responds again, it receives work again.
     w.complete(hung, &of(&delivered, hung));
     for n in 0..100 {
         w.schedule(topic, Class::Normal, 2_000, &format!("more-{n}"), "");
@@ -38,7 +38,7 @@ fn an_executor_that_hangs_holds_up_the_others_for_a_second_at_most() {
     assert_eq!(of(&w.poll(), hung).len(), 1);
 }
 
-/// Red when `make_room` makes none: for as long as the first user's are done one by one, nobody else's are.
+/// Fails if `make_room` frees nothing. No other user is then served until the first user's triggers are done.
 #[test]
 fn one_user_with_very_many_holds_up_nobody_else() {
     let mut w = world();
@@ -72,7 +72,7 @@ fn one_user_with_very_many_holds_up_nobody_else() {
     assert!(w.store.reads.get() < 5_000, "{} reads", w.store.reads.get());
 }
 
-/// Red when `relieve` moves nothing, does not look at what is in flight, or asks for a second without any progress.
+/// Fails if rebalancing moves nothing, ignores work in flight, or requires a second without any progress.
 #[test]
 fn what_waits_for_a_busy_executor_moves_to_an_idle_one_by_shards() {
     let mut w = world();
@@ -87,7 +87,7 @@ fn what_waits_for_a_busy_executor_moves_to_an_idle_one_by_shards() {
     let mut working = of(&all, busy);
     let own = of(&all, idle).len();
     assert!((100..300).contains(&own) && working.len() == 3, "{own} of its own, {} with the other", working.len());
-    // It works on, one after another, and would for a while.
+    // The busy executor makes slow, steady progress.
     for _ in 0..9 {
         w.wait(100);
         w.complete(busy, &[working.remove(0)]);
@@ -103,7 +103,7 @@ fn what_waits_for_a_busy_executor_moves_to_an_idle_one_by_shards() {
     assert!(!moved.is_empty() && of(&moved, busy).is_empty());
     assert!(moved.iter().all(|(_, delivery)| !in_flight.contains(&delivery.row.shard)));
     all.extend(moved);
-    // What it worked on is done, and it takes no more.
+    // It finishes its work in flight, and grants no more credit.
     w.report(busy, &working, success());
     all.extend(w.settle());
     assert_eq!(distinct(&all).len(), 400);
@@ -112,8 +112,7 @@ fn what_waits_for_a_busy_executor_moves_to_an_idle_one_by_shards() {
     assert!(by_user.values().all(|ids| ids.is_sorted()), "order kept per shard, whoever has it");
 }
 
-/// Red when `maker` in lanes.rs gives a retry to the owner of its shard: whatever belongs to the one that is sick then ends
-/// as a dead letter.
+/// Fails if a retry goes to the owner of its shard. All work of the failing executor would end as dead letters.
 #[test]
 fn one_sick_executor_among_two_loses_nothing() {
     let mut w = world();

@@ -1,4 +1,4 @@
-//! The dispatcher by cases. Each test's doc names the one-line change that turns it red.
+//! Tests of delivery order, fairness, limits and memory bounds.
 
 use super::world::*;
 use scheduler::command::TopicSettings;
@@ -39,7 +39,7 @@ fn world() -> World {
     World::new(Config { grace: Delay::from_millis(500), lease_slack: Delay::ZERO, ..Config::default() })
 }
 
-/// Red when `PRIORITIES` in deliver.rs lists normal before high.
+/// Fails if `PRIORITIES` in deliver.rs lists normal before high.
 #[test]
 fn high_priority_scheduled_last_in_a_burst_goes_first() {
     let mut w = world();
@@ -53,14 +53,14 @@ fn high_priority_scheduled_last_in_a_burst_goes_first() {
     w.advance(2_000);
     let first = w.poll();
     assert_eq!((first.len(), ids(&first)[0]), (10, "urgent"));
-    // And again in the middle of the burst: it waits for credit, not for the burst.
+    // In the middle of a burst, an urgent trigger also waits only for credit.
     w.schedule(topic, Class::High, 2_000, "urgent-2", "");
     let delivered = of(&first, a);
     w.complete(a, &delivered[..1]);
     assert_eq!(ids(&w.poll()), ["urgent-2"]);
 }
 
-/// Red when `deliver_namespace` stops at the first topic that takes nothing (`idle >= 1`).
+/// Fails if `deliver_namespace` stops at the first topic that takes nothing (`idle >= 1`).
 #[test]
 fn a_topic_without_executors_delays_no_other() {
     let mut w = world();
@@ -81,12 +81,12 @@ fn a_topic_without_executors_delays_no_other() {
     let status = w.status();
     let cause = |topic| status.lanes.iter().find(|l| l.lane == LaneId::new(topic, Class::Normal)).unwrap().cause;
     assert_eq!((cause(dead), cause(busy)), (Some(Cause::NoExecutor), Some(Cause::NoCredit)));
-    // When one comes, what it is given says what it had waited for.
+    // When an executor arrives, its delivery shows what the row waited for.
     w.open("b", "shop", &["dead"], 1);
     assert_eq!(w.poll()[0].1.waited, Some(Cause::NoExecutor));
 }
 
-/// Red when `Turn::took` does not move on to the next place.
+/// Fails if `Turn::took` does not move on to the next candidate.
 #[test]
 fn two_namespaces_share_a_burst() {
     let mut w = world();
@@ -107,7 +107,7 @@ fn two_namespaces_share_a_burst() {
     }
 }
 
-/// Red when `deliver` resets each namespace's `turns`: with little credit, the first topic gets all of it.
+/// Fails if `deliver` resets each namespace's `turns`. The first topic would then get all of a small credit.
 #[test]
 fn two_topics_share_the_credit_of_one_executor() {
     let mut w = world();
@@ -131,7 +131,7 @@ fn two_topics_share_the_credit_of_one_executor() {
     assert!((180..=220).contains(&late), "{late} of 400");
 }
 
-/// Red when `FULL_AFTER_MS` is a second: that much is then released though nobody asks for it.
+/// Fails if `FULL_AFTER_MS` is a second. That much would then be released although no executor takes it.
 #[test]
 fn a_rate_is_kept_and_what_waits_can_still_be_cancelled() {
     let mut w = world();
@@ -149,11 +149,11 @@ fn a_rate_is_kept_and_what_waits_can_still_be_cancelled() {
         w.wait(10);
         delivered.extend(w.settle());
     }
-    // Three seconds, and at most a tenth of a second's worth at once.
+    // Three seconds' worth, plus a burst of at most a tenth of a second.
     assert!((300..=311).contains(&delivered.len()), "{} in 3 s", delivered.len());
     assert!(ids(&delivered).is_sorted());
     assert_eq!(delivered[200].1.waited, Some(Cause::RateLimit));
-    // Without an executor nothing more is released than one bucket.
+    // Without an executor, at most one bucket is released.
     w.d.drain(a);
     for _ in 0..100 {
         w.wait(100);
@@ -165,8 +165,8 @@ fn a_rate_is_kept_and_what_waits_can_still_be_cancelled() {
     assert!(ahead <= delivered.len() + 10, "{ahead} released for {}", delivered.len());
 }
 
-/// Red when `released_ahead` adds up what was decided and takes off what was read: in the second order of events it then
-/// never comes back to nothing, and the topic stands still.
+/// Fails if `released_ahead` is a running sum of releases minus reads. In the second order of events, it would never
+/// return to zero, and the topic would stall.
 #[test]
 fn every_rate_is_kept_in_whatever_order_things_are_told() {
     for (rate, decided_late) in [1, 10, 100, 1_000].into_iter().flat_map(|rate| [(rate, false), (rate, true)]) {
@@ -194,7 +194,7 @@ fn every_rate_is_kept_in_whatever_order_things_are_told() {
     }
 }
 
-/// Red when `released_ahead` counts what is ready for the busy one though the other is idle: it is as much as a bucket holds.
+/// Fails if `released_ahead` counts the busy executor's ready rows while the other is idle. They fill a whole bucket.
 #[test]
 fn a_limited_topic_waits_for_no_busy_executor_while_another_is_idle() {
     let mut w = world();
@@ -203,7 +203,7 @@ fn a_limited_topic_waits_for_no_busy_executor_while_another_is_idle() {
     for n in 0..100 {
         w.schedule(topic, Class::Normal, 2_000, &n.to_string(), &format!("user-{}", n % 10));
     }
-    // One of them works on its first for a minute. What follows for the same user has to wait for that, and nothing else.
+    // One executor works on its first trigger for a minute. Only that user's later triggers must wait for it.
     w.open("busy", "shop", &["send"], 1);
     let idle = w.open("idle", "shop", &["send"], 1_000);
     w.advance(2_000);
@@ -217,7 +217,7 @@ fn a_limited_topic_waits_for_no_busy_executor_while_another_is_idle() {
     assert_eq!((distinct(&delivered).len(), of(&delivered, idle).len()), (91, 90));
 }
 
-/// Red when `again` forgets a release, or `decided_release` puts nothing back: the next is then due in 1,000 s.
+/// Fails if `again` forgets a release, or `decided_release` returns no tokens. The next one would be due in 1,000 s.
 #[test]
 fn a_slow_topic_loses_no_turn_to_a_log_that_refuses() {
     let mut w = world();
@@ -231,7 +231,7 @@ fn a_slow_topic_loses_no_turn_to_a_log_that_refuses() {
     w.refuse();
     w.wait(100);
     assert!(w.poll().is_empty());
-    // Decided while the topic is paused, and asked for again when it goes on.
+    // The release is rejected because the topic is paused, and is proposed again after the pause.
     w.store.topics[0].settings.paused = true;
     w.apply();
     w.store.topics[0].settings.paused = false;
@@ -240,7 +240,7 @@ fn a_slow_topic_loses_no_turn_to_a_log_that_refuses() {
     assert_eq!(ids(&w.settle()), ["y"]);
 }
 
-/// Red when `deliver_topic` does not look at the pause.
+/// Fails if `deliver_topic` ignores the pause.
 #[test]
 fn a_paused_topic_delivers_nothing_not_even_what_had_fired() {
     let mut w = world();
@@ -258,7 +258,7 @@ fn a_paused_topic_delivers_nothing_not_even_what_had_fired() {
     assert_eq!((ids(&delivered), delivered[0].1.waited), (vec!["before", "after"], Some(Cause::Paused)));
 }
 
-/// Red when `deliver_topic` leaves `concurrency` out of `max`.
+/// Fails if `deliver_topic` leaves `concurrency` out of `max`.
 #[test]
 fn no_more_of_a_topic_is_under_way_than_its_bound() {
     let mut w = world();
@@ -279,7 +279,8 @@ fn no_more_of_a_topic_is_under_way_than_its_bound() {
     assert_eq!(w.poll().len(), done.len());
 }
 
-/// Red when `deliver_topic` no longer asks `skip_when_later > Delay::ZERO`: what may be however late is skipped too.
+/// Fails if `deliver_topic` does not check `skip_when_later > Delay::ZERO`. Triggers without a late policy would be
+/// skipped too.
 #[test]
 fn a_first_delivery_that_comes_too_late_is_skipped() {
     let mut w = world();
@@ -294,7 +295,7 @@ fn a_first_delivery_that_comes_too_late_is_skipped() {
     assert_eq!(w.store.dead, [late]);
 }
 
-/// Red when `share` in lanes.rs does not queue the rows anew.
+/// Fails if `Lane::share` does not redistribute the rows.
 #[test]
 fn shards_move_with_what_is_undelivered() {
     let mut w = world();
@@ -324,7 +325,7 @@ fn shards_move_with_what_is_undelivered() {
     assert_eq!(w.assigned.iter().rev().take(2).map(|(_, _, owned)| owned).sum::<u32>(), 1_024);
 }
 
-/// Red when `set_back` does nothing: a row inserted behind the cursor is forgotten.
+/// Fails if `set_back` does nothing, so that a row inserted before the cursor is never read.
 #[test]
 fn a_row_inserted_behind_what_was_read_is_delivered_once() {
     let mut w = world();
@@ -342,7 +343,8 @@ fn a_row_inserted_behind_what_was_read_is_delivered_once() {
     assert_eq!(ids(&w.poll()), ["early"]);
 }
 
-/// Red when `set_topic` keeps the name a number was first given with: the executors of a topic that is gone would get the work of another.
+/// Fails if `set_topic` keeps the old name of a reused number. The old topic's executors would get the new topic's
+/// work.
 #[test]
 fn a_number_that_another_topic_has_now_is_served_under_its_name() {
     let mut w = world();
@@ -361,7 +363,7 @@ fn a_number_that_another_topic_has_now_is_served_under_its_name() {
     assert_eq!(ids(&w.settle()), ["y"]);
 }
 
-/// Red when `read` ignores the look-ahead bounds.
+/// Fails if `read` ignores the look-ahead limits.
 #[test]
 fn a_burst_of_a_million_stays_bounded_in_memory() {
     let mut w = world();
@@ -396,7 +398,7 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
     assert!(floor.generation.index() > 980_000, "the floor follows, now at {floor:?}");
 }
 
-/// Red when `read` does not count bytes.
+/// Fails if `read` does not count bytes.
 #[test]
 fn large_payloads_are_kept_ready_by_bytes() {
     let mut w = World::new(Config { lookahead_bytes_max: 1 << 20, ready_bytes_max: 2 << 20, ..Config::default() });
@@ -425,7 +427,8 @@ fn large_payloads_are_kept_ready_by_bytes() {
     assert_eq!(all, total);
 }
 
-/// Red when `deliver_topic` does not take bytes off a session: a poll is answered in one message, and nobody takes 62 MiB.
+/// Fails if `deliver_topic` ignores a session's byte limit. A poll is answered in one message, which could reach 62
+/// MiB.
 #[test]
 fn a_session_takes_no_more_than_its_bytes() {
     let mut w = world();
@@ -442,7 +445,7 @@ fn a_session_takes_no_more_than_its_bytes() {
     }
 }
 
-/// Red when `report_one` does not count a plain success in `undecided`.
+/// Fails if `report_one` does not count merged successes in `undecided`.
 #[test]
 fn nothing_is_delivered_while_too_much_is_undecided() {
     let mut w = World::new(Config { undecided_max: 50, ..Config::default() });
@@ -464,7 +467,7 @@ fn nothing_is_delivered_while_too_much_is_undecided() {
     assert_eq!(w.poll().len(), 40);
 }
 
-/// Red when `deliver_topic` returns a failed read at once: what it had taken to be skipped is in nobody's hands.
+/// Fails if `deliver_topic` returns a read error at once. The rows that it had taken for skipping would be lost.
 #[test]
 fn a_read_that_fails_loses_nothing() {
     let mut w = World::new(Config { lookahead_rows_max: 2, ..Config::default() });
@@ -480,7 +483,7 @@ fn a_read_that_fails_loses_nothing() {
     let mut actions = Vec::new();
     assert!(w.d.poll(w.now(), &w.store, &mut actions).is_err());
     assert_eq!(actions.len(), 1, "its share of shards, and nothing else: {actions:?}");
-    // This time rows were read, and then one more read fails.
+    // This time some rows are read before a read fails.
     let source = WithoutRetries(&w.store);
     assert!(w.d.poll(w.now(), &source, &mut actions).is_err());
     let mut delivered = 0;

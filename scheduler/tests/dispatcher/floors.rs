@@ -1,11 +1,11 @@
-//! When the dispatcher has ended rows removed. Each test's doc names the one-line change that turns it red.
+//! Tests of when the dispatcher proposes to remove ended rows.
 
 use super::world::*;
 use scheduler::dispatcher::{Config, Delivery, SessionId};
 use scheduler::lane::{Class, LaneId};
 use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
 
-/// Red when `ended_before` forgets rows that are ready: apply would be asked to drop a row nobody did.
+/// Fails if `ended_before` ignores ready rows. Apply would be asked to remove a row that was never delivered.
 #[test]
 fn the_floor_stops_at_what_is_not_done() {
     let mut w = World::new(Config::default());
@@ -27,9 +27,9 @@ fn the_floor_stops_at_what_is_not_done() {
     assert_eq!(floor(&mut w), generations[5]);
 }
 
-/// A lane with more ended rows behind a slow first attempt than one command removes.
+/// More ended rows lie behind a slow first attempt than one command can remove.
 ///
-/// Red when a floor is raised in one step: the log refuses, and it never rises again.
+/// Fails if the floor is raised in one step. The log would reject that, and the floor would never rise again.
 #[test]
 fn a_floor_catches_up_however_far_it_is_behind() {
     let (mut w, lane, a, slow) = behind_a_slow_one(LEVEL_FIRST);
@@ -42,7 +42,7 @@ fn a_floor_catches_up_however_far_it_is_behind() {
     assert!(w.store.marks[&lane].floor > slow[0].row.position);
 }
 
-/// Red when only the floor removes rows: every new leader reads what ended behind one slow attempt.
+/// Fails if only raising the floor removes rows. Every new leader would read all ended rows behind one slow attempt.
 #[test]
 fn a_new_leader_reads_little_of_what_ended_behind_a_slow_attempt() {
     let (mut w, _, _, slow) = behind_a_slow_one(LEVEL_CORRECTED);
@@ -59,7 +59,7 @@ fn a_new_leader_reads_little_of_what_ended_behind_a_slow_attempt() {
     let delivered = w.settle();
     assert_eq!(ids(&delivered), ["new"]);
     assert!(w.store.passed.get() < 2 * w.config.floor_rows as usize, "read {} rows", w.store.passed.get());
-    // What lies between the slow ones goes when they have ended.
+    // The remaining rows are removed once the slow attempt has ended.
     w.complete(a, &of(&delivered, a));
     w.report(a, &slow, success());
     w.settle();
@@ -68,7 +68,7 @@ fn a_new_leader_reads_little_of_what_ended_behind_a_slow_attempt() {
     assert!(w.store.ended.is_empty() && w.store.rows.is_empty(), "{} rows are left", w.store.ended.len());
 }
 
-/// Red when a busy lane removes its rows at once, never does, or keeps them when the burst is over.
+/// Fails if a busy lane removes its rows at once, never removes them, or keeps them after the burst.
 #[test]
 fn in_a_burst_removal_waits_up_to_a_bound() {
     let mut w = World::new(Config { floor_rows: 100, ..Config::default() });
@@ -88,7 +88,7 @@ fn in_a_burst_removal_waits_up_to_a_bound() {
     assert_eq!(kept, [200, 400, 600, 0, 200, 0]);
 }
 
-/// Red when removal also waits behind slow attempts: what is left there grows with the burst.
+/// Fails if removal is also postponed behind slow attempts. The remaining rows would grow with the burst.
 #[test]
 fn removal_keeps_up_behind_many_slow_attempts() {
     let mut w = World::new(Config { floor_rows: 1_000, ..Config::default() });
@@ -113,7 +113,7 @@ fn removal_keeps_up_behind_many_slow_attempts() {
     assert!(most < 12_000, "{most} rows");
 }
 
-/// One executor does all of 25,000 triggers but the first.
+/// Returns a world in which one executor has completed all of 25,000 triggers except the first.
 fn behind_a_slow_one(level: u32) -> (World, LaneId, SessionId, Vec<Delivery>) {
     let mut w = World::new(Config { floor_rows: 1_000, ..Config::default() });
     w.d.set_level(level);

@@ -1,4 +1,4 @@
-//! Late triggers and their causes, as a dispatcher notes them.
+//! Tests of how the dispatcher records late triggers and their causes.
 
 use super::world::*;
 use scheduler::command::TopicSettings;
@@ -10,7 +10,7 @@ fn config() -> Config {
     Config { grace: Delay::from_millis(500), lease_slack: Delay::ZERO, ..Config::default() }
 }
 
-/// The first moments of its term are over.
+/// Returns a world whose grace period is over.
 fn world() -> World {
     let mut world = World::new(config());
     world.advance(2_000);
@@ -25,7 +25,7 @@ fn seen(late: &Late) -> (&str, LateCause, &'static str, u64) {
     (&late.id, late.cause, late.detail, late.until.since(late.due).as_millis())
 }
 
-/// Turns red when `is_late` compares with `>=`, or anything is noted of what is in time.
+/// Fails if `is_late` compares with `>=`, or if a trigger that is on time is recorded.
 #[test]
 fn what_is_in_time_is_not_noted() {
     let mut w = world();
@@ -40,8 +40,8 @@ fn what_is_in_time_is_not_noted() {
     assert_eq!(w.d.take_noted(), None);
 }
 
-/// Turns red when `newly_due` no longer notes that there is nobody, when a delivery forgets to look at the bound, or when what was
-/// handed out late is noted again for being completed late.
+/// Fails if `newly_due` does not record the missing executor, if a delivery is not checked for lateness, or if a late
+/// delivery is counted again at completion.
 #[test]
 fn nobody_there_nobody_free_and_not_its_turn() {
     let mut w = world();
@@ -68,7 +68,7 @@ fn nobody_there_nobody_free_and_not_its_turn() {
     assert_eq!(w.d.take_noted(), None, "told once");
 }
 
-/// Turns red when the term does not say when it began.
+/// Fails if the start of the term is not recorded.
 #[test]
 fn due_while_nobody_led() {
     let mut w = world();
@@ -83,7 +83,7 @@ fn due_while_nobody_led() {
     assert_eq!(noted.late.iter().map(seen).collect::<Vec<_>>(), [("a", LateCause::NoLeader, "no leader", 2_010)]);
 }
 
-/// Turns red when `entry_decided` is not asked when an entry was known.
+/// Fails if the commit time from `entry_decided` is ignored.
 #[test]
 fn decided_long_after_it_was_stamped() {
     let mut w = world();
@@ -99,7 +99,7 @@ fn decided_long_after_it_was_stamped() {
     assert_eq!(noted.late.iter().map(seen).collect::<Vec<_>>(), [("a", LateCause::Consensus, "decided late", 1_300)]);
 }
 
-/// Turns red when a lane forgets what it was behind for once it goes on.
+/// Fails if a lane forgets what it waited for as soon as it continues.
 #[test]
 fn held_back_by_its_topic() {
     let mut w = world();
@@ -129,7 +129,7 @@ fn held_back_by_its_topic() {
     assert_eq!(late, expected);
 }
 
-/// Turns red when a rate's lane is not asked what it was behind for.
+/// Fails if a rate-limited lane's reason for waiting is ignored.
 #[test]
 fn at_its_rate() {
     let mut w = world();
@@ -147,7 +147,8 @@ fn at_its_rate() {
     assert_eq!(noted.late.iter().map(seen).collect::<Vec<_>>(), [("b", LateCause::RateLimit, "rate", 2_100)]);
 }
 
-/// Turns red when a retry forgets that a lease had run out, or a completion is compared with when it was to be tried again.
+/// Fails if a retry forgets that a lease expired, or if a completion is compared with the retry time instead of the due
+/// time.
 #[test]
 fn completed_late_though_handed_out_in_time() {
     let mut w = world();
@@ -186,7 +187,7 @@ fn completed_late_though_handed_out_in_time() {
     assert_eq!((late, noted.leases_expired), (expected.to_vec(), 1));
 }
 
-/// Turns red when `late_except` is not looked at.
+/// Fails if `late_except` is ignored.
 #[test]
 fn a_namespace_can_be_left_out() {
     let mut w = World::new(Config { late_except: Some("own".into()), ..config() });
@@ -204,9 +205,7 @@ fn a_namespace_can_be_left_out() {
     assert_eq!(noted(&mut w).late.iter().map(|late| &*late.id).collect::<Vec<_>>(), ["shop"]);
 }
 
-/// A hundred thousand due at one moment and delivered in time leave nothing to be told.
-///
-/// Turns red when anything is remembered per trigger beside what is held anyway.
+/// A large burst that is delivered on time leaves no lateness records.
 #[test]
 fn a_burst_in_time_costs_no_memory() {
     let mut w = world();
@@ -222,7 +221,8 @@ fn a_burst_in_time_costs_no_memory() {
     assert_eq!((delivered.len(), w.d.take_noted()), (20_000, None));
 }
 
-/// Turns red when a topic that is paused from the start is not noted as such, or an idle log before a new term counts as "no leader".
+/// Fails if a topic that is paused from the start is not recorded as paused, or if an idle log before a new term counts
+/// as "no leader".
 #[test]
 fn a_pause_is_the_cause_also_when_the_dispatcher_did_not_see_it_begin() {
     for new_term in [false, true] {

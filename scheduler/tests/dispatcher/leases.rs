@@ -1,4 +1,4 @@
-//! The dispatcher's leases and outcomes by cases. Each test's doc names the one-line change that turns it red.
+//! Tests of the dispatcher's leases and outcomes.
 
 use super::world::*;
 use bytes::Bytes;
@@ -11,7 +11,7 @@ fn world() -> World {
     World::new(Config { grace: Delay::from_millis(500), lease_slack: Delay::ZERO, ..Config::default() })
 }
 
-/// Red when `adopt` does not `hold` the position: the row is read and handed out again.
+/// Fails if `adopt` does not hold the position. The row would be read and dispatched again.
 #[test]
 fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     let mut w = world();
@@ -28,29 +28,29 @@ fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     w.wait(10);
     let mut hello = w.hello("a", "shop", &["send"], 12);
     hello.held = working[..6].iter().map(held).collect();
-    // Of another tenant, made up, or of a cluster that was restored: not its own.
+    // Leases of another namespace, another cluster epoch or an unknown id are not adopted.
     let mut foreign = held(&working[6]);
     foreign.namespace = "other".into();
     let mut forged = held(&working[6]);
     forged.token.epoch += 1;
     let mut unknown = held(&working[6]);
     unknown.id = "nothing".into();
-    // The last is listed twice, and held once.
+    // The last lease is listed twice, and adopted once.
     hello.held.extend([foreign, forged, unknown, held(&working[5])]);
     let welcome = w.open_with(hello);
     assert_eq!(welcome.adopted, working[..6].iter().map(held).collect::<Vec<_>>());
     let a = welcome.session;
-    // Within the grace nothing that the old leader may have delivered.
+    // During the grace period, nothing is delivered that the old leader may have delivered.
     assert_eq!(ids(&w.settle()), [""; 0]);
     w.wait(489);
     assert_eq!(ids(&w.settle()), [""; 0]);
     assert_eq!(w.d.next_wake(), Some(Uptime::from_millis(2_500)));
-    // After it the rest, within the credit that the adopted leave.
+    // Afterwards the rest is delivered, within the credit that the adopted leases leave.
     w.wait(1);
     let rest = w.settle();
     assert_eq!(ids(&rest), ["n-06", "n-07", "n-08", "n-09", "n-10", "n-11"]);
     assert!(rest.iter().all(|(_, d)| d.token.term == 2 && d.row.attempt == 1));
-    // What was adopted is done under the old token, and counts.
+    // Adopted work is completed with its old token, and counts.
     w.complete(a, &working[..6]);
     let done = w.settle();
     assert_eq!(ids(&done), ["n-12", "n-13", "n-14", "n-15", "n-16", "n-17"]);
@@ -58,7 +58,7 @@ fn hello_adopts_leases_no_redelivery_of_what_is_still_being_worked_on() {
     assert_eq!(w.store.completed.len(), 6);
 }
 
-/// Red when `push_head` asks the grace of every row instead of those fired before `first_index`.
+/// Fails if `push_head` holds back every row during the grace period, not only those fired before `first_index`.
 #[test]
 fn what_fires_in_the_term_itself_waits_for_no_grace() {
     let mut w = world();
@@ -75,7 +75,8 @@ fn what_fires_in_the_term_itself_waits_for_no_grace() {
     assert_eq!(ids(&w.poll()), ["old"]);
 }
 
-/// Red when `deliver_topic` lets rows of the new term go before it knows what is under way: two run where one may.
+/// Fails if `deliver_topic` dispatches rows of the new term before it knows the work in flight. Two would run despite a
+/// limit of one.
 #[test]
 fn a_bound_holds_while_executors_come_back() {
     let mut w = world();
@@ -101,7 +102,7 @@ fn a_bound_holds_while_executors_come_back() {
     assert_eq!(ids(&w.settle()), ["new"]);
 }
 
-/// Red when `give_up` reports attempt 1 instead of the attempt of the lease, or `expire` only takes the row back.
+/// Fails if `give_up` reports attempt 1 instead of the lease's attempt, or if `expire` only takes the row back.
 #[test]
 fn a_trigger_whose_executor_dies_every_time_reaches_the_dead_letters() {
     let mut w = world();
@@ -109,7 +110,7 @@ fn a_trigger_whose_executor_dies_every_time_reaches_the_dead_letters() {
     let poison = w.schedule(topic, Class::Normal, 2_000, "poison", "");
     w.advance(2_000);
     let mut attempts = Vec::new();
-    // First the executor is killed and its lease runs out.
+    // First the executor is killed, and its lease expires.
     let a = w.open("a-1", "shop", &["send"], 10);
     attempts.extend(w.settle().iter().map(|(_, d)| d.row.attempt));
     w.d.close(a);
@@ -123,13 +124,14 @@ fn a_trigger_whose_executor_dies_every_time_reaches_the_dead_letters() {
     w.advance(33_000);
     let second = w.settle();
     attempts.extend(second.iter().map(|(_, d)| d.row.attempt));
-    // Then the leader goes too, and the executor comes back without it: the new leader delivers the same attempt.
+    // Then the leader fails too, and the executor reconnects without the lease. The new leader delivers the same
+    // attempt.
     w.new_term();
     w.open("a-2", "shop", &["send"], 10);
     w.wait(500);
     let again = w.settle();
     assert_eq!(again.iter().map(|(_, d)| d.row.attempt).collect::<Vec<_>>(), [2]);
-    // Then it dies and starts again at once: it says that it holds nothing, which ends the lease.
+    // Then the executor crashes and restarts at once. Its hello lists no leases, which ends the attempt.
     w.open("a-2", "shop", &["send"], 10);
     w.settle();
     w.advance(34_000);
@@ -142,8 +144,8 @@ fn a_trigger_whose_executor_dies_every_time_reaches_the_dead_letters() {
     assert_eq!(w.store.dead, [poison]);
 }
 
-/// Red when `deadline`, `grace_end` or `again` is counted in replicated time: finished work is then given up when that jumps,
-/// and a new leader hands out nothing for as long as it stands still.
+/// Fails if `deadline`, `grace_end` or `again` uses replicated time. Leases would expire when that time jumps, and a
+/// new leader would dispatch nothing while it stands still.
 #[test]
 fn whatever_lasts_follows_no_clock_that_is_set() {
     let mut w = world();
@@ -153,14 +155,14 @@ fn whatever_lasts_follows_no_clock_that_is_set() {
     let a = w.open("a", "shop", &["send"], 1);
     w.advance(2_000);
     let working = of(&w.settle(), a);
-    // An operator accepts a clock that is a day ahead: it has worked for no longer than before.
+    // An operator accepts a clock that is a day ahead. That must not age the lease.
     w.now = w.now.after(Delay::from_days(1));
     w.settle();
     assert_eq!(w.status().expired, 0);
     w.report(a, &working, success());
     w.poll();
     w.refuse();
-    // From here on replicated time stands still, since clocks were set back.
+    // From here on, replicated time stands still because the clocks were set back.
     let stands_at = w.now;
     w.wait(100);
     w.now = stands_at;
@@ -179,9 +181,9 @@ fn whatever_lasts_follows_no_clock_that_is_set() {
     assert_eq!(w.status().expired, 1);
 }
 
-/// The executor of the leader before found nobody to ask; meanwhile another one may have.
+/// An executor of the previous term reports that its work had no effect. Meanwhile another executor may have done it.
 ///
-/// Red when its word ends the trigger, though it is not the one who has it.
+/// Fails if that report ends the trigger although the executor no longer holds the lease.
 #[test]
 fn that_nothing_was_done_counts_from_who_has_the_trigger() {
     for adopted in [false, true] {
@@ -205,7 +207,7 @@ fn that_nothing_was_done_counts_from_who_has_the_trigger() {
     }
 }
 
-/// Red when `report_one` proposes a failure under an older token instead of answering it.
+/// Fails if `report_one` proposes a failure with an older token instead of answering it.
 #[test]
 fn a_late_failure_beside_a_newer_attempt_changes_nothing() {
     let mut w = world();
@@ -226,7 +228,7 @@ fn a_late_failure_beside_a_newer_attempt_changes_nothing() {
         assert_eq!(w.proposals, []);
         assert_eq!(w.results.pop().unwrap().1.verdict, Verdict::Superseded);
     }
-    // A late success is a success: the work is done, whoever did it.
+    // A late success counts, because the work is done.
     w.report(a, &first, success());
     w.settle();
     let (_, result) = w.results.pop().unwrap();
@@ -237,7 +239,7 @@ fn a_late_failure_beside_a_newer_attempt_changes_nothing() {
     assert_eq!(w.status().held, 0);
 }
 
-/// Red when `merge` proposes while a run of the lane is undecided: then every poll makes a run.
+/// Fails if `merge` proposes while a run of the lane is in flight. Every poll would then create a run.
 #[test]
 fn successes_are_merged_while_a_run_is_undecided() {
     let mut w = world();
@@ -272,7 +274,7 @@ fn successes_are_merged_while_a_run_is_undecided() {
     }
 }
 
-/// Red when `report_one` treats a success with a business command as plain.
+/// Fails if `report_one` merges a success with a business command into a run.
 #[test]
 fn a_success_with_a_business_command_is_a_command_of_its_own() {
     let mut w = world();
@@ -287,7 +289,8 @@ fn a_success_with_a_business_command_is_a_command_of_its_own() {
     assert!(matches!(&w.proposals[0].1, Kind::Complete(complete) if complete.business == business));
 }
 
-/// Red when `decided` does not ask whose attempt the answer is about: the second one, on which the log has not decided, is handed out twice.
+/// Fails if `decided` does not check which attempt a reply is for. The undecided second attempt would be dispatched
+/// twice.
 #[test]
 fn an_answer_to_the_first_attempt_says_nothing_of_the_second() {
     let mut w = world();
@@ -298,7 +301,7 @@ fn an_answer_to_the_first_attempt_says_nothing_of_the_second() {
     let first = of(&w.poll(), a);
     w.report(a, &first, retry());
     w.poll();
-    // The log has decided, and nobody heard of it: it is asked again while the second attempt is under way.
+    // The command is applied, but its reply is lost. It is proposed again while the second attempt is in flight.
     w.apply_unknown();
     w.advance(2_100);
     let second = of(&w.poll(), a);
@@ -311,7 +314,7 @@ fn an_answer_to_the_first_attempt_says_nothing_of_the_second() {
     assert_eq!(of(&w.poll(), a)[0].row.attempt, 3);
 }
 
-/// Red when `again` drops what could not be proposed, or `merge` does not wait.
+/// Fails if `again` drops a failed proposal, or if `merge` does not wait.
 #[test]
 fn what_could_not_be_proposed_is_proposed_again_after_a_while() {
     let mut w = world();
@@ -335,7 +338,7 @@ fn what_could_not_be_proposed_is_proposed_again_after_a_while() {
     assert!(w.results.iter().all(|(_, result)| result.verdict == Verdict::Accepted));
 }
 
-/// Red when `extend` renews whatever the token: the old delivery then keeps the new one alive.
+/// Fails if `extend` ignores the token. The old delivery would then keep the new one alive.
 #[test]
 fn leases_are_extended_by_their_token() {
     let mut w = world();
@@ -356,7 +359,7 @@ fn leases_are_extended_by_their_token() {
     assert_eq!(w.d.extend(w.now(), leases.clone()).lost, leases);
 }
 
-/// Red when `open` does not look for a stream of the same name.
+/// Fails if `open` does not look for a stream with the same name.
 #[test]
 fn a_stream_replaces_an_older_one_of_the_same_executor() {
     let mut w = world();
@@ -377,7 +380,7 @@ fn a_stream_replaces_an_older_one_of_the_same_executor() {
     assert_eq!(w.store.completed.len(), 2);
 }
 
-/// Red when `close` gives leases up: a poll's work outlives it.
+/// Fails if `close` ends leases. A poll's work outlives its session.
 #[test]
 fn polls_hand_out_work_that_is_reported_by_calls() {
     let mut w = world();
@@ -404,8 +407,8 @@ fn polls_hand_out_work_that_is_reported_by_calls() {
     assert_eq!(to, vec![(Origin::Call(9), Verdict::Accepted); 4]);
 }
 
-/// Reports about what never was, or is another's, change nothing and panic nowhere.
-/// Red when `report_one` trusts the generation alone.
+/// Reports about unknown triggers, or those of another namespace, change nothing and cause no panic. Fails if
+/// `report_one` trusts the generation alone.
 #[test]
 fn made_up_reports_are_answered_by_the_log() {
     let mut w = world();
@@ -427,7 +430,7 @@ fn made_up_reports_are_answered_by_the_log() {
     w.d.drain(SessionId(99));
 }
 
-/// Red when `decided` looks at the row again instead of resuming: the same success is then refused without end.
+/// Fails if `decided` takes the row back instead of resuming its lease. The same success would be rejected endlessly.
 #[test]
 fn a_success_whose_business_command_is_refused_stays_with_its_executor() {
     let mut w = world();
@@ -448,7 +451,7 @@ fn a_success_whose_business_command_is_refused_stays_with_its_executor() {
     assert_eq!(w.status().sessions.remove(0).in_flight, 0);
 }
 
-/// Red when `look_again` does not set the cursor back.
+/// Fails if `take_back` does not move the cursor back.
 #[test]
 fn what_the_log_left_alive_is_delivered_again() {
     let mut w = world();
@@ -465,7 +468,7 @@ fn what_the_log_left_alive_is_delivered_again() {
     assert!(again[0].token > first[1].token);
 }
 
-/// Red when work counts as unattended while its session is open, or is forgotten when it has closed.
+/// Fails if work counts as unattended while its session is open, or is forgotten when the session closes.
 #[test]
 fn what_nobody_is_seen_at_is_told_apart() {
     let mut w = world();

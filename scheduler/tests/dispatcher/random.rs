@@ -1,4 +1,5 @@
-//! The dispatcher under random events: executors come, go and lie, leaders change, the log refuses, time passes.
+//! Tests the dispatcher under random events: executors join, leave and send stale reports, leaders change, proposals
+//! fail, and time passes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +13,10 @@ use scheduler::time::{Delay, Uptime};
 const LEASE_MS: u64 = 2_000;
 const TOPICS: [&str; 4] = ["a", "b", "limited", "narrow"];
 const EXECUTORS: [&str; 3] = ["x", "y", "z"];
-/// A second; 0: any.
+/// Triggers per second. 0 means unlimited.
 const RATES: [u64; 4] = [0, 5, 20, 50];
-/// What may fire beyond a rate: a full bucket, and as much for each lane that was decided before and applied later.
+/// Allowed excess over a rate: a full bucket, plus one bucket per lane for releases that were proposed earlier and
+/// applied later.
 const AT_ONCE: u64 = 5 * 5;
 
 #[derive(Clone, Debug)]
@@ -26,7 +28,7 @@ enum Event {
         key: u8,
         skip: bool,
     },
-    /// Many of one key.
+    /// Many triggers with one shard key.
     Burst {
         topic: usize,
         in_ms: u64,
@@ -39,11 +41,11 @@ enum Event {
     Wait {
         ms: u64,
     },
-    /// Replicated time jumps,
+    /// Replicated time jumps.
     Jump {
         ms: u64,
     },
-    /// or stands still.
+    /// Replicated time stands still.
     Stand {
         ms: u64,
     },
@@ -74,9 +76,9 @@ enum Event {
     },
     Poll,
     Apply,
-    /// Applied, and what became of the proposals is not told yet,
+    /// The proposals are applied, but their replies are delayed.
     ApplyUntold,
-    /// or never.
+    /// The proposals are applied, but their replies are lost.
     ApplyUnknown,
     Tell,
     Refuse,
@@ -124,11 +126,11 @@ fn event() -> impl Strategy<Value = Event> {
     ]
 }
 
-/// An executor as it sees itself.
+/// An executor's own view of its state.
 #[derive(Default)]
 struct Executor {
     session: Option<SessionId>,
-    /// Deliveries it still allows, and how many it was ever told it may hold.
+    /// Number of further deliveries that it allows.
     credit: u32,
     working: Vec<Delivery>,
 }
@@ -137,18 +139,18 @@ struct Run {
     w: World,
     executors: Vec<Executor>,
     scheduled: BTreeSet<Generation>,
-    /// Of this term: attempts handed out, and the last position of each lane and shard.
+    /// The attempts dispatched in this term. `last` has the last position of each lane and shard.
     handed: BTreeSet<(Generation, u32)>,
     last: BTreeMap<(LaneId, u16), Position>,
-    /// Adopted in this term, until when it must not be handed out.
+    /// The leases adopted in this term, each with the time until which its row must not be dispatched.
     adopted: BTreeMap<Generation, Uptime>,
-    /// Since when a topic has its rate, and how much its rates had let fire by then.
+    /// For each topic, when its rate was set, and how many rows had been released by then.
     since: BTreeMap<TopicId, (Uptime, usize)>,
 }
 
 impl Run {
     fn new() -> Self {
-        // Small bounds, so that they are met.
+        // Small limits, so that the test reaches them.
         let mut w = World::new(Config {
             grace: Delay::from_millis(100),
             lease_slack: Delay::ZERO,
@@ -352,7 +354,7 @@ impl Run {
         }
     }
 
-    /// With executors that work, everything ends, once, and the floors say so.
+    /// Runs working executors until the end, and checks that every trigger ends once and that the floors can be raised.
     fn finish(mut self) {
         for executor in 0..EXECUTORS.len() {
             self.event(Event::Close { executor });
@@ -376,7 +378,7 @@ impl Run {
             rounds += 1;
             assert!(rounds < 20_000, "forgotten: {:?}\n{:#?}", self.w.store.rows, self.w.status());
         }
-        // What the log refused last is still to be proposed again.
+        // The last failed proposals must still be repeated.
         self.w.wait(100);
         self.w.settle();
         let mut ended: Vec<_> = self.w.store.completed.iter().chain(&self.w.store.dead).copied().collect();
@@ -394,13 +396,12 @@ impl Run {
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Credit is never exceeded, no attempt is handed out twice in a term, nothing adopted is handed out while its
-    /// lease runs, order is kept per shard, nothing is forgotten, and each trigger ends once.
+    /// Credit is never exceeded, no attempt is dispatched twice in a term, no adopted row is dispatched during its
+    /// lease, order is kept per shard, and each trigger ends exactly once. No change of a topic's settings stalls it,
+    /// whatever is in flight.
     ///
-    /// No setting of a topic stops it, and none is left behind by what was under way when it changed.
-    ///
-    /// Red when `room` returns `in_flight_max`, `newly_due` does nothing, `take` does not look at
-    /// what is held, or `share` in lanes.rs does not sort.
+    /// Fails if `room` returns `in_flight_max`, `newly_due` does nothing, `take` ignores held rows, or `Lane::share`
+    /// does not sort.
     #[test]
     fn whatever_happens_everything_ends_once(events in prop::collection::vec(event(), 1..250)) {
         let mut run = Run::new();

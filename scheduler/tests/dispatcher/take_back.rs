@@ -88,7 +88,7 @@ fn the_first_credit_may_be_less_than_the_window() {
     assert_eq!(ids(&w.poll()), ["b", "c", "d"]);
 }
 
-/// The leader of the term between may have let another executor take the payment.
+/// The leader of the intermediate term may have let another executor take the payment.
 #[test]
 fn nothing_was_done_counts_only_from_the_previous_term_or_this_one() {
     for (terms, is_believed) in [(1, true), (2, false)] {

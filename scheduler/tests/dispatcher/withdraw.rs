@@ -1,4 +1,4 @@
-//! Withdrawal: only work that no executor can have received.
+//! Only work that no executor can have received may be withdrawn.
 
 use scheduler::dispatcher::{Config, Done, Withdrawal};
 use scheduler::lane::{Class, Generation};

@@ -1,4 +1,5 @@
-//! A world for the dispatcher: a store and a log simple enough to be obviously right, driven by hand.
+//! The dispatcher's test harness: a fake store and log that are simple enough to be obviously correct. Tests drive them
+//! step by step.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,57 +17,57 @@ use scheduler::run_codec;
 use scheduler::store::StoreError;
 use scheduler::time::{Delay, Now, Timestamp, Uptime};
 
-/// Attempts before the dead letters.
+/// Number of attempts before a trigger becomes a dead letter.
 pub const ATTEMPTS_MAX: u32 = 3;
-/// Before another attempt.
+/// Delay before a retry.
 pub const BACKOFF: Delay = Delay::from_millis(100);
 pub const EPOCH: u64 = 1;
-/// Rows that the log removes at once.
+/// Maximum number of rows that one command removes.
 pub const REMOVED_MAX: usize = 10_000;
-/// A business command, or the error of a retry, that this log refuses.
+/// A business command, or the error text of a retry, that the fake log rejects.
 pub const REFUSED: &[u8] = b"refused";
 
-/// What has not ended.
+/// A trigger that has not ended.
 #[derive(Clone, Debug)]
 pub struct Live {
     pub namespace: Arc<str>,
     pub id: Arc<str>,
     pub shard: u16,
-    /// Of the first attempt.
+    /// The due time of the first attempt.
     pub due: Timestamp,
-    /// Attempts made.
+    /// Number of failed attempts.
     pub attempt: u32,
     pub skip_when_later: Delay,
     pub bytes: usize,
 }
 
-/// The replicated part.
+/// The replicated state.
 #[derive(Debug, Default)]
 pub struct Store {
     pub index: u64,
     pub watermark: Timestamp,
     pub topics: Vec<Topic>,
     pub rows: BTreeMap<(LaneId, Position), Live>,
-    /// Rows completed in runs: they are there until the floor passes them or they are cleared.
+    /// Rows completed in runs. They stay until the floor passes them or they are cleared.
     pub ended: BTreeSet<(LaneId, Position)>,
     pub marks: BTreeMap<LaneId, Marks>,
     pub completed: Vec<Generation>,
     pub dead: Vec<Generation>,
-    /// Moments the watermark moved to, and the entries that moved it.
+    /// The fire records: each watermark, and the entry that set it.
     fired: BTreeMap<Timestamp, u64>,
-    /// Positions released, and the entry that did it.
+    /// Released positions, and the entries that released them.
     released: BTreeMap<(LaneId, Position), u64>,
-    /// Rows that rates let fire, by topic.
+    /// Number of rows released under a rate limit, by topic.
     pub paced: BTreeMap<TopicId, usize>,
     pub reads: Cell<usize>,
-    /// Rows that reads passed, ended ones too.
+    /// Number of rows scanned, including ended ones.
     pub passed: Cell<usize>,
-    /// Reads to come that fail.
+    /// Number of upcoming reads that fail.
     pub failures: Cell<usize>,
 }
 
 impl Store {
-    /// This point of the log.
+    /// Returns the position of this point in the log.
     fn here(&self) -> Position {
         Position { due: self.watermark, generation: Generation::new(self.index, 0) }
     }
@@ -89,7 +90,7 @@ impl Store {
         found.next().map(|(&key, _)| key)
     }
 
-    /// False, and nothing happens, when there are more than one command removes.
+    /// Returns false and does nothing if the range has more rows than one command removes.
     fn remove_ended(&mut self, from: (LaneId, Position), to: (LaneId, Position)) -> bool {
         let removed: Vec<_> = self.ended.range(from..to).take(REMOVED_MAX + 1).copied().collect();
         let few = removed.len() <= REMOVED_MAX;
@@ -251,7 +252,7 @@ impl Store {
     }
 }
 
-/// After every position.
+/// Returns the last possible position.
 fn end() -> Position {
     Position::end_of(Timestamp::MAX)
 }
@@ -342,17 +343,17 @@ pub struct World {
     pub config: Config,
     pub term: u64,
     pub now: Timestamp,
-    /// The monotonic clock; it says what the other does until somebody sets that.
+    /// The monotonic clock. It equals `now` unless a test changes one of them.
     pub up: Uptime,
-    /// Proposed and not decided.
+    /// Proposals that the log has not decided.
     pub proposals: Vec<(Ticket, Kind)>,
-    /// Decided and not told.
+    /// Decisions that the dispatcher has not received.
     pub decisions: Vec<(Ticket, Decision)>,
-    /// What was answered, in order.
+    /// The verdicts sent, in order.
     pub results: Vec<(Origin, OutcomeResult)>,
-    /// Shares told, in order.
+    /// The shard assignments sent, in order.
     pub assigned: Vec<(SessionId, Arc<str>, u32)>,
-    /// The notices of aborts, in order.
+    /// The revocations sent, in order.
     pub revoked: Vec<(SessionId, HeldLease)>,
 }
 
@@ -379,7 +380,7 @@ impl World {
         world
     }
 
-    /// Another leader, that knows what the log decided and nothing else.
+    /// Starts a new leader, which knows only the replicated state.
     pub fn new_term(&mut self) {
         self.term += 1;
         self.store.index += 1;
@@ -420,7 +421,7 @@ impl World {
         self.set(id, settings);
     }
 
-    /// A topic has other settings from here on.
+    /// Changes a topic's settings.
     pub fn set(&mut self, id: TopicId, settings: TopicSettings) {
         self.store.index += 1;
         let held = settings.paused || settings.rate_milli_per_second > 0;
@@ -438,7 +439,7 @@ impl World {
         }
     }
 
-    /// One trigger; due at once when `due` is not after the watermark.
+    /// Schedules a trigger. It is due at once if `due` is not after the watermark.
     pub fn schedule(&mut self, topic: TopicId, class: Class, due: u64, id: &str, shard_key: &str) -> Generation {
         self.schedule_with(topic, class, due, id, shard_key, Delay::ZERO, 100)
     }
@@ -468,7 +469,7 @@ impl World {
         generation
     }
 
-    /// Time passes, and the log with it.
+    /// Advances the clocks and the watermark.
     pub fn advance(&mut self, to: u64) {
         let to = Timestamp::from_millis(to);
         let before = Position::end_of(self.store.watermark);
@@ -482,13 +483,12 @@ impl World {
         self.d.advance(to, lanes);
     }
 
-    /// The leader's clock moves, the log does not.
+    /// Advances the leader's clocks, but not the watermark.
     pub fn wait(&mut self, ms: u64) {
         self.now = self.now.after(Delay::from_millis(ms));
         self.up = self.up.after(Delay::from_millis(ms));
     }
 
-    /// What the leader's clocks say.
     pub fn now(&self) -> Now {
         Now { time: self.now, up: self.up }
     }
@@ -517,7 +517,7 @@ impl World {
         self.d.open(self.now(), hello, &self.store).unwrap()
     }
 
-    /// One poll; what it delivered. Proposals wait for [`Self::apply`].
+    /// Polls once, and returns the deliveries and whether there are more. Proposals wait for [`Self::apply`].
     pub fn poll_once(&mut self) -> (Vec<(SessionId, Delivery)>, bool) {
         let mut actions = Vec::new();
         let more = self.d.poll(self.now(), &self.store, &mut actions).unwrap();
@@ -536,7 +536,7 @@ impl World {
         (delivered, more)
     }
 
-    /// Polls until there is no more.
+    /// Polls until there are no more deliveries.
     pub fn poll(&mut self) -> Vec<(SessionId, Delivery)> {
         let mut all = Vec::new();
         loop {
@@ -548,13 +548,13 @@ impl World {
         }
     }
 
-    /// One entry with everything proposed. The watermark stays.
+    /// Applies all proposals in one entry, without advancing the watermark.
     pub fn apply(&mut self) {
         self.apply_untold();
         self.tell();
     }
 
-    /// The same, but for now only what the entry changed is known, not what became of the proposals.
+    /// Like [`Self::apply`], but passes only the effects to the dispatcher, and holds back the replies.
     pub fn apply_untold(&mut self) {
         self.store.index += 1;
         for (ticket, kind) in std::mem::take(&mut self.proposals) {
@@ -571,21 +571,21 @@ impl World {
         }
     }
 
-    /// What became of proposals is told.
+    /// Passes the held-back replies to the dispatcher.
     pub fn tell(&mut self) {
         for (ticket, decision) in std::mem::take(&mut self.decisions) {
             self.d.decided(self.now(), ticket, decision);
         }
     }
 
-    /// Nothing proposed could be proposed.
+    /// Fails all proposals.
     pub fn refuse(&mut self) {
         for (ticket, _) in std::mem::take(&mut self.proposals) {
             self.d.decided(self.now(), ticket, Decision::Again);
         }
     }
 
-    /// Everything proposed is applied, and nobody learns it.
+    /// Applies all proposals, but loses their replies.
     pub fn apply_unknown(&mut self) {
         self.apply_untold();
         for (_, decision) in &mut self.decisions {
@@ -594,7 +594,7 @@ impl World {
         self.tell();
     }
 
-    /// Polls and applies until nothing more happens at this moment; what was delivered.
+    /// Polls and applies until nothing more happens at this time. Returns the deliveries.
     pub fn settle(&mut self) -> Vec<(SessionId, Delivery)> {
         let mut all = self.poll();
         while !self.proposals.is_empty() {
@@ -611,7 +611,7 @@ impl World {
         self.d.report(self.now(), Origin::Session(session), &executor, outcomes);
     }
 
-    /// Reports success and gives the credit back.
+    /// Reports success, and grants the credit again.
     pub fn complete(&mut self, session: SessionId, deliveries: &[Delivery]) {
         self.report(session, deliveries, success());
         self.d.credit(self.now(), session, deliveries.len() as u32);
@@ -644,17 +644,16 @@ pub fn outcome(delivery: &Delivery, result: Done) -> Outcome {
     Outcome { sequence: delivery.token.counter, lease: held(delivery), result }
 }
 
-/// Ids of deliveries, in order.
+/// Returns the ids of deliveries, in order.
 pub fn ids(deliveries: &[(SessionId, Delivery)]) -> Vec<&str> {
     deliveries.iter().map(|(_, delivery)| &*delivery.row.id).collect()
 }
 
-/// Deliveries to one session.
+/// Returns the deliveries to one session.
 pub fn of(deliveries: &[(SessionId, Delivery)], session: SessionId) -> Vec<Delivery> {
     deliveries.iter().filter(|(to, _)| *to == session).map(|(_, delivery)| delivery.clone()).collect()
 }
 
-/// Ids without repeats.
 pub fn distinct(deliveries: &[(SessionId, Delivery)]) -> BTreeSet<String> {
     deliveries.iter().map(|(_, delivery)| delivery.row.id.to_string()).collect()
 }

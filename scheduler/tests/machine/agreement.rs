@@ -1,4 +1,4 @@
-//! Whether everything that can be read of a store is what the model says.
+//! Compares every query on a store with the model.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use scheduler::verify;
 use crate::machine::harness::NAMESPACE;
 use crate::machine::model::{Model, State};
 
-/// Everything that can be read is what the model says, and the rows agree with each other.
+/// Checks that all queries agree with the model, and that the rows are consistent.
 pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> {
     let mut problems = Vec::new();
     let summary = verify::rows(store, &mut |problem| problems.push(problem)).unwrap();
@@ -55,7 +55,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
     prop_assert_eq!(&ids, &listed);
     let dead = |id: &&String| matches!(model.ids[*id].state, State::Dead { .. });
     let listed: BTreeSet<String> = listed.iter().filter(dead).cloned().collect();
-    // By number, and by size: one row is always more than one byte.
+    // Page by count, then by size. Every row is larger than one byte.
     for (limit, bytes) in [(2, usize::MAX), (100, 1)] {
         let (mut found, mut last, mut after) = (BTreeSet::new(), None, None);
         loop {
@@ -106,7 +106,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
         }
     }
     held_as(model, store)?;
-    // Minutes to come are counted exactly.
+    // Future minutes are counted exactly.
     let mut minutes: BTreeMap<(u64, LaneId), u64> = BTreeMap::new();
     for trigger in model.ids.values() {
         let (class, position) = trigger.place;
@@ -127,7 +127,8 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
     Ok(())
 }
 
-/// What executors say they hold is found where the model has it: listed twice, in any order, and of another version not at all.
+/// Checks that `held_rows` finds leases where the model has them, even if they are listed twice or out of order, and
+/// finds none of another generation.
 fn held_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> {
     let generation = |id: &String| model.ids[id].place.1.generation;
     let known: Vec<(&str, Generation)> = model.ids.keys().map(|id| (id.as_str(), generation(id))).collect();

@@ -1,4 +1,4 @@
-//! Keep, replace and Transact: what the model leaves out, above all request ids.
+//! Tests of keep, replace and Transact that the model does not cover, mainly request ids.
 
 use bytes::Bytes;
 use scheduler::command::*;
@@ -8,7 +8,7 @@ use crate::machine::harness::*;
 
 const DAY: u64 = 86_400_000;
 
-/// Its fingerprint is the length of its payload.
+/// Returns a Schedule whose fingerprint is the length of its payload.
 fn with(id: &str, if_exists: IfExists, payload: &'static str) -> Schedule {
     let fingerprint = payload.len() as u64;
     Schedule { if_exists: if_exists.into(), payload: payload.into(), fingerprint, ..schedule(id, 9 * DAY) }
@@ -22,7 +22,7 @@ fn payload(replica: &Replica, id: &str) -> Bytes {
     replica.get(id).unwrap().content.unwrap().payload
 }
 
-/// Red when a late repeat undoes the replacement after it, whether it created the trigger or replaced one.
+/// Fails if a late duplicate undoes a later replacement, whether the original created the trigger or replaced it.
 #[test]
 fn replace_answered_twice() {
     let mut replica = Replica::default();
@@ -37,14 +37,14 @@ fn replace_answered_twice() {
 
     let other = replica.one(2_000, replace(request(1, 1_000), "other content"));
     assert!(matches!(other, Reply::Refused(Refusal::Invalid { field: "request_id", .. })), "{other:?}");
-    // Once it has fired, a repeat is still answered and a new request is too late.
+    // After the trigger has fired, a duplicate is still answered, but a new request is rejected.
     assert!(matches!(replica.one(9 * DAY - 1, replace(Bytes::from_static(&[4; 16]), "last")), Reply::Existed { .. }));
     let again = replica.one(9 * DAY, replace(Bytes::from_static(&[4; 16]), "last"));
     assert!(matches!(again, Reply::Existed { replayed: true, .. }), "{again:?}");
     assert!(matches!(replica.one(9 * DAY, replace(Bytes::new(), "x")), Reply::Refused(Refusal::AlreadyFired(_))));
 }
 
-/// Red when the operations before a refused one stay.
+/// Fails if the operations before a rejected one are not rolled back.
 #[test]
 fn all_or_nothing() {
     let mut replica = Replica::default();
@@ -66,7 +66,7 @@ fn a_repeated_transact_gets_its_first_answer_and_no_part_is_applied_twice() {
         Kind::Schedule(with("c", IfExists::Same, "new")),
         Kind::Schedule(with("kept", IfExists::Keep, "other")),
     ];
-    // An id without a time, used long after the kept trigger was made.
+    // A request id without a time, used long after the kept trigger was created.
     let (id, now) = (Bytes::from_static(&[1; 16]), 2 * DAY);
     let command = Kind::Transact(Transact { request: id.clone(), ..transact(operations) });
     let receipts = |reply: Reply| match reply {
@@ -80,7 +80,7 @@ fn a_repeated_transact_gets_its_first_answer_and_no_part_is_applied_twice() {
 
     let reused = replica.one(now, Kind::Transact(Transact { request: id, ..transact([cancel("c")]) }));
     assert!(matches!(reused, Reply::Refused(Refusal::Invalid { field: "request_id", .. })), "{reused:?}");
-    // One row forgets the request.
+    // One of the rows evicts the request.
     for number in 2..34 {
         let request = Bytes::from(vec![number; 16]);
         replica.one(now, Kind::Schedule(Schedule { request, ..with("b", IfExists::Replace, "the newest") }));
@@ -90,7 +90,7 @@ fn a_repeated_transact_gets_its_first_answer_and_no_part_is_applied_twice() {
     assert_eq!(payload(&replica, "kept"), "old");
 }
 
-/// Red when a replica applies an entry of the first level otherwise than the first release does.
+/// Fails if a replica applies a level 1 entry differently from the first release.
 #[test]
 fn below_level_2_the_new_fields_do_nothing_and_transact_halts() {
     let mut replica = Replica::default();

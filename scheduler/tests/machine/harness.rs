@@ -1,4 +1,4 @@
-//! A machine with its rows, and short names for what tests say to it.
+//! The state machine's test harness: a replica in memory, and helpers that build commands.
 
 use bytes::Bytes;
 use prost::Message;
@@ -15,7 +15,6 @@ use crate::machine::stock::Stock;
 
 pub const NAMESPACE: &str = "shop";
 
-/// A replica.
 pub struct Replica {
     pub machine: Machine<Stock>,
     pub store: MemoryStore,
@@ -82,7 +81,7 @@ pub fn cancel(id: &str) -> Kind {
     Kind::Cancel(Cancel { namespace: NAMESPACE.into(), id: id.into(), ..Cancel::default() })
 }
 
-/// A Transact of these commands, without a request id.
+/// Returns a Transact of these commands, without a request id.
 pub fn transact(commands: impl IntoIterator<Item = Kind>) -> Transact {
     let change = |kind| match kind {
         Kind::Schedule(command) => Change::Schedule(command),
@@ -118,7 +117,7 @@ pub fn retry(id: &str, generation: Generation, attempt: u32) -> Kind {
     Kind::Retry(Retry { report: report(id, generation, attempt), error: "no answer".into(), ..Retry::default() })
 }
 
-/// A run of successes by one executor.
+/// Returns a run of successes by one executor.
 pub fn run(lane: u32, positions: &[Position]) -> Kind {
     let mut command = CompleteRun {
         lane,
@@ -141,7 +140,7 @@ pub fn at(due: u64, generation: Generation) -> Position {
     Position { due: Timestamp::from_millis(due), generation }
 }
 
-/// A UUIDv7 of this moment.
+/// Returns a UUIDv7 with this time.
 pub fn request(number: u8, time: u64) -> Bytes {
     let mut request = [number; 16];
     request[..6].copy_from_slice(&time.to_be_bytes()[2..]);
@@ -149,7 +148,7 @@ pub fn request(number: u8, time: u64) -> Bytes {
     Bytes::copy_from_slice(&request)
 }
 
-/// The receipt in a reply or refusal.
+/// Returns the receipt in a reply or rejection.
 pub fn receipt(reply: &Reply) -> &Receipt {
     match reply {
         Reply::Scheduled { receipt, .. } | Reply::Moved(receipt) | Reply::Ended(receipt) => receipt,

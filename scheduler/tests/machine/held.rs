@@ -1,4 +1,4 @@
-//! What it takes to find the deliveries that an executor comes back with.
+//! Tests the cost of looking up the leases of an executor that reconnects.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -38,8 +38,8 @@ impl Read for Counting<'_> {
     }
 }
 
-/// Red when the triggers are looked for one by one: a partition whose leader changed in a burst then delivered nothing for minutes, while it read the
-/// same successes again for each of ten thousand deliveries.
+/// Fails if the triggers are looked up one by one. After a change of leader during a burst, the partition would deliver
+/// nothing for minutes, while it read the same runs again for each of 10,000 leases.
 #[test]
 fn a_burst_that_is_worked_on_is_found_at_once() {
     let mut replica = Replica::default();

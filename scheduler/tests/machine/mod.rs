@@ -1,4 +1,4 @@
-//! The state machine: by scripts, by named cases, and against a model.
+//! Tests of the state machine: scripts, regression cases, and comparison with a model.
 
 mod agreement;
 mod conditions;

@@ -1,5 +1,5 @@
-//! What the machine should do, said the plain way: every trigger is one value in a map, and time moves by visiting all of
-//! them. Slow and obviously right. Request ids and business commands are left to the scripts.
+//! A slow but obviously correct model of the state machine. Each trigger is one value in a map, and advancing time
+//! visits all of them. Request ids and business commands are left to the scripts.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use scheduler::time::Timestamp;
 pub enum State {
     Scheduled,
     Fired(Fired),
-    /// Failed; `ready` when it may be delivered again.
+    /// An attempt failed. `ready` is set once the retry may be delivered.
     Retrying {
         failure: Receipt,
         ready: bool,
@@ -36,11 +36,11 @@ pub struct Trigger {
     pub version_at: u64,
     pub first: Receipt,
     pub fingerprint: u64,
-    /// Fingerprint and answer of the newest replacement.
+    /// The fingerprint and receipt of the latest replacement.
     pub replacement: Option<(u64, Receipt)>,
     pub skip: u64,
     pub state: State,
-    /// Where its row is: lane class and position.
+    /// The lane class and position of its row.
     pub place: (Class, Position),
 }
 
@@ -49,7 +49,7 @@ pub struct Topic {
     pub settings: TopicSettings,
     pub version: u64,
     pub floors: [Position; 5],
-    /// What the lanes have released while they are held back.
+    /// The released mark of each lane, while the topic is paused or rate-limited.
     pub released: [Position; 5],
 }
 
@@ -73,7 +73,7 @@ fn invalid() -> Refusal {
     Refusal::Invalid { field: "", expected: "" }
 }
 
-/// Refusals for a wrong value are compared without their words.
+/// Removes the texts from `Invalid` rejections, so that they are not compared.
 pub fn plain(reply: Reply) -> Reply {
     match reply {
         Reply::Refused(Refusal::Invalid { .. }) => Reply::Refused(invalid()),
@@ -168,7 +168,7 @@ impl Model {
         }
     }
 
-    /// The trigger, unless its retention has passed.
+    /// Returns the trigger, unless its retention has passed.
     pub fn get(&self, id: &str) -> Option<&Trigger> {
         let trigger = self.ids.get(id)?;
         match trigger.state {
@@ -316,7 +316,7 @@ impl Model {
         Ok(Reply::Moved(receipt))
     }
 
-    /// Tries the operations on a copy, which counts if none is refused.
+    /// Applies the operations to a copy, and keeps the copy if none is rejected.
     fn transact(&mut self, command: &Transact, generation: Generation) -> Answer {
         let refused = |index, refusal| Refusal::Operation { index, refusal: Box::new(refusal) };
         let named = command.operations.iter().map(|operation| match operation.change.clone().unwrap() {
@@ -484,7 +484,7 @@ impl Model {
         }
     }
 
-    /// The trigger, when it waits for this attempt.
+    /// Returns the trigger if the report is about its current attempt.
     fn awaiting(&self, report: &Report) -> Result<Option<Trigger>, Refusal> {
         let trigger = self.get(&report.id).cloned().ok_or(Refusal::NotFound)?;
         let waits = match trigger.state {
@@ -533,7 +533,7 @@ impl Model {
         Ok(failure)
     }
 
-    /// Ids of the rows in a lane that have not ended, by position.
+    /// Returns the ids of a lane's rows that have not ended, by position.
     pub fn rows(&self, topic: usize, class: Class) -> BTreeMap<Position, String> {
         let here = |trigger: &Trigger| {
             trigger.topic == topic && trigger.place.0 == class && !matches!(trigger.state, State::Ended { .. })

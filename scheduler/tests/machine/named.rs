@@ -1,4 +1,4 @@
-//! The cases that must hold by name. Each says which one-line change of the code turns it red.
+//! Regression cases of the state machine. Most name a small change to the code that makes them fail.
 
 use bytes::Bytes;
 use prost::Message;
@@ -47,9 +47,9 @@ fn floor(position: Position) -> Kind {
     Kind::RaiseFloor(RaiseFloor { lane: normal().number(), due, generation })
 }
 
-/// Commands of one entry see what those before them wrote.
+/// Each command sees the writes of earlier commands in the same entry.
 ///
-/// Red when `Overlay::get` asks the base first.
+/// Fails if `Overlay::get` reads the base first.
 #[test]
 fn last_item_with_100_buyers_in_one_entry() {
     let mut replica = Replica::default();
@@ -59,19 +59,19 @@ fn last_item_with_100_buyers_in_one_entry() {
     assert_eq!(replies[0], Reply::Business(Bytes::from_static(b"sold")));
     let sold_out = Reply::Refused(Refusal::Business(Bytes::from_static(b"sold-out")));
     assert_eq!(replies[1..].iter().filter(|reply| **reply == sold_out).count(), 99);
-    // Each refused command had already written that its buyer bought.
+    // Each rejected command had already written its buyer's row, which must be rolled back.
     let bought = replica.store.rows().keys().filter(|key| key[0] == 0x81).count();
     assert_eq!(bought, 1);
 }
 
-/// A generation that was requeued has another number, and a report about the old one changes nothing.
+/// A requeue creates a new generation, and a report about the old one changes nothing.
 ///
-/// Red when `Step::complete` does not compare the generation.
+/// Fails if `complete` does not compare the generation.
 #[test]
 fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
     let mut replica = Replica::default();
     let first = receipt(&replica.one(1_000, Kind::Schedule(schedule("a", 1_000)))).generation;
-    // The first occurrence was delivered, and given up; then the id was brought back as another.
+    // The first generation is delivered and dead-lettered, and then requeued.
     let fail = Kind::Fail(Fail { report: report("a", first, 1), error: "refused".into() });
     replica.one(2_000, fail);
     let requeue = Kind::Requeue(Requeue { namespace: NAMESPACE.into(), id: "a".into(), ..Requeue::default() });
@@ -81,7 +81,7 @@ fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
     assert_eq!(replica.one(4_000, complete("a", first, 1)), Reply::Superseded);
     assert_eq!(replica.get("a"), before);
 
-    // The same for one that was moved before it fired: its old version never completes.
+    // Likewise, the old generation of a rescheduled trigger never completes.
     let first = receipt(&replica.one(5_000, Kind::Schedule(schedule("b", 9_000)))).generation;
     let moved = Kind::Reschedule(Reschedule {
         namespace: NAMESPACE.into(),
@@ -94,16 +94,16 @@ fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
     assert_eq!(replica.get("b").unwrap().state, Outcome::Fired);
 }
 
-/// Only the attempt that the record waits for can fail it.
+/// Only a report about the current attempt can fail a trigger.
 ///
-/// Red when `Step::awaited` accepts attempts up to the one awaited: `<=` instead of `==`.
+/// Fails if `awaited` also accepts earlier attempts (`<=` instead of `==`).
 #[test]
 fn late_retry_beside_a_newer_attempt() {
     let mut replica = Replica::default();
     let generation = receipt(&replica.one(1_000, Kind::Schedule(schedule("a", 1_000)))).generation;
     let mut expired = Retry { report: report("a", generation, 1), lease_expired: true, ..Retry::default() };
     assert!(matches!(replica.one(31_000, Kind::Retry(expired.clone())), Reply::Decided(_)));
-    // The second attempt is under way when the first executor reports after all, with its own token.
+    // The second attempt is in flight when the first executor finally reports, with its own token.
     let due = replica.get("a").unwrap().retry_at.unwrap().as_millis();
     expired.report.as_mut().unwrap().token.as_mut().unwrap().counter = 99;
     expired.lease_expired = false;
@@ -113,9 +113,9 @@ fn late_retry_beside_a_newer_attempt() {
     assert_eq!((receipt(&reply).outcome, receipt(&reply).attempt), (Outcome::Retrying, 2));
 }
 
-/// A pause freezes what has fired; what falls due later is due but has not fired.
+/// A trigger that becomes due during a pause has not fired.
 ///
-/// Red when `Lane::has_fired` ignores `released`.
+/// Fails if `Lane::has_fired` ignores `released`.
 #[test]
 fn paused_topic_due_triggers_can_still_be_cancelled() {
     let mut replica = Replica::default();
@@ -129,9 +129,10 @@ fn paused_topic_due_triggers_can_still_be_cancelled() {
     assert_eq!(replica.get("a").unwrap().state, Outcome::Cancelled);
 }
 
-/// A due time behind the watermark becomes the entry's time, so it stands after everything that was read already.
+/// A due time before the watermark becomes the entry's time, so the trigger sorts after every row that was already
+/// read.
 ///
-/// Red when `Step::resolve` returns the moment as it was asked for.
+/// Fails if `resolve` returns the requested time unchanged.
 #[test]
 fn due_behind_the_watermark_fires_at_once_never_skipped() {
     let mut replica = Replica::default();
@@ -148,9 +149,10 @@ fn due_behind_the_watermark_fires_at_once_never_skipped() {
     assert_eq!(replica.get("late").unwrap().requested_due, Some(Timestamp::from_millis(1_500)));
 }
 
-/// The watermark moves before the commands of an entry: at its due millisecond a trigger has fired, one before it has not.
+/// The watermark advances before the commands of an entry. So a trigger has fired at its due millisecond, but not one
+/// millisecond earlier.
 ///
-/// Red when `Lane::has_fired` compares with `<`.
+/// Fails if `Lane::has_fired` compares with `<`.
 #[test]
 fn cancel_and_fire_in_the_same_millisecond() {
     for (time, fired) in [(4_999, false), (5_000, true), (5_001, true)] {
@@ -159,18 +161,18 @@ fn cancel_and_fire_in_the_same_millisecond() {
         let reply = replica.one(time, cancel("a"));
         assert_eq!(matches!(reply, Reply::Refused(Refusal::AlreadyFired(_))), fired, "at {time}: {reply:?}");
         assert_eq!(receipt(&reply).fired.is_some(), fired);
-        // Whatever was answered stays true.
+        // The reply stays true later.
         replica.at(9_000, vec![]);
         let state = replica.get("a").unwrap().state;
         assert_eq!(state, if fired { Outcome::Fired } else { Outcome::Cancelled });
     }
 }
 
-/// A replica that compacted and one that did not, and one that crashed after its compaction and lost what was not
-/// flushed, all answer the same when an id is used again.
+/// When an id is reused, all replicas reply alike: one that compacted, one that did not, and one that crashed after
+/// compacting and lost its unflushed writes.
 ///
-/// Red when `retention::marks` takes the floor instead of `forgotten`, or when `live_standing` compares with the floor
-/// before it looks for a run.
+/// Fails if `retention::marks` uses the floor instead of `forgotten`, or if `live_state` compares with the floor before
+/// it looks for a run.
 #[test]
 fn id_reused_after_retention_same_answer_on_every_replica() {
     let first = schedule("a", 1_000);
@@ -179,10 +181,10 @@ fn id_reused_after_retention_same_answer_on_every_replica() {
         (1_000, vec![set_topic(1, settings(false, 5_000)), Kind::Schedule(first)]),
         (2_000, vec![run(normal().number(), &[at(1_000, Generation::new(1, 1))])]),
         (3_000, vec![floor(Position::end_of(Timestamp::from_millis(2_500)))]),
-        // Visible until 7,000: another content is refused just before, accepted at that moment.
+        // The id is visible until 7,000. Different content is rejected just before that time, and accepted at it.
         (6_999, vec![Kind::Schedule(again.clone())]),
         (7_000, vec![Kind::Schedule(again.clone()), cancel("a")]),
-        // Swept by now, and taken again after the cancelled one is past its retention too.
+        // The id is swept, and is reused once more after the cancelled trigger's retention.
         (61_000, vec![]),
         (62_000, vec![Kind::Schedule(Schedule { fingerprint: 3, ..again })]),
     ];
@@ -196,7 +198,7 @@ fn id_reused_after_retention_same_answer_on_every_replica() {
     assert!(matches!(expected[4][0], Reply::Scheduled { replayed: false, .. }));
     assert!(matches!(expected[6][0], Reply::Scheduled { replayed: false, .. }));
 
-    // Every point of flushing, compacting before each later entry, and crashing before each later entry.
+    // Try every flush point with every later crash point, and compact before each entry.
     for flush in 0..log.len() {
         for crash in flush..=log.len() {
             let mut replica = Replica::default();
@@ -228,7 +230,7 @@ fn id_reused_after_retention_same_answer_on_every_replica() {
     }
 }
 
-/// A row that a compaction may drop is there: the case above is not empty.
+/// Checks that a droppable row really occurs, so that the test above is not vacuous.
 #[test]
 fn a_compaction_drops_ids_behind_the_forgotten_mark() {
     let mut replica = Replica::default();
@@ -253,9 +255,9 @@ fn a_compaction_drops_ids_behind_the_forgotten_mark() {
     assert!(replica.get("b").is_some());
 }
 
-/// A delay is counted once: the id and the fingerprint of the request as it was sent are what is compared.
+/// A delay is resolved only once. Duplicates are detected by the id and the fingerprint of the request as it was sent.
 ///
-/// Red when `Step::schedule` compares the due time too.
+/// Fails if `schedule` also compares the due time.
 #[test]
 fn delay_based_schedule_retried_with_the_same_request() {
     let mut replica = Replica::default();
@@ -269,14 +271,14 @@ fn delay_based_schedule_retried_with_the_same_request() {
     }
 }
 
-/// An entry with a command from the future stops the replica; nothing of it is written and nothing is skipped.
+/// An entry with an unknown command halts the replica. Nothing of it is written, and nothing is skipped.
 ///
-/// Red when `Machine::apply_entry` goes on to the next command instead of returning the error.
+/// Fails if `Machine::apply_entry` continues with the next command instead of returning the error.
 #[test]
 fn unknown_command_kind_halts_does_not_skip() {
     let mut replica = Replica::default();
     replica.one(1_000, Kind::Schedule(schedule("a", 5_000)));
-    // Field 1,000 of a command, which no kind has, behind a command that is known.
+    // After a known command, append one with the unknown field number 1,000.
     let mut bytes = entry(2_000, vec![cancel("a")]).to_vec();
     bytes.extend_from_slice(&[0x12, 0x03, 0xc2, 0x3e, 0x00]);
     assert_eq!(Entry::decode(&bytes[..]).unwrap().commands.len(), 2);
@@ -286,7 +288,7 @@ fn unknown_command_kind_halts_does_not_skip() {
     assert_eq!(replica.store, before);
 }
 
-/// Red when `Machine::admit` leaves out the check that the message names.
+/// Fails if `Machine::admit` omits one of its checks.
 #[test]
 fn entries_that_cannot_be_interpreted_halt() {
     let halts = |index: u64, bytes: Bytes, reason: &str| {
@@ -309,7 +311,7 @@ fn entries_that_cannot_be_interpreted_halt() {
     halts(2, entry(6_000, vec![cancel("a"); 4_097]), "4097 commands");
 }
 
-/// Red when rows of a newer level are taken up: what this build does not know would be applied its own way.
+/// Fails if a build loads rows of a higher feature level. It would apply entries differently from the other replicas.
 #[test]
 fn rows_of_a_newer_level_are_not_taken_up() {
     const NEWER: u32 = FEATURE_LEVEL + 1;
@@ -326,13 +328,13 @@ fn rows_of_a_newer_level_are_not_taken_up() {
     assert!(refused.to_string().contains(&expected), "{refused}");
     let mut again = Machine::of_build(scheduler::domain::NoDomain, NEWER);
     again.restored(&store).unwrap();
-    // The level stays, also for entries that ask for less.
+    // The level stays in force, even for entries with a lower level.
     let mut overlay = Overlay::new(&store);
     let entry = Entry { time: 7_000, level: 1, ..Entry::default() }.encode_to_vec();
     assert_eq!(again.apply(2, entry.into(), &mut overlay).unwrap().level, NEWER);
 }
 
-/// Business commands halt a replica that has no domains: it cannot know what they mean.
+/// A replica without domains cannot interpret a business command.
 #[test]
 fn business_without_a_domain_halts() {
     let mut machine: Machine = Machine::new(scheduler::domain::NoDomain);
@@ -342,7 +344,7 @@ fn business_without_a_domain_halts() {
     assert!(halt.reason.contains("no domain is built in"), "{}", halt.reason);
 }
 
-/// A domain that reaches for the scheduler's own rows halts rather than damage them.
+/// A domain that writes to the scheduler's tables halts the replica instead of damaging them.
 #[test]
 fn a_domain_keeps_to_its_own_tables() {
     let mut replica = Replica::default();
@@ -350,7 +352,6 @@ fn a_domain_keeps_to_its_own_tables() {
     assert!(halt.reason.contains("table tag Some(17)"), "{}", halt.reason);
 }
 
-/// Damaged rows halt; they are not guessed at.
 #[test]
 fn a_damaged_row_halts() {
     let mut replica = Replica::default();
@@ -362,9 +363,9 @@ fn a_damaged_row_halts() {
     assert!(read::get(&replica.store, NAMESPACE, "a").is_err());
 }
 
-/// Forgetting is spread over entries, and says that it is not through.
+/// The sweep is spread over several entries, and reports when it is unfinished.
 ///
-/// Red when `forget_ids` takes no bound.
+/// Fails if `sweep_ids` has no limit.
 #[test]
 fn forgetting_does_a_bounded_amount_per_entry() {
     let mut replica = Replica::default();
@@ -393,7 +394,7 @@ fn forgetting_does_a_bounded_amount_per_entry() {
     );
 }
 
-/// A full entry of runs below the floor is forgotten over several entries too.
+/// The sweep of many runs before the floor is also spread over several entries.
 #[test]
 fn forgetting_runs_goes_on_where_it_stopped() {
     let mut replica = Replica::default();
@@ -422,7 +423,7 @@ fn forgetting_runs_goes_on_where_it_stopped() {
     assert_eq!(runs(&replica), 0);
 }
 
-/// What is in the retry lane or dead when its topic is first heard of again after a restart is still there.
+/// After a restart, the machine has the same watermark, topics and retries.
 #[test]
 fn a_reopened_machine_goes_on_as_before() {
     let mut replica = Replica::default();
@@ -440,7 +441,7 @@ fn a_reopened_machine_goes_on_as_before() {
     assert_eq!(again.one(5_000, complete("a", generation, 1)), replica.one(5_000, complete("a", generation, 1)));
 }
 
-/// More topics than there is room for are refused, and leave nothing.
+/// A topic beyond the limit is rejected, and leaves no rows.
 #[test]
 fn topics_are_bounded() {
     let topic = |number: u32| {
@@ -459,10 +460,10 @@ fn topics_are_bounded() {
     }
 }
 
-/// A tenant that uses up its topics keeps out nobody else, and gets the numbers back of those in which nothing is left: whatever ended
-/// there, in a run or by itself.
+/// A namespace that reaches its topic limit blocks no other namespace. It can reuse the numbers of empty topics,
+/// whether their triggers ended in a run or individually.
 ///
-/// Red when `is_empty` takes runs past their retention for something, or when `take_number` leaves the marks where they are.
+/// Fails if `is_empty` counts runs past their retention, or if `take_number` does not move the marks.
 #[test]
 fn empty_topics_give_their_number_to_others() {
     let in_topic = |number: usize, due| {
@@ -476,7 +477,7 @@ fn empty_topics_give_their_number_to_others() {
     let other = Kind::Schedule(Schedule { namespace: "other".into(), ..schedule("id-0", 30 * day) });
     assert!(matches!(replica.one(2_000, other), Reply::Scheduled { replayed: false, .. }));
 
-    // The first ends in a run, the second by itself, the third not at all.
+    // The first trigger ends in a run, the second individually, and the third not at all.
     let lane = |number| LaneId::new(TopicId(number), Class::Normal);
     let position = at(2_000, Generation::new(1, 0));
     let up_to = position.next();
@@ -499,7 +500,7 @@ fn empty_topics_give_their_number_to_others() {
     assert_eq!(replica.get("id-1024").unwrap().topic, "t1024");
     let counts = read::topic_counts(&replica.store, TopicId(0)).unwrap();
     assert_eq!((counts.scheduled, counts.completed_total), (1, 0));
-    // The ids can be used again, and what is in memory is in the rows.
+    // The ids can be reused, and a reopened machine behaves the same.
     let mut again = Replica::of(replica.store.clone());
     for replica in [&mut replica, &mut again] {
         assert!(matches!(replica.one(9 * day, schedule_in("id-0", "t1024")), Reply::Scheduled { replayed: false, .. }));
@@ -514,7 +515,8 @@ fn schedule_in(id: &str, topic: &str) -> Kind {
     Kind::Schedule(Schedule { topic: topic.into(), ..schedule(id, 0) })
 }
 
-/// A store that answers many keys at once is asked once per entry for the ids that may have been used, and that changes no answer.
+/// If the store supports batch reads, the ids that may exist are read in one batch per entry, and the replies stay the
+/// same.
 #[test]
 fn ids_of_an_entry_are_read_at_once() {
     struct Many(MemoryStore, std::cell::Cell<usize>);
@@ -559,7 +561,7 @@ fn given_up(replica: &Replica) -> usize {
     replica.store.rows().keys().filter(|key| key[0] == GIVEN_UP).count()
 }
 
-/// A held trigger that has fired.
+/// Returns a replica in which the user's `hold-` trigger has fired.
 fn held(user: &str) -> (Replica, Generation) {
     let mut replica = Replica::default();
     replica.one(1_000, business("stock gift 9".into()));
@@ -569,9 +571,9 @@ fn held(user: &str) -> (Replica, Generation) {
     (replica, generation)
 }
 
-/// The domain is told of a dead letter once, in the entry that makes it, whichever way it became one; and of nothing else.
+/// The domain is notified once per dead letter, in the entry that creates it, and not of other outcomes.
 ///
-/// Red when `given_up` is not called for `Fail`, or is called for every failed attempt.
+/// Fails if `notify_if_dead_lettered` is not called for `Fail`, or notifies of every failed attempt.
 #[test]
 fn a_domain_is_told_of_dead_letters() {
     let (mut replica, generation) = held("a");
@@ -583,11 +585,11 @@ fn a_domain_is_told_of_dead_letters() {
     assert_eq!(given_up(&replica), 1);
     let after = replica.get("after-a").unwrap();
     assert_eq!((after.state, after.due), (Outcome::Scheduled, Timestamp::from_millis(101_001)));
-    // Said again, it is decided already, and the domain is not told twice.
+    // A duplicate report is already decided, and the domain is not notified again.
     assert!(matches!(replica.one(200_000, fail()), Reply::AlreadyDecided(_)));
     assert_eq!(replica.get("after-a").unwrap().generation, after.generation);
 
-    // One that ends well, and the last of the attempts.
+    // A success causes no notification. The last failed attempt does.
     let (mut replica, generation) = held("b");
     replica.one(4_000, complete("hold-b", generation, 1));
     assert_eq!(given_up(&replica), 0);
@@ -604,9 +606,9 @@ fn a_domain_is_told_of_dead_letters() {
     assert_eq!(given_up(&replica), 1);
 }
 
-/// A domain cannot refuse that a trigger was given up: it halts the replica, and says whose it was.
+/// A domain that rejects a dead letter halts the replica, with a reason that names the trigger.
 ///
-/// Red when the refusal is the answer to the report.
+/// Fails if the rejection becomes the reply to the report.
 #[test]
 fn a_domain_that_refuses_a_dead_letter_halts() {
     let (mut replica, generation) = held("stubborn");
@@ -616,9 +618,9 @@ fn a_domain_that_refuses_a_dead_letter_halts() {
     assert!(halt.reason.contains("a domain refused that hold-stubborn is a dead letter"), "{}", halt.reason);
 }
 
-/// A domain moves a trigger by the rules of the command: not once it has fired.
+/// A domain can reschedule a trigger only until it fires, as the command can.
 ///
-/// Red when `DomainContext::reschedule` takes no place: two versions of an entry would have one number.
+/// Fails if `DomainContext::reschedule` takes no place. Two versions in one entry would get the same generation.
 #[test]
 fn a_domain_moves_a_trigger_until_it_fires() {
     let mut replica = Replica::default();
@@ -630,7 +632,7 @@ fn a_domain_moves_a_trigger_until_it_fires() {
     assert_eq!(replica.at(3_000, moves), [moved.clone(), moved]);
     let view = replica.get("hold-a").unwrap();
     assert_eq!((view.state, view.due), (Outcome::Scheduled, Timestamp::from_millis(33_000)));
-    // Each command has a place, and each move one of its own.
+    // Each command uses one place, and each reschedule another.
     assert_eq!((view.generation.index(), view.generation.place()), (3, 3));
     assert_ne!(view.generation, first);
     let late = replica.one(33_000, business("move a 1000".into()));
@@ -638,9 +640,9 @@ fn a_domain_moves_a_trigger_until_it_fires() {
     assert_eq!(replica.get("hold-a").unwrap().state, Outcome::Fired);
 }
 
-/// Counters of a domain are summed over commands and entries, a refused one adds nothing and tells nobody.
+/// Domain counters are summed over commands and entries. A rejected command adds nothing and notifies no watcher.
 ///
-/// Red when `rollback` keeps effects, or `add` replaces.
+/// Fails if `rollback` keeps effects, or if `add` overwrites.
 #[test]
 fn a_domain_counts_and_tells_watchers() {
     let mut replica = Replica::default();
@@ -655,9 +657,10 @@ fn a_domain_counts_and_tells_watchers() {
     assert_eq!(scheduler::overlay::decode_counter(rows[0].1), -1);
 }
 
-/// One trigger that is moved all day long remembers a bounded number of requests, and a caller whose clock is ahead makes nobody too old.
+/// A trigger that is rescheduled all day remembers a bounded number of requests. A caller with a fast clock does not
+/// make other callers' requests too old.
 ///
-/// Red when `remember` takes the time of a forgotten request as it is.
+/// Fails if `remember` trusts the time in an evicted request id.
 #[test]
 fn requests_that_are_remembered_stay_bounded() {
     let mut replica = Replica::default();
@@ -676,7 +679,7 @@ fn requests_that_are_remembered_stay_bounded() {
         let (now, request) = (1_000_000 + number, request(number as u8, 1_000_000 + number + ahead));
         assert!(matches!(replica.one(now, moved(number, request)), Reply::Moved(_)), "{number}");
     }
-    // By a clock that is right, and by none.
+    // One request id comes from a correct clock, and the other has no time.
     for (number, request) in [(200, request(200, 1_000_200)), (201, Bytes::from_static(&[0x40; 16]))] {
         assert!(matches!(replica.one(1_000_200, moved(number, request)), Reply::Moved(_)), "{number}");
     }
@@ -684,9 +687,9 @@ fn requests_that_are_remembered_stay_bounded() {
     assert!(bytes < 10_000, "{bytes} bytes");
 }
 
-/// Ids that end by themselves are forgotten as fast as they end, however many an entry has.
+/// Ids that end individually are swept as fast as they end, however many an entry has.
 ///
-/// Red when `forget` does not look at the number of commands.
+/// Fails if `sweep` ignores the number of commands.
 #[test]
 fn ids_do_not_end_faster_than_they_are_forgotten() {
     let mut replica = Replica::default();
@@ -700,11 +703,11 @@ fn ids_do_not_end_faster_than_they_are_forgotten() {
     assert!(kept <= 1_000, "{kept} ids are kept");
 }
 
-/// Triggers that nobody serves keep the moments at which they fired, and no others.
+/// Triggers without an executor keep their own fire records alive, but no others.
 #[test]
 fn waiting_triggers_keep_only_their_own_firing_facts() {
     let mut replica = Replica::default();
-    // More than one round looks at, in two lanes.
+    // More triggers than one round handles, in two lanes.
     let ids: Vec<String> = (0..600).map(|number| format!("id-{number}")).collect();
     let waiting = |(id, number): (&String, u32)| {
         Kind::Schedule(Schedule { priority: number % 2, ..schedule(id, (1_005 + number * 50).into()) })

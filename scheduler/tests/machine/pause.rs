@@ -1,4 +1,4 @@
-//! Pauses of namespaces, and the skip of what a pause holds.
+//! Tests of namespace pauses, and of Skip for paused triggers.
 
 use scheduler::command::*;
 use scheduler::record::default_settings;

@@ -1,4 +1,5 @@
-//! Random commands against the model, and the same log on replicas that batch, crash and compact differently.
+//! Compares random commands with the model, and runs the same log on replicas that batch, crash and compact
+//! differently.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use crate::machine::agreement::same_as;
 use crate::machine::harness::{NAMESPACE, Replica, cancel, complete, entry, retry, run, schedule, token, transact};
 use crate::machine::model::{Model, plain};
 
-/// A command before its numbers are looked up: what is picked depends on what is there by then.
+/// An abstract command. Its generations and positions are filled in later, from the model's state.
 #[derive(Clone, Debug)]
 enum Op {
     Schedule { id: u8, topic: u8, class: u32, when: When, fingerprint: u64, skip: bool, if_exists: IfExists },
@@ -50,7 +51,7 @@ fn when() -> impl Strategy<Value = When> {
     ]
 }
 
-/// What can be part of a Transact.
+/// Generates an operation that can be part of a Transact.
 fn change() -> impl Strategy<Value = Op> {
     let id = || 0u8..7;
     let if_exists = prop_oneof![3 => Just(IfExists::Same), 1 => Just(IfExists::Keep), 2 => Just(IfExists::Replace), 2 => Just(IfExists::Restart)];
@@ -93,13 +94,13 @@ fn name(topic: u8) -> String {
     format!("topic-{topic}")
 }
 
-/// More cases than the default; `PROPTEST_CASES` can ask for more still.
+/// Runs at least 400 cases. `PROPTEST_CASES` can raise the number.
 fn config() -> ProptestConfig {
     let config = ProptestConfig::default();
     ProptestConfig { cases: config.cases.max(400), ..config }
 }
 
-/// Looks the numbers of a command up.
+/// Turns an abstract command into a real one.
 fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
     let id = |number: &u8| format!("id-{number}");
     let generation =
@@ -109,7 +110,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         let number = model.topics.iter().position(|(own, _)| *own == name(topic)).unwrap_or(9);
         (number, LaneId::new(TopicId(number as u32), Class::ALL[class as usize]))
     };
-    // Rows of the lane, and everything that ever was in it.
+    // The positions of the lane's triggers, including ended ones.
     let positions = |number: usize, lane: LaneId| -> Vec<Position> {
         let own = model.ids.values().filter(|trigger| trigger.topic == number && trigger.place.0 == lane.class());
         let mut positions: Vec<_> = own.map(|trigger| trigger.place.1).collect();
@@ -235,7 +236,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
     }
 }
 
-/// A log with numbers, and what the model answered.
+/// Returns each entry of a log, with the model's replies and its state afterwards.
 fn written(log: &[(u64, Vec<Op>)]) -> Vec<(Bytes, Vec<Reply>, Model)> {
     let mut model = Model::default();
     let mut time = 1_000;
@@ -252,8 +253,8 @@ fn written(log: &[(u64, Vec<Op>)]) -> Vec<(Bytes, Vec<Reply>, Model)> {
 proptest! {
     #![proptest_config(config())]
 
-    /// Red when `FiredFacts::at` does not raise the index to that of the version, when `Lane::has_fired` compares with
-    /// `<` instead of `<=`, or when `remove_row` always takes from the counters.
+    /// Fails if `FireRecords::at` does not raise the index to that of the generation, if `Lane::has_fired` compares
+    /// with `<` instead of `<=`, or if `remove_row` always decrements the minute counter.
     #[test]
     fn does_what_the_model_does(log in log()) {
         let mut replica = Replica::default();
@@ -263,7 +264,7 @@ proptest! {
             let replies: Vec<_> = applied.replies.into_iter().map(plain).collect();
             prop_assert_eq!(replies, expected);
             same_as(&model, &replica.store)?;
-            // Effects alone keep the wheel's counts right.
+            // The effects alone are enough to keep the wheel's counts correct.
             let now = applied.watermark;
             for effect in applied.effects {
                 let (lane, position, change) = match effect {
@@ -282,7 +283,7 @@ proptest! {
         }
     }
 
-    /// Red when `Overlay::into_writes` puts removals of ranges last.
+    /// Fails if `Overlay::into_writes` puts range deletes last.
     #[test]
     fn one_overlay_for_many_entries_writes_the_same_bytes(log in log(), batch in 1usize..9) {
         let entries = written(&log);
@@ -304,7 +305,8 @@ proptest! {
         prop_assert_eq!(single.store.digest(), batched.store.digest());
     }
 
-    /// A replica whose process starts anew before every entry has the same rows: what is in memory is in the rows.
+    /// A replica that restarts before every entry has the same rows, so all in-memory state can be derived from the
+    /// rows.
     #[test]
     fn two_replicas_have_the_same_digest(log in log()) {
         let mut one = Replica::default();
@@ -318,10 +320,10 @@ proptest! {
         }
     }
 
-    /// Compactions drop what the marks of the last flush allow, some rows and not others; a crash loses everything since
-    /// that flush. Whatever was dropped, replies and reads are the same.
+    /// Compactions drop a random part of the rows that the last flush's marks allow, and a crash loses everything since
+    /// that flush. Replies and queries must stay the same.
     ///
-    /// Red when `retention::marks` takes the floor instead of `forgotten`.
+    /// Fails if `retention::marks` uses the floor instead of `forgotten`.
     #[test]
     fn a_crash_and_any_compaction_change_no_answer(
         log in log(),
@@ -366,7 +368,7 @@ proptest! {
         }
     }
 
-    /// Red when an arithmetic operation on a number from a command is left unchecked.
+    /// Fails if arithmetic on a number from a command is unchecked.
     #[test]
     fn no_bytes_make_it_panic(before in log(), bytes in proptest::collection::vec(any::<u8>(), 0..120), wild in wild_entry()) {
         let mut replica = Replica::default();
@@ -411,7 +413,7 @@ fn number() -> impl Strategy<Value = u64> {
     ]
 }
 
-/// Commands of every kind with any numbers in them.
+/// Generates commands with arbitrary field values.
 fn wild_command() -> impl Strategy<Value = Kind> {
     let report = (text(), text(), number(), any::<u32>(), any::<bool>())
         .prop_map(|(namespace, id, generation, attempt, has)| {

@@ -1,6 +1,7 @@
-//! Runs the scripts in `tests/scripts`; `README.txt` there says how they read.
+//! Runs the scripts in `tests/scripts`. The `README.txt` there describes their syntax.
 //!
-//! Each case runs twice: with every entry written before the next is applied, and with all entries in one overlay.
+//! Each case runs twice: once with every entry written before the next is applied, and once with all entries in one
+//! overlay.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -50,7 +51,6 @@ scripts!(
     restart
 );
 
-/// Every script is run by a test.
 #[test]
 fn every_script_has_a_test() {
     let here = include_str!("script.rs");
@@ -144,7 +144,7 @@ fn run_case(level: u32, lines: &[Line<'_>], together: bool) -> Vec<String> {
     failures
 }
 
-/// Every word expected must be a word found; after `==` the whole must be equal.
+/// Checks a result. After `=>`, it must contain every expected word. After `==`, it must be equal.
 fn check(line: usize, text: &str, found: &str, failures: &mut Vec<String>) {
     let holds = if let Some((_, expected)) = text.split_once(" ==") {
         expected.trim() == found
@@ -158,7 +158,7 @@ fn check(line: usize, text: &str, found: &str, failures: &mut Vec<String>) {
     }
 }
 
-/// The words of a command: the first ones bare, the others `name=value`.
+/// The words of a command: positional ones, and `name=value` pairs.
 struct Words<'t> {
     line: usize,
     bare: Vec<&'t str>,
@@ -185,13 +185,13 @@ impl<'t> Words<'t> {
         (*self.named.get(name).unwrap_or(&default)).to_owned()
     }
 
-    /// `index.place`.
+    /// Parses `index.place`.
     fn generation(&self, value: &str) -> Generation {
         let (index, place) = value.split_once('.').unwrap_or_else(|| panic!("line {}: generation {value}", self.line));
         Generation::new(self.parse(index), self.parse(place) as usize)
     }
 
-    /// `due:index.place`.
+    /// Parses `due:index.place`.
     fn position(&self, value: &str) -> Position {
         let (due, generation) = value.split_once(':').unwrap_or_else(|| panic!("line {}: position {value}", self.line));
         Position { due: Timestamp::from_millis(self.parse(due)), generation: self.generation(generation) }
@@ -201,7 +201,7 @@ impl<'t> Words<'t> {
         self.named.get("gen").map_or(0, |value| self.generation(value).number())
     }
 
-    /// `number@time`, or `number` for one without a time.
+    /// Parses a request id: `number@time`, or `number` for one without a time.
     fn request(&self) -> Bytes {
         let Some(value) = self.named.get("req") else { return Bytes::new() };
         let Some((number, time)) = value.split_once('@') else {
@@ -230,7 +230,7 @@ impl<'t> Words<'t> {
         })
     }
 
-    /// `topic/class`.
+    /// Parses `topic/class`.
     fn lane(&self, machine: &Machine<Stock>) -> LaneId {
         let value = self.id();
         let (topic, class) = value.split_once('/').unwrap_or_else(|| panic!("line {}: lane {value}", self.line));
@@ -585,7 +585,7 @@ fn list(words: &Words<'_>, store: &dyn Read) -> String {
         let page = read::list(store, &query, after).unwrap();
         assert!(page.items.len() <= query.limit);
         for view in page.items {
-            // A list and a get agree, but for what the history of runs leaves out.
+            // List and get agree, except for the fields that runs do not store.
             let same = read::get(store, NAMESPACE, &view.id).unwrap();
             if let Some(same) = same.filter(|same| same.generation == view.generation) {
                 assert_eq!((&view.receipt, &view.content, view.lane), (&same.receipt, &same.content, same.lane));

@@ -1,20 +1,26 @@
-//! A business domain for tests: a shelf with items, one to a buyer.
+//! A business domain for tests: a stock of items, of which each purchase takes one.
 
 use bytes::Bytes;
 use scheduler::command::{Cancel, Reschedule, Schedule, When};
 use scheduler::domain::{Domain, DomainContext, DomainError};
 
-/// Table of what is left, and table of who bought.
+/// The tables of remaining stock and of buyers.
 const LEFT: u8 = 0x80;
 const BOUGHT: u8 = 0x81;
-/// Table of what is counted.
+/// The table of counters.
 pub const COUNTED: u8 = 0x82;
-/// Table of whose trigger was given up.
+/// The table of users whose trigger became a dead letter.
 pub const GIVEN_UP: u8 = 0x83;
 
-/// Commands are text: `stock ITEM COUNT`, `buy ITEM USER`, `hold ITEM USER MS` (buys and schedules the id `hold-USER`),
-/// `leave USER` (cancels it), `move USER MS` (moves it), `count ITEM DELTA` (adds to a counter, and tells watchers). A `hold-USER` that
-/// becomes a dead letter gives up: `USER` is noted, and `after-USER` scheduled where there is room; `hold-stubborn` refuses to.
+/// The commands are text:
+///
+/// - `stock ITEM COUNT` and `buy ITEM USER`;
+/// - `hold ITEM USER MS` buys, and schedules the trigger `hold-USER`;
+/// - `leave USER` cancels that trigger, and `move USER MS` reschedules it;
+/// - `count ITEM DELTA` adds to a counter, and notifies watchers.
+///
+/// When `hold-USER` becomes a dead letter, the domain records `USER`, and schedules `after-USER` if the entry has room.
+/// It rejects the dead letter of `hold-stubborn`.
 #[derive(Debug, Default)]
 pub struct Stock;
 
@@ -31,7 +37,7 @@ fn refused<T>(why: &'static str) -> Result<T, DomainError> {
 impl Stock {
     fn buy(&self, cx: &mut DomainContext<'_, '_, '_>, item: &str, user: &str) -> Result<Bytes, DomainError> {
         let left = cx.get(&key(LEFT, &[item]))?.map_or(0, |value| value[0]);
-        // Written before it is checked, so that only the savepoint keeps a refusal from leaving something.
+        // Write before checking, so that only the savepoint keeps a rejected command from leaving a row.
         cx.put(&key(BOUGHT, &[item, user]), vec![1])?;
         if left == 0 {
             return refused("sold-out");
@@ -81,7 +87,7 @@ impl Domain for Stock {
             ["count", item, delta] => {
                 cx.add(&key(COUNTED, &[item]), delta.parse().unwrap_or(0))?;
                 cx.changed(namespace, &format!("item {item}"));
-                // Written before it is checked, as above.
+                // Write before checking, as in `buy`.
                 if *item == *"none" { refused("none") } else { Ok(Bytes::from_static(b"counted")) }
             }
             ["foreign"] => cx.put(&[0x11, 1], vec![]).map(|()| Bytes::new()),
@@ -97,7 +103,7 @@ impl Domain for Stock {
         }
         let (namespace, id, topic) = (namespace.to_owned(), format!("after-{user}"), "hold".to_owned());
         let when = Some(When::After(1_000));
-        // Where there is no room it is left out: that it was given up is a fact.
+        // Ignore a rejection for lack of room, because a domain must accept a dead letter.
         let _ = cx.schedule(Schedule { namespace, id, topic, when, ..Schedule::default() })?;
         Ok(())
     }

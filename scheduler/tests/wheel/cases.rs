@@ -1,4 +1,4 @@
-//! The wheel's promises one at a time, as a caller meets them.
+//! Tests each guarantee of the wheel through its public interface.
 
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::time::{Delay, Timestamp};
@@ -19,7 +19,7 @@ fn next(wheel: &Wheel) -> Option<NextDue> {
     wheel.next_due(wheel.now())
 }
 
-/// Splits what is owed from a list of rows, as the store would tell.
+/// Finishes all pending splits, counting from a list of rows.
 fn settle(wheel: &mut Wheel, rows: &[Timestamp]) {
     while let Some(split) = wheel.splits_owed().next() {
         assert!(wheel.begin_split(split));
@@ -28,9 +28,10 @@ fn settle(wheel: &mut Wheel, rows: &[Timestamp]) {
     }
 }
 
-/// One trigger tomorrow costs two looks before it is due: two seconds before its minute, two before its second.
+/// A distant trigger needs two wake-ups before it is due: two seconds before its minute, and two seconds before its
+/// second.
 ///
-/// Turns red when `next_due` asks to be woken where the slot begins (`wake: at`): the split would come too late.
+/// Fails if `next_due` asks to wake at the start of the slot (`wake: at`). The split would come too late.
 #[test]
 fn a_lonely_trigger_is_found_in_two_looks() {
     let due = at(20, 37, 25, 123);
@@ -51,9 +52,9 @@ fn a_lonely_trigger_is_found_in_two_looks() {
     assert_eq!((next(&wheel), wheel.pending()), (None, 0));
 }
 
-/// A cancel that arrives between the snapshot and its result meets a cell that does not have the trigger yet.
+/// A cancellation between the snapshot and the end of the split reaches a slot that does not count the trigger yet.
 ///
-/// Turns red when `level_of` forgets splits under way (delete its `if self.splitting...` block).
+/// Fails if `level_of` ignores splits in progress.
 #[test]
 fn a_trigger_cancelled_while_its_second_is_split_is_gone() {
     let mut wheel = Wheel::new(at(0, 0, 0, 0));
@@ -78,7 +79,7 @@ fn a_trigger_cancelled_while_its_second_is_split_is_gone() {
     assert_eq!(wheel.pending(), 2);
 }
 
-/// Turns red when `advance` keeps splits that are past (delete its `retain`): they would report a drift.
+/// Fails if `advance` keeps splits whose slot has passed. They would report a drift.
 #[test]
 fn a_split_that_is_passed_before_it_is_finished_is_void() {
     let mut wheel = Wheel::new(at(0, 0, 0, 0));
@@ -92,9 +93,9 @@ fn a_split_that_is_passed_before_it_is_finished_is_void() {
     assert!(!wheel.begin_split(split), "there is nothing left to split");
 }
 
-/// The stored count of the minute under way includes what has fired in it; the recount leaves that out.
+/// The stored counter of the current minute includes triggers that have fired. The recount omits them.
 ///
-/// Turns red when `finish_split` keeps what has fired (make its last condition true).
+/// Fails if `finish_split` keeps slots that have passed.
 #[test]
 fn a_loaded_wheel_sorts_out_what_has_fired() {
     let rows = [at(9, 15, 10, 0), at(9, 15, 40, 500), at(9, 15, 40, 501), at(9, 15, 59, 0), at(11, 0, 0, 0)];
@@ -110,7 +111,7 @@ fn a_loaded_wheel_sorts_out_what_has_fired() {
     assert_eq!((first.at, first.exact), (at(9, 15, 40, 501), true));
 }
 
-/// Counts that came apart from the rows are told and mended by the recount, also where a count went below zero.
+/// A recount reports and corrects counts that differ from the rows, including negative ones.
 #[test]
 fn a_recount_mends_a_drift_and_tells() {
     let mut wheel = Wheel::new(at(0, 0, 0, 0));
@@ -125,7 +126,7 @@ fn a_recount_mends_a_drift_and_tells() {
     assert_eq!((wheel.pending(), next(&wheel).unwrap().at), (2, at(0, 0, 30, 17)));
 }
 
-/// Fires a year of triggers in one step, and looks at slots in use only.
+/// Advances by a year in one step, which visits only the slots in use.
 #[test]
 fn a_year_passes_at_once() {
     let mut wheel = Wheel::new(MIDNIGHT);
@@ -141,7 +142,7 @@ fn a_year_passes_at_once() {
     assert_eq!((next.at, next.exact), (MIDNIGHT.after(Delay::from_days(366)), false));
 }
 
-/// Beyond any horizon a request is refused by the caller; the wheel itself has no bound to fall over.
+/// The wheel itself has no horizon. Its caller rejects due times that are too far away.
 #[test]
 fn no_moment_is_too_far() {
     let mut wheel = Wheel::new(MIDNIGHT);

@@ -1,5 +1,5 @@
-//! The wheel against a `BTreeMap` of rows, under random inserts, removals, advances and splits that are begun and
-//! finished at any time. The map is slow and obviously right: what is scheduled is what is due after `now`.
+//! Compares the wheel with a `BTreeMap` of rows, under random inserts, removals, advances, and splits that begin and
+//! finish at any time. The map is slow but obviously correct: the pending triggers are the rows due after `now`.
 
 use std::collections::BTreeMap;
 
@@ -16,16 +16,16 @@ const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 const YEAR: u64 = 365 * DAY;
 
-/// Rows by due time and lane, like those of the store. Fired ones stay, as they do there until they are completed.
+/// Row counts by due time and lane. Fired rows stay, as they do in the store until they are completed.
 type Rows = BTreeMap<(u64, LaneId), i64>;
 
-/// A moment relative to the one the wheel has reached.
+/// A time relative to the wheel's current time.
 #[derive(Clone, Debug)]
 enum When {
     Ahead(u64),
-    /// This many edges of this unit ahead, moved by -1, 0 or 1 ms.
+    /// A unit, a number of its boundaries ahead, and an offset of -1, 0 or 1 ms.
     Edge(u64, u64, i64),
-    /// Some row that is scheduled, moved by -1, 0 or 1 ms.
+    /// The due time of a pending row, with an offset of -1, 0 or 1 ms.
     Row(Index, i64),
 }
 
@@ -34,20 +34,20 @@ enum Step {
     Insert(LaneId, When),
     Remove(Index),
     Advance(When),
-    /// Advance to where the wheel asks to be looked at.
+    /// Advance to the wake time that the wheel asks for.
     Wake,
     Begin(Index),
     Finish(Index, Told),
     FinishAll,
 }
 
-/// What the caller of `finish_split` tells about a minute or a second. An hour is always counted from the stored minute
-/// counts, which know no finer moment and keep what has fired.
+/// The form in which `finish_split` gets the counts of a minute or a second. An hour is always counted from the stored
+/// minute counters, which have no finer times and include fired rows.
 #[derive(Clone, Copy, Debug)]
 enum Told {
     /// Every row at its due time, whether fired or not.
     Rows,
-    /// Those that had not fired as the split began.
+    /// Only the rows that had not fired when the split began.
     Scheduled,
     /// Every row at the start of its finer slot.
     Starts,
@@ -55,28 +55,32 @@ enum Told {
     Recount,
 }
 
-/// A stored row before the wheel exists: minutes from the one under way, and milliseconds within the minute.
+/// A row stored before the wheel is created: its lane, minutes after the current one, and milliseconds within the
+/// minute.
 type Stored = (LaneId, u64, u64);
 
 struct World {
     wheel: Wheel,
     now: u64,
     rows: Rows,
-    /// Splits under way, with the moment and the rows as they were when each began.
+    /// Splits in progress, each with the time and the rows at its start.
     splits: Vec<(Split, u64, Rows)>,
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 3_000, max_shrink_iters: 20_000, failure_persistence: None, ..Default::default() })]
 
-    /// Never later than the first row due, exact where it says so, totals and forecast equal to the map's, at every
-    /// step, whatever is in flight; and once every split is finished, as fine as each level promises.
+    /// At every step, even during splits: the next due time is never later than the first row and is exact if it claims
+    /// to be, and totals and forecast match the map. Once all splits are finished, each level has its promised
+    /// resolution.
     ///
-    /// Turns red when `Wheel::level_of` forgets splits under way (delete its `if self.splitting...` block: removals then
-    /// hit the frozen count), when it skips the slot in use (delete its last `if`: an insert into a slot whose split
-    /// is owed is counted twice by the recount), when `next_due` starts at the level's next slot (`slot(earliest) + 1`),
-    /// when `finish_split` keeps what has fired (make its last condition true), and when `begin_split` always remembers
-    /// what was counted.
+    /// Fails in each of these cases:
+    ///
+    /// - `Wheel::level_of` ignores splits in progress, so that removals change the frozen count.
+    /// - `Wheel::level_of` ignores slots in use, so that an insert before a pending split is counted twice.
+    /// - `next_due` starts at the level's next slot (`slot(earliest) + 1`).
+    /// - `finish_split` keeps slots that have passed.
+    /// - `begin_split` always stores the counts for comparison.
     #[test]
     fn wheel_agrees_with_a_map(
         start in start(),
@@ -212,7 +216,7 @@ impl World {
         panic!("splits without end");
     }
 
-    /// Holds at every moment.
+    /// Checks the properties that always hold.
     fn check(&self, (width, cells, after): (usize, u64, u64)) {
         self.check_next_due(self.now);
         self.check_next_due(self.now + after);
@@ -290,7 +294,8 @@ impl World {
         assert_eq!(forecast.beyond(), beyond);
     }
 
-    /// Holds once no split is owed or under way: totals are exact, and each level reaches as far as it promises.
+    /// Checks the properties that hold when no split is pending or in progress: totals are exact, and each level has
+    /// its promised reach.
     fn check_settled(&self) {
         self.check_pending();
         let first = self.first(self.now);
@@ -306,8 +311,8 @@ impl World {
         assert!(width > 1 || next.exact, "first {first}, now {}, {next:?}", self.now);
     }
 
-    /// A caller that advances where it is told to and finishes what is owed meets every trigger in its millisecond, after
-    /// at most three looks.
+    /// Checks that a caller that follows the wake times and finishes all splits reaches every trigger in its
+    /// millisecond, after at most three inexact wake-ups.
     fn run_dry(&mut self) {
         while let Some(first) = self.first(self.now) {
             let mut looks = 0;
@@ -337,7 +342,7 @@ impl World {
     }
 }
 
-/// Rows added up in steps of `width`.
+/// Sums the rows in intervals of `width`.
 fn per(width: u64, rows: &Rows) -> Rows {
     let mut counts = Rows::new();
     for ((due, lane), count) in rows {
@@ -346,7 +351,7 @@ fn per(width: u64, rows: &Rows) -> Rows {
     counts
 }
 
-/// Before every lane: topic 0, class High.
+/// Returns the lowest lane: topic 0, class High.
 fn lane_min() -> LaneId {
     LaneId::default()
 }
