@@ -32,19 +32,19 @@ pub mod wallet;
 mod business;
 mod context;
 mod gift_state;
-mod reads;
+mod idempotency;
+mod prefetch;
 mod registry;
-mod repeat;
 mod reply;
 pub mod text;
-mod user;
+mod user_id;
 
 pub use business::{Answered, Business, Own};
 pub use command::{Command, Kind};
 pub use context::Context;
 pub use refusal::{Detail, Reason, Refusal};
 pub use reply::Reply;
-pub use user::check_user;
+pub use user_id::check_user;
 
 use bytes::Bytes;
 use prost::Message;
@@ -71,7 +71,7 @@ impl Domain for Domains {
     fn reads(&self, namespace: &str, body: &Bytes, call: &mut dyn FnMut(Vec<u8>)) {
         // What cannot be decoded is refused when it is applied.
         if let Ok(Command { kind: Some(kind) }) = Command::decode(body.clone()) {
-            reads::of(&kind, namespace, call);
+            prefetch::of(&kind, namespace, call);
         }
     }
 

@@ -10,7 +10,7 @@ use crate::notification::News;
 use crate::stored;
 use crate::triggers::{self, Purpose};
 
-use super::{Expire, Gift, Remind, State, find, give_back, go, news, note, save, settle_attention, untold};
+use super::{Expire, Gift, Remind, State, find, give_back, go, note, notify, save, settle_attention, undelivered};
 
 /// Schedules the first reminder from this one on that is still ahead, or else the end, instead of what there was.
 pub(super) fn plan_next(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, from: u32) -> Result<(), DomainError> {
@@ -41,13 +41,13 @@ pub(crate) fn remind(cx: &mut Context<'_, '_, '_, '_>, command: &Remind) -> Resu
         return too_early(cx, gift);
     }
     if gift.is_valid_at(cx.now()) {
-        let what = match news::tell(cx, &gift, News::ExpiresSoon)? {
+        let what = match notify::tell(cx, &gift, News::ExpiresSoon)? {
             true => "a reminder goes to the recipient",
             false => "nobody is reminded: no channel reaches the recipient",
         };
         note(cx, &mut gift, what);
     }
-    untold::settle_all_else(cx, &mut gift)?;
+    undelivered::settle_all_else(cx, &mut gift)?;
     plan_next(cx, &mut gift, command.number.saturating_add(1))?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))

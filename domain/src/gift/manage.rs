@@ -6,16 +6,16 @@ use scheduler::time::Timestamp;
 
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::{Asked, Request};
 use crate::keys;
 use crate::ledger::Account;
 use crate::notification::News;
 use crate::payment::Payment;
 use crate::refusal::Refusal;
-use crate::repeat::{Asked, Request};
 
 use super::{
-    Cancel, EDIT_BEFORE, Edit, Gift, State, check, expect_version, find, give_back, go, news, note, receive, save,
-    untold,
+    Cancel, EDIT_BEFORE, Edit, Gift, State, expect_version, find, give_back, go, note, notify, receive, save,
+    undelivered, validate,
 };
 
 pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Answered<Gift>, DomainError> {
@@ -25,7 +25,7 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
         return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
-    if cx.is_corrected() && gift.state().is_held() && untold::is_untold(&gift) {
+    if cx.is_corrected() && gift.state().is_held() && undelivered::is_untold(&gift) {
         return redirect(cx, gift, command, &request);
     }
     if gift.state() != State::Reserved {
@@ -36,17 +36,17 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
     }
     request.remember(cx, &gift.id, &mut gift.requests)?;
     if let Some(recipient) = command.recipient {
-        check::check_party("recipient", &recipient)?;
+        validate::check_party("recipient", &recipient)?;
         gift.recipient = Some(recipient);
-        check::is_reachable(gift.recipient(), gift.sender())?;
+        validate::is_reachable(gift.recipient(), gift.sender())?;
     }
     if let Some(message) = command.message {
-        check::message(&message)?;
+        validate::message(&message)?;
         gift.message = message;
     }
     if command.send_at != 0 {
-        check::send_at(command.send_at, cx.now())?;
-        check::local(command.local.as_ref())?;
+        validate::send_at(command.send_at, cx.now())?;
+        validate::local(command.local.as_ref())?;
         gift.send_at = command.send_at;
         gift.local = command.local;
         let moved = cx.reschedule(Reschedule {
@@ -82,7 +82,7 @@ fn redirect(
         return Err(Refusal::too_late(state, state, "by its sender until it was passed on").into());
     }
     let to = command.recipient.ok_or_else(|| Refusal::invalid("recipient", "present"))?;
-    check::check_party("recipient", &to)?;
+    validate::check_party("recipient", &to)?;
     if to.gift_channels().is_empty() {
         return Err(Refusal::invalid("recipient", "a phone number, a Kakao id or an e-mail address").into());
     }
@@ -94,7 +94,7 @@ fn redirect(
     }
     request.remember(cx, &gift.id, &mut gift.requests)?;
     note(cx, &mut gift, "its link reached nobody, it goes to another address");
-    news::tell(cx, &gift, News::Arrived)?;
+    notify::tell(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }

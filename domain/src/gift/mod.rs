@@ -5,16 +5,13 @@
 
 mod address;
 mod attention;
-mod check;
 mod command;
-mod delivered;
+mod dead_letters;
+mod delivery_reports;
 mod erase;
-mod given_up;
 mod lifetime;
 mod manage;
-mod money;
-mod moves;
-mod news;
+mod notify;
 mod operator;
 mod outcomes;
 mod owner;
@@ -22,29 +19,30 @@ mod privacy;
 mod read;
 mod receive;
 mod record;
+mod refund;
 mod reserve;
 mod restored;
 mod retention;
 mod send;
 mod store;
-mod untold;
+mod undelivered;
+mod validate;
+mod zone_moves;
 
 pub use crate::gift_state::State;
 pub use crate::notification::Party;
 pub use crate::secret::Secret;
 pub use address::{is_email, is_phone, is_push_token};
-pub use check::{EDIT_BEFORE, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party};
 pub use command::{
     Accept, BeginSend, Cancel, Edit, Expire, Found, Redeem, Remind, Reserve, ResolveSend, SendLater, SendUnknown,
     SendWork, Sent, Transfer, Turn,
 };
-pub(crate) use delivered::told;
+pub(crate) use dead_letters::given_up;
+pub(crate) use delivery_reports::told;
 pub(crate) use erase::erase_of_sender;
 pub use erase::{ERASE_GIFTS_MAX, Erase, GiftVersion};
-pub(crate) use given_up::given_up;
 pub(crate) use lifetime::{expire, remind};
 pub(crate) use manage::{cancel, edit};
-pub use moves::{LocalGift, Move, Moves, local_gifts};
 pub use outcomes::send_outcomes;
 pub(crate) use owner::Gifts;
 pub use privacy::{Privacy, PrivacyCommand, PrivacyKind};
@@ -57,7 +55,9 @@ pub use retention::{DELETE_GIFTS_MAX, Delete, FirstLinks, KEEP_DAYS, OldGift, fi
 pub use send::rounds_within;
 pub(crate) use send::{begin_send, resolve_send, send_later, send_unknown, sent};
 pub use store::watched;
+pub use validate::{EDIT_BEFORE, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party};
+pub use zone_moves::{LocalGift, Move, Moves, local_gifts};
 
 use attention::{needs_attention, settle_attention};
-use money::give_back;
+use refund::give_back;
 use store::{expect_version, find, find_by, go, note, save};

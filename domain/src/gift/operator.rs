@@ -5,7 +5,7 @@ use scheduler::time::{Delay, Timestamp};
 
 use crate::business::Answered;
 use crate::context::Context;
-use crate::repeat::Request;
+use crate::idempotency::Request;
 
 use super::{Gift, find, note, save, settle_attention};
 

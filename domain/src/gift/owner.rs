@@ -4,8 +4,8 @@ use scheduler::domain::DomainError;
 
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::Request;
 use crate::payment::{self, Payment};
-use crate::repeat::Request;
 
 use super::{Gift, needs_attention, operator, reserve};
 

@@ -5,15 +5,16 @@ use scheduler::planted::{self, Bug};
 
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::{Asked, Request};
 use crate::keys;
 use crate::notification::News;
 use crate::product::CodeForm;
 use crate::refusal::Refusal;
-use crate::repeat::{Asked, Request};
 use crate::triggers;
 
 use super::{
-    Accept, Draw, Gift, Party, Redeem, State, Transfer, check, find_by, go, news, note, save, settle_attention, untold,
+    Accept, Draw, Gift, Party, Redeem, State, Transfer, find_by, go, note, notify, save, settle_attention, undelivered,
+    validate,
 };
 
 pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Result<Answered<Gift>, DomainError> {
@@ -28,8 +29,8 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
     in_time(cx, &gift, State::Accepted)?;
     go(cx, &mut gift, State::Accepted, "accepted by the recipient")?;
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    untold::settle(cx, &mut gift)?;
-    news::tell(cx, &gift, News::Received)?;
+    undelivered::settle(cx, &mut gift)?;
+    notify::tell(cx, &gift, News::Received)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -50,7 +51,7 @@ pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> R
     let state = gift.state();
     in_time(cx, &gift, state)?;
     let to = command.to.ok_or_else(|| Refusal::invalid("to", "present"))?;
-    check::check_party("to", &to)?;
+    validate::check_party("to", &to)?;
     if to.gift_channels().is_empty() {
         return Err(Refusal::invalid("to", "a phone number, a Kakao id or an e-mail address").into());
     }
@@ -58,7 +59,7 @@ pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> R
     gift.transferred = true;
     request.remember(cx, &gift.id, &mut gift.requests)?;
     note(cx, &mut gift, "passed on to somebody else");
-    news::tell(cx, &gift, News::Arrived)?;
+    notify::tell(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -89,7 +90,7 @@ pub(super) fn hand_over(
     gift.draw = draw;
     gift.holder += 1;
     gift.recipient = Some(to);
-    untold::settle(cx, gift)?;
+    undelivered::settle(cx, gift)?;
     Ok(())
 }
 

@@ -7,17 +7,17 @@ use scheduler::time::{Delay, Timestamp};
 
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::Decided;
 use crate::keys;
 use crate::ledger::Account;
 use crate::notification::News;
 use crate::payment::{self, Payment};
 use crate::product;
 use crate::refusal::Refusal;
-use crate::repeat::Decided;
 use crate::triggers::{self, Planned, Purpose};
 
 use super::manage::take_back;
-use super::{Gift, Reserve, SendWork, State, check, find, give_back, go, news, note, save, settle_attention};
+use super::{Gift, Reserve, SendWork, State, find, give_back, go, note, notify, save, settle_attention, validate};
 
 /// How long a payment may take before its sender is told that it was declined: until then, the answer to the reservation may say so.
 const ANSWERED_WITHIN: Delay = Delay::from_secs(10);
@@ -41,7 +41,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     if cx.has_control_level() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
         return Err(Refusal::already_exists("gift").into());
     }
-    check::reserve(&command, cx.now())?;
+    validate::reserve(&command, cx.now())?;
     let product = command.product.ok_or_else(|| Refusal::invalid("product", "present"))?;
     product::check(&product)?;
     if !product.on_sale {
@@ -90,7 +90,7 @@ pub(crate) fn paid(
         go(cx, &mut gift, State::Failed, "paid more than an hour after its moment")?;
         settle_attention(cx, &mut gift)?;
         *payment = give_back(cx, &gift, Account::Held, "the gift could not be sent in time")?;
-        news::tell(cx, &gift, News::Failed)?;
+        notify::tell(cx, &gift, News::Failed)?;
         save(cx, &mut gift)?;
         return Ok(gift);
     }
@@ -100,14 +100,14 @@ pub(crate) fn paid(
         go(cx, &mut gift, State::Failed, "paid in a way that cannot be given back on its day")?;
         settle_attention(cx, &mut gift)?;
         *payment = give_back(cx, &gift, Account::Held, "a gift so far ahead has to be paid in another way")?;
-        news::tell(cx, &gift, News::Failed)?;
+        notify::tell(cx, &gift, News::Failed)?;
         save(cx, &mut gift)?;
         return Ok(gift);
     }
     go(cx, &mut gift, State::Reserved, "paid")?;
     plan_send(cx, &mut gift, send_at, 1)?;
     settle_attention(cx, &mut gift)?;
-    news::tell(cx, &gift, News::Reserved)?;
+    notify::tell(cx, &gift, News::Reserved)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }
@@ -125,7 +125,7 @@ pub(crate) fn unpaid(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captur
     settle_attention(cx, &mut gift)?;
     let waited = cx.now() > Timestamp::from_millis(gift.created).after(ANSWERED_WITHIN);
     if !captured && (payment.queries > 0 || waited) {
-        news::tell(cx, &gift, News::Declined)?;
+        notify::tell(cx, &gift, News::Declined)?;
     }
     save(cx, &mut gift)?;
     Ok(gift)
@@ -152,7 +152,7 @@ pub(crate) fn refunded(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> R
     let mut gift = find(cx, &payment.id)?;
     go(cx, &mut gift, State::Refunded, "the money is back")?;
     settle_attention(cx, &mut gift)?;
-    news::tell(cx, &gift, News::Refunded)?;
+    notify::tell(cx, &gift, News::Refunded)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }

@@ -12,7 +12,7 @@ use scheduler::time::Timestamp;
 use super::{Gift, get, watched};
 use crate::context::Context;
 use crate::refusal::Refusal;
-use crate::{keys, notification, payment, repeat, stored};
+use crate::{idempotency, keys, notification, payment, stored};
 
 /// The bounds of a retention. Within the shortest, the last notifications and provider checks of a gift have ended.
 pub const KEEP_DAYS: RangeInclusive<u32> = 7..=36_500;
@@ -140,7 +140,7 @@ pub(super) fn delete(cx: &mut Context<'_, '_, '_, '_>, command: &Delete) -> Resu
         if !gift.is_past_retention(command.keep_days, cx.now()) || !payment::is_settled(cx, &gift.id)? {
             continue;
         }
-        requests_left -= repeat::forget(cx, &gift.id, requests_left)?;
+        requests_left -= idempotency::forget(cx, &gift.id, requests_left)?;
         if requests_left == 0 {
             return Ok(false);
         }

@@ -26,8 +26,8 @@ use crate::triggers::{self, Planned, Purpose};
 use super::record::Attempt;
 use super::reserve::plan_send;
 use super::{
-    BeginSend, Draw, Found, Gift, ResolveSend, SendLater, SendUnknown, SendWork, Sending, Sent, State, Turn, delivered,
-    find, give_back, go, lifetime, news, note, save, settle_attention,
+    BeginSend, Draw, Found, Gift, ResolveSend, SendLater, SendUnknown, SendWork, Sending, Sent, State, Turn,
+    delivery_reports, find, give_back, go, lifetime, note, notify, save, settle_attention,
 };
 
 /// Retries after the first attempt.
@@ -219,9 +219,9 @@ fn has_arrived(
     ledger::post(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
     settle_attention(cx, gift)?;
     lifetime::plan_next(cx, gift, 0)?;
-    delivered::ask_later(cx, gift, channel, &provider_id)?;
+    delivery_reports::ask_later(cx, gift, channel, &provider_id)?;
     let news = if channel == Channel::Unspecified { News::PassOn } else { News::Sent };
-    news::tell(cx, gift, news)?;
+    notify::tell(cx, gift, news)?;
     save(cx, gift)
 }
 
@@ -322,7 +322,7 @@ pub(crate) fn resolve_send(
         let wanted = if command.found() == Found::Sent { State::Sent } else { State::Failed };
         // What a provider says may be about a message that it took; a human is told.
         return match command.by.as_str() {
-            "provider" => delivered::said(cx, gift, &command),
+            "provider" => delivery_reports::said(cx, gift, &command),
             _ => Err(Refusal::wrong_state(gift.state(), wanted).into()),
         };
     }
@@ -368,6 +368,6 @@ fn fail(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, why: &str) -> Result<
     }
     settle_attention(cx, gift)?;
     give_back(cx, gift, from, "the gift could not be sent")?;
-    news::tell(cx, gift, News::Failed)?;
+    notify::tell(cx, gift, News::Failed)?;
     save(cx, gift)
 }

@@ -4,7 +4,7 @@ use scheduler::domain::DomainError;
 
 use crate::business::Answered;
 use crate::context::Context;
-use crate::repeat::Request;
+use crate::idempotency::Request;
 
 use super::record::Payment;
 

@@ -11,8 +11,8 @@ use super::{
 };
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::{Asked, Request};
 use crate::refusal::Refusal;
-use crate::repeat::{Asked, Request};
 
 /// Characters of an operator's name that are kept.
 pub const NAME_CHARS_MAX: usize = 64;

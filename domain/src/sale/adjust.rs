@@ -4,20 +4,20 @@ use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::cancel;
-use super::change::{self, wrong_state};
 use super::command::{Answer, ExtendVoucher, RefundOrder};
 use super::quote::Quote;
 use super::record::{Order, OrderState, VoucherState};
+use super::transition::{self, wrong_state};
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::{Asked, Request};
 use crate::refusal::{Detail, Refusal};
-use crate::repeat::{Asked, Request};
 
 /// The longest time from now to an extended expiry.
 const EXTENSION_MAX: Delay = Delay::from_days(3_654);
 
 pub(super) fn refund(cx: &mut Context<'_, '_, '_, '_>, command: &RefundOrder) -> Result<Answered<Answer>, DomainError> {
-    let mut order = change::find(cx, &command.sale, &command.order)?;
+    let mut order = transition::find(cx, &command.sale, &command.order)?;
     if command.request.is_empty() {
         return Err(Refusal::invalid("request_id", "one: a repeat would refund more").into());
     }
@@ -44,11 +44,11 @@ pub(super) fn refund(cx: &mut Context<'_, '_, '_, '_>, command: &RefundOrder) ->
             order.vouchers[card].refunded_won += won;
         }
         order.refund_won += won;
-        change::announce(cx, &mut order, &format!("an operator refunds {won} won"))?;
+        transition::announce(cx, &mut order, &format!("an operator refunds {won} won"))?;
         cancel::start_refund(cx, &order, won, "refunded by the seller")?;
     }
     request.remember(cx, &subject, &mut order.requests)?;
-    change::save(cx, &mut order)?;
+    transition::save(cx, &mut order)?;
     Ok(Answered::now(answer(order)))
 }
 
@@ -68,7 +68,7 @@ pub(super) fn extend(
     cx: &mut Context<'_, '_, '_, '_>,
     command: &ExtendVoucher,
 ) -> Result<Answered<Answer>, DomainError> {
-    let mut order = change::find(cx, &command.sale, &command.order)?;
+    let mut order = transition::find(cx, &command.sale, &command.order)?;
     let (now, until) = (cx.now(), command.until);
     let state = order.state_at(now);
     if state != OrderState::Completed {
@@ -92,8 +92,8 @@ pub(super) fn extend(
         return Ok(Answered::again(answer(order)));
     }
     let what = format!("an operator extended {extended} of {} vouchers", order.units);
-    change::note(cx, &mut order, &what);
-    change::save(cx, &mut order)?;
+    transition::note(cx, &mut order, &what);
+    transition::save(cx, &mut order)?;
     Ok(Answered::now(answer(order)))
 }
 

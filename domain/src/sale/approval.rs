@@ -5,7 +5,7 @@ use scheduler::lane::Class;
 
 use super::command::{Answer, DecideOrder};
 use super::record::{Item, Order, OrderState};
-use super::{change, news, read, unpaid, voucher};
+use super::{holds, notify, read, transition, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::secret::Secret;
@@ -31,7 +31,7 @@ pub(super) fn ask(
         topic: &item.approval_topic,
         due: cx.now(),
         local: None,
-        payload: news::payload(order)?,
+        payload: notify::payload(order)?,
         class: Class::Normal,
         // A user waits, so the pauses stay short. The end of the order aborts the trigger.
         retry: triggers::retry(100, 500, 30_000),
@@ -50,27 +50,27 @@ pub(super) fn decide(cx: &mut Context<'_, '_, '_, '_>, command: DecideOrder) -> 
     };
     order.awaits_approval = false;
     if command.approved && order.price_won > 0 {
-        change::announce(cx, &mut order, "approved, to be paid")?;
+        transition::announce(cx, &mut order, "approved, to be paid")?;
     } else {
-        unpaid::let_go(cx, &order)?;
-        unpaid::settled(cx, &order)?;
+        holds::let_go(cx, &order)?;
+        holds::settled(cx, &order)?;
         if command.approved { complete(cx, &mut order) } else { reject(cx, &mut order, command.reason) }?;
     }
-    change::save(cx, &mut order)?;
+    transition::save(cx, &mut order)?;
     Ok(Answered::now(Answer::default()))
 }
 
 fn complete(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
-    let ends = change::item(cx, order)?.voucher_ends(cx.now());
+    let ends = transition::item(cx, order)?.voucher_ends(cx.now());
     if ends <= cx.now().as_millis() {
-        return unpaid::give_up(cx, order, OrderState::Failed, "approved too late to use its vouchers");
+        return holds::give_up(cx, order, OrderState::Failed, "approved too late to use its vouchers");
     }
     order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = ends);
-    change::go(cx, order, OrderState::Completed, "approved")
+    transition::go(cx, order, OrderState::Completed, "approved")
 }
 
 fn reject(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, reason: String) -> Result<(), DomainError> {
     order.rejection = if reason.is_empty() { "no reason given".to_owned() } else { cut(reason, REASON_CHARS_MAX) };
-    change::count(cx, order, |counts| counts.rejected += 1)?;
-    unpaid::give_up(cx, order, OrderState::Failed, "rejected")
+    transition::count(cx, order, |counts| counts.rejected += 1)?;
+    holds::give_up(cx, order, OrderState::Failed, "rejected")
 }

@@ -5,16 +5,16 @@ use scheduler::domain::DomainError;
 use super::command::{Answer, CancelOrder};
 use super::quote::{Quote, quote};
 use super::record::{Order, OrderState};
-use super::{change, unpaid};
+use super::{holds, transition};
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::{Asked, Request};
 use crate::ledger::{self, Account};
 use crate::payment;
 use crate::refusal::{Detail, Refusal};
-use crate::repeat::{Asked, Request};
 
 pub(super) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: &CancelOrder) -> Result<Answered<Answer>, DomainError> {
-    let mut order = change::find(cx, &command.sale, &command.order)?;
+    let mut order = transition::find(cx, &command.sale, &command.order)?;
     let answer = |order| Answer { order: Some(order), ..Answer::default() };
     let (subject, request) = (order.subject(), Request::new(Asked::CancelOrder, &command.request, command));
     if request.decided(cx, &subject, &order.requests)?.is_some() {
@@ -30,17 +30,17 @@ pub(super) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: &CancelOrder) ->
         return Err(Refusal::named("REFUND_CHANGED", text, [Detail::text("refundWon", won)]).into());
     }
     if order.state() == OrderState::Pending {
-        unpaid::let_go(cx, &order)?;
-        unpaid::settled(cx, &order)?;
-        unpaid::stop_approval(cx, &order)?;
+        holds::let_go(cx, &order)?;
+        holds::settled(cx, &order)?;
+        holds::stop_approval(cx, &order)?;
         let what =
             if order.price_won == 0 { "cancelled before it was approved" } else { "cancelled before it was paid" };
-        unpaid::give_up(cx, &mut order, OrderState::Cancelled, what)?;
+        holds::give_up(cx, &mut order, OrderState::Cancelled, what)?;
     } else {
         revoke(cx, &mut order, &quote)?;
     }
     request.remember(cx, &subject, &mut order.requests)?;
-    change::save(cx, &mut order)?;
+    transition::save(cx, &mut order)?;
     Ok(Answered::now(answer(order)))
 }
 
@@ -58,15 +58,15 @@ pub(super) fn revoke(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, quote:
             freed.push(unit);
         }
     }
-    change::release(cx, order, freed)?;
+    transition::release(cx, order, freed)?;
     let won = quote.refund_won();
     order.refund_won += won;
     let back = if order.price_won == 0 { String::new() } else { format!(", {won} won go back") };
     if order.cancelled_units() == order.units {
-        change::go(cx, order, OrderState::Cancelled, &format!("cancelled{back}"))?;
+        transition::go(cx, order, OrderState::Cancelled, &format!("cancelled{back}"))?;
     } else {
         let what = format!("{} of {} units cancelled{back}", quote.units.len(), order.units);
-        change::announce(cx, order, &what)?;
+        transition::announce(cx, order, &what)?;
     }
     if won > 0 {
         start_refund(cx, order, won, "the order was cancelled")?;
@@ -74,7 +74,7 @@ pub(super) fn revoke(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, quote:
         && order.refund_won > 0
         && !payment::find(cx, &order.subject())?.is_refunding()
     {
-        change::go(cx, order, OrderState::Refunded, "the money of earlier cancellations is back")?;
+        transition::go(cx, order, OrderState::Refunded, "the money of earlier cancellations is back")?;
     }
     Ok(())
 }

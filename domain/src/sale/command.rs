@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use scheduler::command::LocalTime;
 
-use super::queue::{Line, Place};
+use super::line_record::{Line, Place};
 use super::record::{Counts, Item, Order, Sale};
 use super::tally::Tally;
 use crate::payment::Ask;

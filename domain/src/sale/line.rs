@@ -6,14 +6,14 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::command::{Answer, EndOffers, Kind, Move, MoveInLine};
-use super::queue::{Line, LineTerms, Place, PlaceState};
+use super::line_record::{Line, LineTerms, Place, PlaceState};
 use super::record::{Order, Sale, State};
-use super::{leavers, timer};
+use super::{departures, timer};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
 use crate::triggers::{self, Purpose};
-use crate::user::check_user;
+use crate::user_id::check_user;
 use crate::{keys, stored, subject};
 
 /// Milliseconds between two steps. An unused offer ends at the second step after it was made.
@@ -181,7 +181,7 @@ fn join(
     let mut place = Place { user: command.user.clone(), state, priority: command.priority, made, ..Place::default() };
     let queue = line.queue_of(former);
     if cx.has_control_level() && former.priority == place.priority && former.number > queue.admitted {
-        leavers::remove(cx, &command.sale, queue, former)?;
+        departures::remove(cx, &command.sale, queue, former)?;
         place.number = former.number;
     } else {
         line.enqueue(&mut place);
@@ -228,7 +228,7 @@ fn end(
     if place.state() == PlaceState::Active {
         line.count_end(cx.now());
     } else if cx.has_control_level() && line.position(place) > 0 {
-        leavers::add(cx, sale, line.queue_of(place), place)?;
+        departures::add(cx, sale, line.queue_of(place), place)?;
     } else {
         // Below level 3, a number without an offer stays in its queue, and its offer will end unused.
         line.queue_of(place).take_offer(place.number);
@@ -266,7 +266,7 @@ fn admit(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line) -> Resu
 fn make_offers(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line) -> Result<bool, DomainError> {
     let mut room = line.room(terms(sale).active_max);
     for (priority, queue) in [(true, &mut line.priority), (false, &mut line.normal)] {
-        room -= leavers::admit(cx, &sale.id, priority, queue, room)?;
+        room -= departures::admit(cx, &sale.id, priority, queue, room)?;
         if queue.waiting() > 0 {
             return Ok(room > 0);
         }

@@ -2,10 +2,10 @@
 
 use scheduler::domain::DomainError;
 
-use super::check::{check_end, check_sale};
 use super::command::{Answer, CloseSale, OpenSale, PutSale, Stocked};
 use super::record::{Counts, Item, Sale, State};
-use super::{read, tend};
+use super::validate::{check_end, check_sale};
+use super::{housekeeping, read};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
@@ -54,7 +54,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
         }
     }
     sale.version = found + 1;
-    tend::save(cx, sale.clone())?;
+    housekeeping::save(cx, sale.clone())?;
     for item in &items {
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
     }
@@ -136,7 +136,7 @@ fn change(cx: &mut Context<'_, '_, '_, '_>, before: &Sale, mut sale: Sale) -> Re
     let is_same = *before == sale;
     if !is_same {
         sale.version += 1;
-        tend::save(cx, sale.clone())?;
+        housekeeping::save(cx, sale.clone())?;
     }
     Ok(Answered { replayed: is_same, ..whole(cx, &sale.id)? })
 }

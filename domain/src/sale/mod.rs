@@ -7,59 +7,59 @@
 mod adjust;
 mod approval;
 mod cancel;
-mod change;
-mod check;
 mod command;
-mod hall;
-mod leavers;
+mod departures;
+mod holds;
+mod housekeeping;
 mod line;
+mod line_record;
 mod manage;
-mod news;
+mod notify;
 mod order;
 mod owner;
 mod pay;
-mod payments;
-mod queue;
+mod payment_metrics;
 mod quote;
 mod read;
 mod record;
+mod seat_map;
 mod seats;
 mod show;
 mod tally;
-mod tend;
 mod terms;
 mod timer;
-mod unpaid;
+mod transition;
 mod uses;
+mod validate;
 mod voucher;
 mod withdrawal;
 
-pub use change::watched;
-pub use check::{check_id, check_order, check_sale};
 pub use command::{
     Answer, CancelOrder, CloseSale, Command, DecideOrder, EndOffers, EndOrder, ExtendVoucher, Kind, Move, MoveInLine,
     OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReturnVoucher, ShopKey, Stocked, Tend, UseVoucher,
 };
-pub use hall::Block;
-pub use leavers::Leavers;
+pub use departures::Leavers;
+pub use holds::earliest_return;
+pub use housekeeping::KEEP_DAYS;
+pub(crate) use housekeeping::timer_given_up;
 pub use line::{Standing, standing, watched_place};
+pub use line_record::{Line, LineTerms, Place, PlaceState, Queue};
 pub use order::{Weighed, weigh};
 pub(crate) use owner::{Orders, given_up};
-pub use payments::{Unknown, payment_outcomes, unknown_payments};
-pub use queue::{Line, LineTerms, Place, PlaceState, Queue};
+pub use payment_metrics::{Unknown, payment_outcomes, unknown_payments};
 pub use quote::{Quote, quote};
 pub use read::{
     Voucher as FoundVoucher, attention, count_attention, everywhere, get, item, list, of_user, order, orders, voucher,
 };
 pub use record::{Counts, Event, Item, Order, OrderState, Refused, Sale, State, Use, Voucher, VoucherState};
+pub use seat_map::Block;
 pub use seats::{Plan, Seat, plan};
 pub use show::free_units;
 pub use tally::{Tally, TallyOfItem};
-pub use tend::KEEP_DAYS;
-pub(crate) use tend::timer_given_up;
 pub use terms::{CancelTerms, CardTerms, RefundStep, Terms};
-pub use unpaid::earliest_return;
+pub use transition::watched;
 pub use uses::uses;
+pub use validate::{check_id, check_order, check_sale};
 pub use withdrawal::withdrawal;
 
 use scheduler::domain::DomainError;
@@ -96,7 +96,7 @@ impl Business for Sales {
                 line::end_offers(cx, &manage::find(cx, &command.sale)?).map(|()| Answered::default())
             }
             Some(Kind::Tend(command)) => {
-                tend::tend(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
+                housekeeping::tend(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
             }
             Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_control_level() => {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))

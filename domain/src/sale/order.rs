@@ -6,11 +6,11 @@ use scheduler::planted::{self, Bug};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
-use super::check::check_order;
 use super::command::{Answer, PlaceOrder};
-use super::queue::{Place, PlaceState};
+use super::line_record::{Place, PlaceState};
 use super::record::{Buyer, Counts, Item, Order, OrderPlace, OrderState, Sale};
-use super::{approval, line, news, read, seats, unpaid, voucher};
+use super::validate::check_order;
+use super::{approval, holds, line, notify, read, seats, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
@@ -211,14 +211,14 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
         if let Some(place) = place {
             order.expires_at = line::fit_order(cx, &order, place)?;
         }
-        unpaid::wait(cx, &mut order, &item)?;
+        holds::wait(cx, &mut order, &item)?;
         if awaits_approval {
             approval::ask(cx, &mut order, &item, codes)?;
         }
     } else {
         order.vouchers = voucher::drawn(cx, &order, codes, item.voucher_ends(now))?;
         seats::occupy(cx, &order)?;
-        news::tell(cx, &order, &item.topic)?;
+        notify::tell(cx, &order, &item.topic)?;
         if place.is_some() {
             line::complete(cx, &order.sale, &order.user)?;
         }

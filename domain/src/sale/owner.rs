@@ -3,16 +3,16 @@
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
-use super::change::{self, go, note, save, wrong_state};
 use super::command::{Answer, EndOrder};
 use super::record::{Order, OrderState};
-use super::{payments, unpaid};
+use super::transition::{self, go, note, save, wrong_state};
+use super::{holds, payment_metrics};
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::Request;
 use crate::ledger::{self, Account};
 use crate::payment::{self, Outcome, Payment, PaymentState};
 use crate::refusal::Refusal;
-use crate::repeat::Request;
 use crate::triggers::{Named, Purpose};
 use crate::{keys, subject};
 
@@ -33,12 +33,12 @@ impl payment::Owner for Orders {
     ) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
-        unpaid::settled(cx, &order)?;
-        payments::count(cx, &order, payment, Outcome::Captured)?;
-        let item = change::item(cx, &order)?;
+        holds::settled(cx, &order)?;
+        payment_metrics::count(cx, &order, payment, Outcome::Captured)?;
+        let item = transition::item(cx, &order)?;
         let ends = item.voucher_ends(cx.now());
         if ends <= cx.now().as_millis() || item.has_begun(cx.now()) {
-            unpaid::give_up(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
+            holds::give_up(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
             ledger::post(cx, &payment.id, Account::Held, Account::InTransit, payment.captured_won)?;
             payment::refund(cx, payment, "the payment was confirmed too late")?;
         } else {
@@ -53,9 +53,9 @@ impl payment::Owner for Orders {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         if order.state() == OrderState::Pending {
-            payments::count(cx, &order, payment, Outcome::Declined)?;
-            unpaid::settled(cx, &order)?;
-            unpaid::give_up(cx, &mut order, OrderState::Failed, &format!("not paid: {}", payment.error))?;
+            payment_metrics::count(cx, &order, payment, Outcome::Declined)?;
+            holds::settled(cx, &order)?;
+            holds::give_up(cx, &mut order, OrderState::Failed, &format!("not paid: {}", payment.error))?;
         } else if captured {
             note(cx, &mut order, "money arrived late, it goes back");
         }
@@ -68,20 +68,20 @@ impl payment::Owner for Orders {
         if order.state() != OrderState::Pending {
             return Err(wrong_state(order.state(), "the order does not wait for its payment").into());
         }
-        payments::count(cx, &order, &payment::find(cx, id)?, Outcome::NotReached)?;
+        payment_metrics::count(cx, &order, &payment::find(cx, id)?, Outcome::NotReached)?;
         cx.delete(&keys::payment(cx.namespace(), id))?;
         order.paying_since = 0;
         note(cx, &mut order, "the provider was not reached");
         match order.state_at(cx.now()) {
-            OrderState::Failed => unpaid::give_up(cx, &mut order, OrderState::Failed, "not paid in time")?,
-            _ => unpaid::hold(cx, &order)?,
+            OrderState::Failed => holds::give_up(cx, &mut order, OrderState::Failed, "not paid in time")?,
+            _ => holds::hold(cx, &order)?,
         }
         save(cx, &mut order)
     }
 
     fn unknown(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
-        payments::count(cx, &order, payment, Outcome::Unknown)?;
+        payment_metrics::count(cx, &order, payment, Outcome::Unknown)?;
         note(cx, &mut order, "the provider's answer is not known: it is asked again");
         save(cx, &mut order)
     }
@@ -144,7 +144,7 @@ impl payment::Owner for Orders {
 
 fn find(cx: &Context<'_, '_, '_, '_>, payment: &str) -> Result<Order, DomainError> {
     let (sale, order) = subject::order_of(payment).ok_or_else(|| Refusal::not_found("order"))?;
-    change::find(cx, sale, order)
+    transition::find(cx, sale, order)
 }
 
 /// Takes an order from the list of those that wait for a human.
@@ -166,7 +166,7 @@ pub(super) fn end_hold(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> 
         payment::mark_overdue(cx, &Orders, payment)?;
         return Ok(Answered::now(Answer::default()));
     }
-    unpaid::end(cx, command)
+    holds::end(cx, command)
 }
 
 /// A trigger of an order has become a dead letter: nobody will do what it was for. Nothing of this can be refused.

@@ -3,10 +3,10 @@
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 
-use super::change::{self, note, save, wrong_state};
 use super::command::{Answer, PayOrder};
 use super::record::{Order, OrderState};
-use super::{seats, unpaid, voucher};
+use super::transition::{self, note, save, wrong_state};
+use super::{holds, seats, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::payment::{self, Payment};
@@ -16,7 +16,7 @@ use crate::refusal::{Detail, Refusal};
 pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result<Answered<Answer>, DomainError> {
     let PayOrder { sale, order: id, payment, codes } = command;
     let asked = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
-    let mut order = change::find(cx, &sale, &id)?;
+    let mut order = transition::find(cx, &sale, &id)?;
     let subject = order.subject();
     if let Some(before) = payment::get(cx, cx.namespace(), &subject)? {
         let is_same_key = before.payment_key == asked.payment_key;
@@ -40,7 +40,7 @@ pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result
         }
         state => return Err(wrong_state(state, format!("the order is {}: it cannot be paid", state.name())).into()),
     }
-    let providers = change::item(cx, &order)?.providers;
+    let providers = transition::item(cx, &order)?.providers;
     if !providers.is_empty() && !providers.contains(&asked.provider) {
         return Err(Refusal::invalid("provider", format!("{} for this item", providers.join(" or "))).into());
     }
@@ -55,10 +55,10 @@ pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result
         order.vouchers = voucher::drawn(cx, &order, codes, 0)?;
     }
     payment::begin(cx, &subject, asked, order.price_won)?;
-    unpaid::let_go(cx, &order)?;
+    holds::let_go(cx, &order)?;
     order.paying_since = now.as_millis();
     seats::occupy(cx, &order)?;
-    change::count(cx, &order, |counts| counts.paying += 1)?;
+    transition::count(cx, &order, |counts| counts.paying += 1)?;
     note(cx, &mut order, "the payment begins");
     save(cx, &mut order)?;
     Ok(Answered::now(Answer { order: Some(order), ..Answer::default() }))

@@ -3,9 +3,9 @@
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_CONTROL;
 
-use super::change::wrong_state;
 use super::command::CancelOrder;
 use super::record::{Order, OrderState, VoucherState};
+use super::transition::wrong_state;
 use crate::ledger::Day;
 use crate::refusal::{Detail, Refusal};
 

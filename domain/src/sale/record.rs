@@ -6,8 +6,8 @@ use bytes::Bytes;
 use scheduler::command::LocalTime;
 use scheduler::time::Timestamp;
 
-use super::hall::Block;
-use super::queue::LineTerms;
+use super::line_record::LineTerms;
+use super::seat_map::Block;
 use super::terms::{CancelTerms, CardTerms, RefundStep, Terms};
 use crate::ledger::Day;
 use crate::refusal::{Detail, Refusal};

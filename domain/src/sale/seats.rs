@@ -11,8 +11,8 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
 use super::command::PlaceOrder;
-use super::hall::{Block, SeatName};
 use super::record::{Item, Order, OrderState};
+use super::seat_map::{Block, SeatName};
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
 use crate::{keys, stored};

@@ -4,8 +4,8 @@
 //! have the same seats or none in common, so their free seats follow from their counters.
 
 use super::command::Stocked;
-use super::hall::Block;
 use super::record::Item;
+use super::seat_map::Block;
 use crate::refusal::Refusal;
 
 /// Rejects items that name the same show and do not fit together.

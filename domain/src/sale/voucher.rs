@@ -6,7 +6,7 @@ use scheduler::domain::DomainError;
 use super::command::{Answer, ReturnVoucher, ShopKey, UseVoucher};
 use super::record::{Order, Use, Voucher, VoucherPlace, VoucherState};
 use super::uses::{self, Known};
-use super::{change, read};
+use super::{read, transition};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
@@ -191,12 +191,12 @@ fn save(cx: &mut Context<'_, '_, '_, '_>, found: &mut read::Voucher, before: (u3
     if cx.has_control_level() {
         found.voucher_mut().is_counted = true;
         let after = counted(found.voucher());
-        change::count(cx, &found.order, |counts| {
+        transition::count(cx, &found.order, |counts| {
             counts.used = counts.used + after.0 - before.0;
             counts.spent_won = counts.spent_won + after.1 - before.1;
         })?;
     }
-    change::save(cx, &mut found.order)
+    transition::save(cx, &mut found.order)
 }
 
 fn revoked(at: u64) -> Refusal {

@@ -4,7 +4,7 @@ use scheduler::domain::DomainError;
 
 use super::command::{Answer, Exclude, Move, Put, Resume};
 use super::record::{Date, Series, State, Why};
-use super::{get, occur, skipping, store, timer};
+use super::{get, occurrence, skipping, store, timer};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
@@ -92,7 +92,7 @@ pub(super) fn resume(cx: &mut Context<'_, '_, '_, '_>, id: &str, resume: Resume)
     }
     if !resume.catch_up {
         for (date, why) in [(series.waiting.take(), Why::Overlap), (series.carried.take(), Why::Missed)] {
-            date.map_or(Ok(()), |date| occur::pass_over(cx, &mut series, date, why))?;
+            date.map_or(Ok(()), |date| occurrence::pass_over(cx, &mut series, date, why))?;
         }
         series.done_until = series.done_until.max(cx.now().as_millis());
     }

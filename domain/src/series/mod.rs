@@ -6,7 +6,7 @@
 
 mod command;
 mod manage;
-mod occur;
+mod occurrence;
 mod read;
 mod record;
 mod run_now;
@@ -52,7 +52,9 @@ impl Business for Recurring {
         let id = command.series.as_str();
         match command.kind {
             Some(Kind::Put(put)) => manage::put(cx, id, *put),
-            Some(Kind::Occur(occurred)) => occur::occur(cx, id, *occurred).map(|()| Answered::now(Answer::default())),
+            Some(Kind::Occur(occurred)) => {
+                occurrence::occur(cx, id, *occurred).map(|()| Answered::now(Answer::default()))
+            }
             Some(Kind::Pause(())) => manage::pause(cx, id),
             Some(Kind::Resume(resume)) => manage::resume(cx, id, resume),
             Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),

@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 
 use super::command::{Answer, RunNow};
 use super::record::{Date, ManualRun, Overlap, RunResult, Series, State};
-use super::{manage, occur, skipping, store, timer, work};
+use super::{manage, occurrence, skipping, store, timer, work};
 use crate::business::Answered;
 use crate::context::Context;
 
@@ -37,7 +37,7 @@ pub(super) fn run_now(
 fn run(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series) -> Result<RunResult, DomainError> {
     let name = format!("manual-{}", cx.generation().number());
     let date = Date { name, at: cx.now().as_millis(), is_rejected: false };
-    if occur::is_free(cx, series)? {
+    if occurrence::is_free(cx, series)? {
         let work = work(cx.namespace(), series, &date);
         series.work.clone_from(&work.id);
         cx.schedule_for_caller(work)?;

@@ -5,12 +5,12 @@
 //! codes are in those of their gifts, so an attempt is counted before the code is looked up ([`Count`]) and forgotten when the code led
 //! to a gift ([`Forget`]): whoever guesses in parallel is counted first.
 
-mod count;
+mod lockout;
 mod record;
 mod terminal;
 
-pub use count::{Count, Forget, Unlock};
-pub(crate) use count::{count, forget, unlock};
+pub use lockout::{Count, Forget, Unlock};
+pub(crate) use lockout::{count, forget, unlock};
 pub use record::{Counted, FAILURES_MAX, Terminal, Verdict, VerdictKind, WINDOW};
 pub use terminal::{AddTerminal, RevokeTerminal, TERMINALS_MAX, terminal, terminals};
 pub(crate) use terminal::{add, revoke};

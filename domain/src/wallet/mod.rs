@@ -19,7 +19,7 @@ use crate::context::Context;
 use crate::ledger::{self, Account};
 use crate::payment::WON_MAX;
 use crate::refusal::{Detail, Refusal};
-use crate::user::check_user;
+use crate::user_id::check_user;
 use crate::{keys, stored};
 
 /// Movements that are shown with a wallet.

@@ -2,7 +2,6 @@
 //!
 //! After every entry, in stories as in random runs, [`invariants`] are checked.
 
-mod at_once;
 mod audit;
 mod cost;
 mod delivered;
@@ -11,9 +10,9 @@ mod golden;
 mod invariants;
 mod lifetime;
 mod manage;
-mod moves;
 mod notification;
 mod payment;
+mod prefetch;
 mod privacy;
 mod random;
 mod receive;
@@ -27,3 +26,4 @@ mod shop;
 mod stalled;
 mod users;
 mod world;
+mod zone_moves;

@@ -21,7 +21,7 @@ use scheduler::read::{self, ListQuery, TriggerView};
 use scheduler::reply::{Outcome as Ended, Refusal as Refused, Reply as Answer};
 use scheduler::time::Timestamp;
 
-use crate::{at_once, invariants};
+use crate::{invariants, prefetch};
 
 pub const SHOP: &str = "shop";
 pub const SECOND: u64 = 1_000;
@@ -99,7 +99,7 @@ impl World {
         let mut overlay = Overlay::new(&self.store);
         let applied = self.machine.apply(index, entry.clone(), &mut overlay)?;
         let writes = overlay.into_writes();
-        at_once::check(&self.store, index, &entry, &applied, &writes);
+        prefetch::check(&self.store, index, &entry, &applied, &writes);
         let before = self.store.clone();
         self.store.write(writes);
         self.log.push(entry);

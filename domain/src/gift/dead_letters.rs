@@ -6,7 +6,7 @@ use crate::context::Context;
 use crate::triggers::{Named, Purpose};
 use crate::{keys, notification, payment};
 
-use super::{Gift, Gifts, State, needs_attention, send, untold};
+use super::{Gift, Gifts, State, needs_attention, send, undelivered};
 
 /// A trigger of a gift has become a dead letter: nobody will do what it was for.
 ///
@@ -15,7 +15,7 @@ pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Nam
     if trigger.purpose == Purpose::Notify {
         // News never change a gift, unless they were to bring it.
         return match notification::given_up(cx, &trigger.subject, trigger.number)? {
-            Some(news) if news.news().brings_gift() => untold::lost(cx, &trigger.subject, &news),
+            Some(news) if news.news().brings_gift() => undelivered::lost(cx, &trigger.subject, &news),
             _ => Ok(()),
         };
     }

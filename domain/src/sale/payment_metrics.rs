@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-use super::change;
 use super::record::Order;
+use super::transition;
 use crate::context::Context;
 use crate::payment::{Outcome, Payment};
 use crate::{keys, stored};
@@ -44,7 +44,7 @@ pub(super) fn count(
     if payment.queries > 0 {
         cx.delete(&unknown)?;
     }
-    change::count(cx, order, |counts| {
+    transition::count(cx, order, |counts| {
         counts.paying = counts.paying.saturating_sub(1);
         counts.declined += u64::from(outcome == Outcome::Declined);
     })

@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_CORRECTED;
 
-use super::{Gift, State, check, find, note, save};
+use super::{Gift, State, find, note, save, validate};
 use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::{keys, stored};
@@ -38,7 +38,7 @@ impl Business for Moves {
     type Answer = bool;
 
     fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Move) -> Result<Answered<bool>, DomainError> {
-        check::local(command.local.as_ref())?;
+        validate::local(command.local.as_ref())?;
         let mut gift = find(cx, &command.gift)?;
         let both = gift.local.as_ref().zip(command.local.as_ref());
         let is_same = both.is_some_and(|(old, new)| *old == LocalTime { tzdb: old.tzdb.clone(), ..new.clone() });

@@ -8,9 +8,9 @@ use scheduler::lane::Generation;
 use scheduler::store::Read;
 
 use super::command::{Kind, Tend};
-use super::queue::{Place, PlaceState};
+use super::line_record::{Place, PlaceState};
 use super::record::{Order, OrderState, Sale};
-use super::{leavers, line, read, timer, voucher};
+use super::{departures, line, read, timer, voucher};
 use crate::context::Context;
 use crate::triggers::{self, Named, Purpose};
 use crate::{keys, payment, stored, subject};
@@ -57,7 +57,7 @@ pub(super) fn tend(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progres
     if now < sweeps_from(&sale) {
         return save(cx, sale);
     }
-    if sweep_places(cx, &sale, &mut progress)? || leavers::sweep(cx, &sale.id)? {
+    if sweep_places(cx, &sale, &mut progress)? || departures::sweep(cx, &sale.id)? {
         return come_back(cx, &mut sale, now, progress);
     }
     let keep_ms = u64::from(if sale.keep_days == 0 { KEEP_DAYS } else { sale.keep_days }) * DAY_MS;

@@ -6,10 +6,10 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::change::{self, go, note, save};
 use super::command::{Answer, EndOrder, Kind};
 use super::record::{Item, Order, OrderState};
-use super::{line, news, seats, timer, voucher};
+use super::transition::{self, go, note, save};
+use super::{line, notify, seats, timer, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
@@ -21,7 +21,7 @@ pub(super) fn wait(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, item: &I
     hold(cx, order)?;
     let end = Kind::EndOrder(EndOrder { sale: order.sale.clone(), order: order.id.clone() });
     timer::set(cx, &order.subject(), Purpose::End, order.expires_at, end)?;
-    news::tell(cx, order, &item.topic)
+    notify::tell(cx, order, &item.topic)
 }
 
 /// The order is one of those that end at their time.
@@ -74,7 +74,7 @@ pub(super) fn give_up(
     to: OrderState,
     what: &str,
 ) -> Result<(), DomainError> {
-    change::release(cx, order, 0..order.units as usize)?;
+    transition::release(cx, order, 0..order.units as usize)?;
     go(cx, order, to, what)?;
     line::undo_extension(cx, order)?;
     // Of a payment that came to nothing.

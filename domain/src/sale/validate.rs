@@ -3,11 +3,11 @@
 use std::ops::RangeInclusive;
 
 use super::command::PlaceOrder;
-use super::queue::LineTerms;
+use super::line_record::LineTerms;
 use super::record::{Item, Sale};
 use super::show;
 use crate::refusal::Refusal;
-use crate::user::check_user;
+use crate::user_id::check_user;
 
 /// Items of a sale.
 const ITEMS_MAX: usize = 64;

@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 use scheduler::domain::DomainError;
 use scheduler::store::Read;
 
-use super::queue::{Place, Queue};
+use super::line_record::{Place, Queue};
 use crate::context::Context;
 use crate::keys;
 

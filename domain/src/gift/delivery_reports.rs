@@ -15,7 +15,7 @@ use crate::keys;
 use crate::notification::{self, Channel, Fate, News, Notification, Told};
 use crate::triggers::{self, Planned, Purpose};
 
-use super::{Found, Gift, ResolveSend, SendWork, State, news, note, save, untold};
+use super::{Found, Gift, ResolveSend, SendWork, State, note, notify, save, undelivered};
 
 /// When a provider is asked what became of a message. Most are there or have failed by then.
 const ASK_AFTER: Delay = Delay::from_secs(300);
@@ -45,7 +45,7 @@ fn link_told(cx: &mut Context<'_, '_, '_, '_>, id: &str, news: &Notification) ->
     if cx.is_corrected() && !has_link {
         return Ok(());
     }
-    if untold::settle(cx, &mut gift)? {
+    if undelivered::settle(cx, &mut gift)? {
         save(cx, &mut gift)?;
     }
     if brings_gift { ask_later(cx, &gift, news.channel(), &news.provider_id) } else { Ok(()) }
@@ -107,13 +107,13 @@ pub(super) fn said(
         }
     }
     let Some(news) = news.or(is_own.then_some(News::Arrived)) else { return Ok(Answered::again(gift)) };
-    let goes_on = gift.is_valid_at(cx.now()) && news::tell_otherwise(cx, &gift, news, &failed)?;
+    let goes_on = gift.is_valid_at(cx.now()) && notify::tell_otherwise(cx, &gift, news, &failed)?;
     let what =
         if goes_on { "its message reached nobody, the next channel is tried" } else { "its message reached nobody" };
     note(cx, &mut gift, what);
     save(cx, &mut gift)?;
     if !goes_on {
-        gift = untold::reached_nobody(cx, &gift.id)?;
+        gift = undelivered::reached_nobody(cx, &gift.id)?;
     }
     Ok(Answered::now(gift))
 }
@@ -127,7 +127,7 @@ fn unconfirmed(
 ) -> Result<Answered<Gift>, DomainError> {
     // A later holder can inherit the state ACCEPTED without ever seeing the link.
     let has_link = gift.state() == State::Accepted && gift.holder == 1;
-    if provider_id.is_empty() || !gift.state().is_held() || has_link || untold::is_untold(&gift) {
+    if provider_id.is_empty() || !gift.state().is_held() || has_link || undelivered::is_untold(&gift) {
         return Ok(Answered::again(gift));
     }
     let own = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| gift.holder == 1);
@@ -137,5 +137,5 @@ fn unconfirmed(
     }
     note(cx, &mut gift, "the provider has not confirmed the delivery of its message");
     save(cx, &mut gift)?;
-    Ok(Answered::now(untold::reached_nobody(cx, &gift.id)?))
+    Ok(Answered::now(undelivered::reached_nobody(cx, &gift.id)?))
 }

@@ -3,7 +3,7 @@
 use scheduler::domain::DomainError;
 
 use super::record::{Buyer, Counts, EVENTS_MAX, Event, Item, Order, OrderState};
-use super::{line, news, read, seats};
+use super::{line, notify, read, seats};
 use crate::context::Context;
 use crate::keys;
 use crate::refusal::{Detail, Refusal};
@@ -78,7 +78,7 @@ pub(super) fn announce(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, what
     order.version = cx.generation().number();
     note(cx, order, what);
     let topic = item(cx, order)?.topic;
-    news::tell(cx, order, &topic)
+    notify::tell(cx, order, &topic)
 }
 
 /// Changes the counters of the order's item.
