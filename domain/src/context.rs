@@ -22,7 +22,7 @@ pub struct Context<'a, 'c, 's, 'o> {
     /// Movements of money so far.
     pub(crate) movements: u32,
     /// A dead letter is a fact that no rule can refuse: what cannot be scheduled then is left to a human.
-    is_fact: bool,
+    cannot_reject: bool,
     /// How much could not be scheduled.
     unscheduled: u32,
 }
@@ -30,12 +30,12 @@ pub struct Context<'a, 'c, 's, 'o> {
 impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Of this namespace.
     pub fn new(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
-        Context { cx, namespace, movements: 0, is_fact: false, unscheduled: 0 }
+        Context { cx, namespace, movements: 0, cannot_reject: false, unscheduled: 0 }
     }
 
     /// To note a fact: where there is no room for a trigger, it is left out, and [`Context::take_unscheduled`] says so.
-    pub(crate) fn of_fact(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
-        Context { is_fact: true, ..Context::new(cx, namespace) }
+    pub(crate) fn for_dead_letter(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
+        Context { cannot_reject: true, ..Context::new(cx, namespace) }
     }
 
     /// Whether a trigger was left out, since this was last asked.
@@ -79,7 +79,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// A name or note of so many characters, as it is kept: whole if the edge has let it pass.
-    pub(crate) fn kept(&self, text: String, chars_max: usize) -> String {
+    pub(crate) fn truncate(&self, text: String, chars_max: usize) -> String {
         crate::text::cut(text, chars_max * if self.is_corrected() { crate::text::CODE_POINTS_PER_CHAR } else { 1 })
     }
 
@@ -121,11 +121,11 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     pub(crate) fn schedule(&mut self, schedule: Schedule) -> Result<(), DomainError> {
         match self.cx.schedule_numbered(schedule)? {
             Ok(_) => Ok(()),
-            Err(_) if self.is_fact => {
+            Err(_) if self.cannot_reject => {
                 self.unscheduled += 1;
                 Ok(())
             }
-            Err(refusal) => Err(unfit(&refusal)),
+            Err(refusal) => Err(scheduling_error(&refusal)),
         }
     }
 
@@ -225,7 +225,7 @@ fn decided(answer: Result<Reply, Refused>) -> Result<Result<Receipt, Box<Receipt
         Ok(Reply::Ended(receipt) | Reply::Moved(receipt)) => Ok(Ok(receipt)),
         Err(Refused::AlreadyFired(receipt) | Refused::AlreadyEnded(receipt)) => Ok(Err(Box::new(receipt))),
         Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
-        Err(refusal) => Err(unfit(&refusal)),
+        Err(refusal) => Err(scheduling_error(&refusal)),
     }
 }
 
@@ -235,12 +235,12 @@ fn of_caller(refusal: &Refused) -> DomainError {
         Refused::TooManyTopics { max } => {
             Refusal::named("TOO_MANY_TOPICS", refusal.to_string(), [crate::Detail::text("max", max)]).into()
         }
-        _ => unfit(refusal),
+        _ => scheduling_error(refusal),
     }
 }
 
 /// What a trigger is refused for. The domains' own are within every bound but those of room: places in the entry, topics.
-fn unfit(refusal: &Refused) -> DomainError {
+fn scheduling_error(refusal: &Refused) -> DomainError {
     if matches!(refusal, Refused::Invalid { field: "entry", .. } | Refused::TooManyTopics { .. }) {
         return Refusal::no_room(refusal.to_string()).into();
     }

@@ -20,7 +20,7 @@ const REQUEST_BYTES: usize = 16;
 
 /// Commands that can be repeated, by their number in [`Kind`](crate::Kind).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Asked {
+pub(crate) enum RequestKind {
     Edit = 5,
     Cancel = 6,
     Accept = 13,
@@ -55,7 +55,7 @@ impl Decided {
 /// A request with an id. From feature level 3 on it gets a row of its own, which lasts as long as its record. Before,
 /// the record listed only its newest requests.
 pub(crate) struct Request {
-    asked: Asked,
+    asked: RequestKind,
     id: Bytes,
     digest: Bytes,
 }
@@ -73,7 +73,7 @@ struct Remembered {
 
 impl Request {
     /// `content` holds the fields that a repeat must not change.
-    pub fn new(asked: Asked, id: &Bytes, content: &impl Message) -> Request {
+    pub fn new(asked: RequestKind, id: &Bytes, content: &impl Message) -> Request {
         let digest = Sha256::new().chain_update([asked as u8]).chain_update(content.encode_to_vec()).finalize();
         Request { asked, id: id.clone(), digest: Bytes::copy_from_slice(&digest[..16]) }
     }
@@ -126,7 +126,7 @@ pub(crate) fn forget(cx: &mut Context<'_, '_, '_, '_>, subject: &str, max: usize
 }
 
 /// Where this request has changed a record already, if it has: these are the newest that did.
-fn decided(requests: &[Bytes], asked: Asked, request: &Bytes) -> Result<Option<Decided>, Refusal> {
+fn decided(requests: &[Bytes], asked: RequestKind, request: &Bytes) -> Result<Option<Decided>, Refusal> {
     match requests.iter().filter_map(read).find(|(_, known, _)| known == request) {
         Some((kind, _, decided)) if kind == asked as u8 => Ok(Some(decided)),
         // The answer to another command would be taken for that to this one.
@@ -139,7 +139,7 @@ fn decided(requests: &[Bytes], asked: Asked, request: &Bytes) -> Result<Option<D
 fn remember(
     cx: &Context<'_, '_, '_, '_>,
     requests: &mut Vec<Bytes>,
-    asked: Asked,
+    asked: RequestKind,
     request: &Bytes,
 ) -> Result<(), Refusal> {
     if request.is_empty() {
@@ -177,12 +177,12 @@ mod tests {
         let whole = [&short[..], &9_u64.to_be_bytes(), &1_000_u64.to_be_bytes()].concat();
         for (kept, expected) in [(short, Decided::default()), (whole, Decided { log_index: 9, time: 1_000 })] {
             let requests = [kept.into()];
-            assert_eq!(decided(&requests, Asked::Edit, &request), Ok(Some(expected)));
-            assert_eq!(decided(&requests, Asked::Edit, &Bytes::from(vec![8; REQUEST_BYTES])), Ok(None));
-            assert_eq!(decided(&requests, Asked::Edit, &Bytes::new()), Ok(None));
-            assert!(decided(&requests, Asked::Cancel, &request).is_err());
+            assert_eq!(decided(&requests, RequestKind::Edit, &request), Ok(Some(expected)));
+            assert_eq!(decided(&requests, RequestKind::Edit, &Bytes::from(vec![8; REQUEST_BYTES])), Ok(None));
+            assert_eq!(decided(&requests, RequestKind::Edit, &Bytes::new()), Ok(None));
+            assert!(decided(&requests, RequestKind::Cancel, &request).is_err());
         }
         let requests = [Bytes::new(), Bytes::from_static(&[5, 7])];
-        assert_eq!(decided(&requests, Asked::Edit, &request), Ok(None));
+        assert_eq!(decided(&requests, RequestKind::Edit, &request), Ok(None));
     }
 }

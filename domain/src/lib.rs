@@ -76,12 +76,12 @@ impl Domain for Domains {
     }
 
     fn dead_lettered(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
-        let mut cx = Context::of_fact(cx, namespace);
+        let mut cx = Context::for_dead_letter(cx, namespace);
         match (triggers::Business::of(id), triggers::parse(id)) {
-            (Some(triggers::Business::Gift), Some(trigger)) => gift::given_up(&mut cx, id, &trigger),
-            (Some(triggers::Business::Order), Some(trigger)) => sale::given_up(&mut cx, id, &trigger),
-            (Some(triggers::Business::Sale), Some(trigger)) => sale::timer_given_up(&mut cx, id, &trigger),
-            (None, _) => series::given_up(&mut cx, id),
+            (Some(triggers::Business::Gift), Some(trigger)) => gift::dead_lettered(&mut cx, id, &trigger),
+            (Some(triggers::Business::Order), Some(trigger)) => sale::dead_lettered(&mut cx, id, &trigger),
+            (Some(triggers::Business::Sale), Some(trigger)) => sale::timer_dead_lettered(&mut cx, id, &trigger),
+            (None, _) => series::dead_lettered(&mut cx, id),
             // Operators who were not told that a terminal is locked see it in the list of terminals.
             (
                 Some(

@@ -7,7 +7,7 @@ use crate::keys;
 use crate::notification::News;
 
 use super::record::Gift;
-use super::{find, note, notify, save};
+use super::{add_event, find, notify, save};
 
 /// Puts a gift onto the list of those that wait for a human, and tells the operators, once.
 pub(crate) fn needs_attention(cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &str) -> Result<Gift, DomainError> {
@@ -17,10 +17,10 @@ pub(crate) fn needs_attention(cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &
         cx.put_raw(&key, &[])?;
         gift.attention = true;
         gift.trouble = why.to_owned();
-        notify::tell(cx, &gift, News::Attention)?;
+        notify::send(cx, &gift, News::Attention)?;
     }
     gift.trouble = why.to_owned();
-    note(cx, &mut gift, why);
+    add_event(cx, &mut gift, why);
     save(cx, &mut gift)?;
     Ok(gift)
 }

@@ -11,11 +11,11 @@ use super::{Gift, Gifts, State, needs_attention, send, undelivered};
 /// A trigger of a gift has become a dead letter: nobody will do what it was for.
 ///
 /// One that the gift does not wait for any more changes nothing. Nothing of this can be refused.
-pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
+pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
     if trigger.purpose == Purpose::Notify {
         // News never change a gift, unless they were to bring it.
-        return match notification::given_up(cx, &trigger.subject, trigger.number)? {
-            Some(news) if news.news().brings_gift() => undelivered::lost(cx, &trigger.subject, &news),
+        return match notification::dead_lettered(cx, &trigger.subject, trigger.number)? {
+            Some(news) if news.news().brings_gift() => undelivered::dead_lettered(cx, &trigger.subject, &news),
             _ => Ok(()),
         };
     }
@@ -29,9 +29,9 @@ pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Nam
     };
     match trigger.purpose {
         Purpose::Pay | Purpose::Query | Purpose::Refund => {
-            payment::given_up(cx, &Gifts, id, trigger.purpose, payment)?;
+            payment::dead_lettered(cx, &Gifts, id, trigger.purpose, payment)?;
         }
-        Purpose::Send if gift.send_trigger == id => send::given_up(cx, gift)?,
+        Purpose::Send if gift.send_trigger == id => send::dead_lettered(cx, gift)?,
         purpose if is_waited_for => {
             drop(needs_attention(cx, &gift.id, &format!("the trigger that was to {} was given up", purpose.name()))?)
         }

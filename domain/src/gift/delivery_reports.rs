@@ -15,7 +15,7 @@ use crate::keys;
 use crate::notification::{self, Channel, Fate, News, Notification, Told};
 use crate::triggers::{self, Planned, Purpose};
 
-use super::{Found, Gift, ResolveSend, SendWork, State, note, notify, save, undelivered};
+use super::{Found, Gift, ResolveSend, SendWork, State, add_event, notify, save, undelivered};
 
 /// When a provider is asked what became of a message. Most are there or have failed by then.
 const ASK_AFTER: Delay = Delay::from_secs(300);
@@ -48,11 +48,11 @@ fn link_told(cx: &mut Context<'_, '_, '_, '_>, id: &str, news: &Notification) ->
     if undelivered::settle(cx, &mut gift)? {
         save(cx, &mut gift)?;
     }
-    if brings_gift { ask_later(cx, &gift, news.channel(), &news.provider_id) } else { Ok(()) }
+    if brings_gift { schedule_check(cx, &gift, news.channel(), &news.provider_id) } else { Ok(()) }
 }
 
 /// A provider took the message with the gift's link: it is asked later whether anybody got it, if it is one that can say so.
-pub(super) fn ask_later(
+pub(super) fn schedule_check(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &Gift,
     channel: Channel,
@@ -81,7 +81,7 @@ pub(super) fn ask_later(
 }
 
 /// A provider says of a gift that was sent whether a message of it reached somebody.
-pub(super) fn said(
+pub(super) fn apply_report(
     cx: &mut Context<'_, '_, '_, '_>,
     mut gift: Gift,
     command: &ResolveSend,
@@ -107,13 +107,13 @@ pub(super) fn said(
         }
     }
     let Some(news) = news.or(is_own.then_some(News::Arrived)) else { return Ok(Answered::again(gift)) };
-    let goes_on = gift.is_valid_at(cx.now()) && notify::tell_otherwise(cx, &gift, news, &failed)?;
+    let goes_on = gift.is_valid_at(cx.now()) && notify::send_except(cx, &gift, news, &failed)?;
     let what =
         if goes_on { "its message reached nobody, the next channel is tried" } else { "its message reached nobody" };
-    note(cx, &mut gift, what);
+    add_event(cx, &mut gift, what);
     save(cx, &mut gift)?;
     if !goes_on {
-        gift = undelivered::reached_nobody(cx, &gift.id)?;
+        gift = undelivered::mark(cx, &gift.id)?;
     }
     Ok(Answered::now(gift))
 }
@@ -127,7 +127,7 @@ fn unconfirmed(
 ) -> Result<Answered<Gift>, DomainError> {
     // A later holder can inherit the state ACCEPTED without ever seeing the link.
     let has_link = gift.state() == State::Accepted && gift.holder == 1;
-    if provider_id.is_empty() || !gift.state().is_held() || has_link || undelivered::is_untold(&gift) {
+    if provider_id.is_empty() || !gift.state().is_held() || has_link || undelivered::is_marked(&gift) {
         return Ok(Answered::again(gift));
     }
     let own = gift.sending.as_ref().and_then(|sending| sending.sent.as_ref()).filter(|_| gift.holder == 1);
@@ -135,7 +135,7 @@ fn unconfirmed(
     if !is_own && !notification::may_have_brought_link(cx, &gift.id, gift.holder, provider_id)? {
         return Ok(Answered::again(gift));
     }
-    note(cx, &mut gift, "the provider has not confirmed the delivery of its message");
+    add_event(cx, &mut gift, "the provider has not confirmed the delivery of its message");
     save(cx, &mut gift)?;
-    Ok(Answered::now(undelivered::reached_nobody(cx, &gift.id)?))
+    Ok(Answered::now(undelivered::mark(cx, &gift.id)?))
 }

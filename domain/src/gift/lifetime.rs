@@ -10,7 +10,10 @@ use crate::notification::News;
 use crate::stored;
 use crate::triggers::{self, Purpose};
 
-use super::{Expire, Gift, Remind, State, find, give_back, go, note, notify, save, settle_attention, undelivered};
+use super::{
+    Expire, Gift, Remind, State, add_event, change_state, find, notify, save, settle_attention, start_refund,
+    undelivered,
+};
 
 /// Schedules the first reminder from this one on that is still ahead, or else the end, instead of what there was.
 pub(super) fn plan_next(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, from: u32) -> Result<(), DomainError> {
@@ -41,11 +44,11 @@ pub(crate) fn remind(cx: &mut Context<'_, '_, '_, '_>, command: &Remind) -> Resu
         return too_early(cx, gift);
     }
     if gift.is_valid_at(cx.now()) {
-        let what = match notify::tell(cx, &gift, News::ExpiresSoon)? {
+        let what = match notify::send(cx, &gift, News::ExpiresSoon)? {
             true => "a reminder goes to the recipient",
             false => "nobody is reminded: no channel reaches the recipient",
         };
-        note(cx, &mut gift, what);
+        add_event(cx, &mut gift, what);
     }
     undelivered::settle_all_else(cx, &mut gift)?;
     plan_next(cx, &mut gift, command.number.saturating_add(1))?;
@@ -62,11 +65,11 @@ pub(crate) fn expire(cx: &mut Context<'_, '_, '_, '_>, command: &Expire) -> Resu
     if gift.is_valid_at(cx.now()) {
         return too_early(cx, gift);
     }
-    go(cx, &mut gift, State::Expired, "not used in time")?;
+    change_state(cx, &mut gift, State::Expired, "not used in time")?;
     let clock = std::mem::take(&mut gift.clock_trigger);
     triggers::drop_quietly(cx, &clock)?;
     settle_attention(cx, &mut gift)?;
-    give_back(cx, &gift, Account::Delivered, "the gift was not used in time")?;
+    start_refund(cx, &gift, Account::Delivered, "the gift was not used in time")?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }

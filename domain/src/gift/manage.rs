@@ -6,7 +6,7 @@ use scheduler::time::Timestamp;
 
 use crate::business::Answered;
 use crate::context::Context;
-use crate::idempotency::{Asked, Request};
+use crate::idempotency::{Request, RequestKind};
 use crate::keys;
 use crate::ledger::Account;
 use crate::notification::News;
@@ -14,18 +14,18 @@ use crate::payment::Payment;
 use crate::refusal::Refusal;
 
 use super::{
-    Cancel, EDIT_BEFORE, Edit, Gift, State, expect_version, find, give_back, go, note, notify, receive, save,
-    undelivered, validate,
+    Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, notify, receive, save,
+    start_refund, undelivered, validate,
 };
 
 pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Answered<Gift>, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
-    let request = Request::new(Asked::Edit, &command.request, &command.checksum);
+    let request = Request::new(RequestKind::Edit, &command.request, &command.checksum);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
-    if cx.is_corrected() && gift.state().is_held() && undelivered::is_untold(&gift) {
+    if cx.is_corrected() && gift.state().is_held() && undelivered::is_marked(&gift) {
         return redirect(cx, gift, command, &request);
     }
     if gift.state() != State::Reserved {
@@ -61,7 +61,7 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
             return Err(refusal.decided_by(&receipt).into());
         }
     }
-    note(cx, &mut gift, "changed by the sender");
+    add_event(cx, &mut gift, "changed by the sender");
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -93,15 +93,15 @@ fn redirect(
         cx.delete(&link)?;
     }
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    note(cx, &mut gift, "its link reached nobody, it goes to another address");
-    notify::tell(cx, &gift, News::Arrived)?;
+    add_event(cx, &mut gift, "its link reached nobody, it goes to another address");
+    notify::send(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
 
 pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Result<Answered<Gift>, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
-    let request = Request::new(Asked::Cancel, &command.request, &());
+    let request = Request::new(RequestKind::Cancel, &command.request, &());
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
@@ -112,7 +112,7 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
         request.remember_in_record(cx, &mut gift.requests)?;
         if !gift.taken_back {
             gift.taken_back = true;
-            note(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");
+            add_event(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");
         }
         save(cx, &mut gift)?;
         return Ok(Answered::now(gift));
@@ -133,8 +133,8 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
 
 /// A gift that is paid and will not be sent: the money goes back.
 pub(super) fn take_back(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<Payment, DomainError> {
-    go(cx, gift, State::Cancelled, "taken back by the sender")?;
-    give_back(cx, gift, Account::Held, "the sender took the gift back")
+    change_state(cx, gift, State::Cancelled, "taken back by the sender")?;
+    start_refund(cx, gift, Account::Held, "the sender took the gift back")
 }
 
 /// Another sender's gifts are not there.

@@ -37,7 +37,7 @@ pub use command::{
     Accept, BeginSend, Cancel, Edit, Expire, Found, Redeem, Remind, Reserve, ResolveSend, SendLater, SendUnknown,
     SendWork, Sent, Transfer, Turn,
 };
-pub(crate) use dead_letters::given_up;
+pub(crate) use dead_letters::dead_lettered;
 pub(crate) use delivery_reports::told;
 pub(crate) use erase::erase_of_sender;
 pub use erase::{ERASE_GIFTS_MAX, Erase, GiftVersion};
@@ -59,5 +59,5 @@ pub use validate::{EDIT_BEFORE, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MA
 pub use zone_moves::{LocalGift, Move, Moves, local_gifts};
 
 use attention::{needs_attention, settle_attention};
-use refund::give_back;
-use store::{expect_version, find, find_by, go, note, save};
+use refund::start_refund;
+use store::{add_event, change_state, expect_version, find, find_by, save};

@@ -8,12 +8,12 @@ use crate::notification::{self, Channel, News, Notice, Party};
 use super::record::Gift;
 
 /// Tells somebody something about a gift, at once. False when nobody will be told, as there is no way to reach them.
-pub(super) fn tell(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, news: News) -> Result<bool, DomainError> {
-    tell_otherwise(cx, gift, news, &[])
+pub(super) fn send(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, news: News) -> Result<bool, DomainError> {
+    send_except(cx, gift, news, &[])
 }
 
 /// The same, but not by channels that have failed.
-pub(super) fn tell_otherwise(
+pub(super) fn send_except(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &Gift,
     news: News,
@@ -53,5 +53,5 @@ pub(super) fn tell_otherwise(
         holder: if news.has_link() { gift.holder } else { 0 },
         ..Notice::default()
     };
-    notification::tell(cx, &notice)
+    notification::schedule(cx, &notice)
 }

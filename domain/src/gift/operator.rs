@@ -7,7 +7,7 @@ use crate::business::Answered;
 use crate::context::Context;
 use crate::idempotency::Request;
 
-use super::{Gift, find, note, save, settle_attention};
+use super::{Gift, add_event, find, save, settle_attention};
 
 /// The time in which a payment's queries run out if an executor runs them.
 const STALLED_AFTER: Delay = Delay::from_secs(86_400);
@@ -18,7 +18,7 @@ pub(crate) fn is_stalled(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool,
 }
 
 /// Whether the gift is on the list of those that wait for a human.
-pub(crate) fn waits_for_human(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
+pub(crate) fn needs_review(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
     Ok(find(cx, id)?.attention)
 }
 
@@ -41,7 +41,7 @@ pub(crate) fn decided_by(
 ) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
     request.remember(cx, id, &mut gift.requests)?;
-    note(cx, &mut gift, what);
+    add_event(cx, &mut gift, what);
     settle_attention(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(gift)

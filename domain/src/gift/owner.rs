@@ -40,8 +40,8 @@ impl payment::Owner for Gifts {
         needs_attention(cx, id, why)
     }
 
-    fn waits_for_human(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
-        operator::waits_for_human(cx, &payment.id)
+    fn needs_review(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
+        operator::needs_review(cx, &payment.id)
     }
 
     fn is_stalled(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {

@@ -5,7 +5,7 @@ use scheduler::planted::{self, Bug};
 
 use crate::business::Answered;
 use crate::context::Context;
-use crate::idempotency::{Asked, Request};
+use crate::idempotency::{Request, RequestKind};
 use crate::keys;
 use crate::notification::News;
 use crate::product::CodeForm;
@@ -13,13 +13,13 @@ use crate::refusal::Refusal;
 use crate::triggers;
 
 use super::{
-    Accept, Draw, Gift, Party, Redeem, State, Transfer, find_by, go, note, notify, save, settle_attention, undelivered,
-    validate,
+    Accept, Draw, Gift, Party, Redeem, State, Transfer, add_event, change_state, find_by, notify, save,
+    settle_attention, undelivered, validate,
 };
 
 pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Result<Answered<Gift>, DomainError> {
     let mut gift = held(cx, &command.link, State::Accepted)?;
-    let request = Request::new(Asked::Accept, &command.request, &command.link);
+    let request = Request::new(RequestKind::Accept, &command.request, &command.link);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
@@ -27,10 +27,10 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
         return Ok(Answered::again(gift));
     }
     in_time(cx, &gift, State::Accepted)?;
-    go(cx, &mut gift, State::Accepted, "accepted by the recipient")?;
+    change_state(cx, &mut gift, State::Accepted, "accepted by the recipient")?;
     request.remember(cx, &gift.id, &mut gift.requests)?;
     undelivered::settle(cx, &mut gift)?;
-    notify::tell(cx, &gift, News::Received)?;
+    notify::send(cx, &gift, News::Received)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -38,7 +38,7 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
 pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> Result<Answered<Gift>, DomainError> {
     let mut gift = held(cx, &command.link, State::Sent)?;
     // The digest outlives an erasure, so it leaves out the new recipient.
-    let request = Request::new(Asked::Transfer, &command.request, &command.link);
+    let request = Request::new(RequestKind::Transfer, &command.request, &command.link);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
@@ -58,8 +58,8 @@ pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> R
     hand_over(cx, &mut gift, to, command.draw)?;
     gift.transferred = true;
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    note(cx, &mut gift, "passed on to somebody else");
-    notify::tell(cx, &gift, News::Arrived)?;
+    add_event(cx, &mut gift, "passed on to somebody else");
+    notify::send(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -100,14 +100,14 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
         return Err(Refusal::not_authenticated().into());
     }
-    let request = Request::new(Asked::Redeem, &command.request, &command);
+    let request = Request::new(RequestKind::Redeem, &command.request, &command);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
     in_time(cx, &gift, State::Used)?;
-    go(cx, &mut gift, State::Used, "used")?;
+    change_state(cx, &mut gift, State::Used, "used")?;
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    gift.shop = cx.kept(command.shop, 64);
+    gift.shop = cx.truncate(command.shop, 64);
     // Nobody has to be reminded, and it does not expire.
     let clock = std::mem::take(&mut gift.clock_trigger);
     triggers::drop_quietly(cx, &clock)?;

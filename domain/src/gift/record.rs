@@ -15,8 +15,8 @@ use super::State;
 pub(crate) const EVENTS_MAX: usize = 48;
 
 /// Who and what a gift without them has; every gift that is reserved has its own.
-static NOBODY: LazyLock<Party> = LazyLock::new(Party::default);
-static NOTHING: LazyLock<Product> = LazyLock::new(Product::default);
+static EMPTY_PARTY: LazyLock<Party> = LazyLock::new(Party::default);
+static EMPTY_PRODUCT: LazyLock<Product> = LazyLock::new(Product::default);
 
 /// What was drawn for a gift that is about to be sent.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
@@ -197,17 +197,17 @@ pub struct Gift {
 impl Gift {
     /// Who gives.
     pub fn sender(&self) -> &Party {
-        self.sender.as_ref().unwrap_or(&NOBODY)
+        self.sender.as_ref().unwrap_or(&EMPTY_PARTY)
     }
 
     /// Who gets it.
     pub fn recipient(&self) -> &Party {
-        self.recipient.as_ref().unwrap_or(&NOBODY)
+        self.recipient.as_ref().unwrap_or(&EMPTY_PARTY)
     }
 
     /// The product as it was.
     pub fn product(&self) -> &Product {
-        self.product.as_ref().unwrap_or(&NOTHING)
+        self.product.as_ref().unwrap_or(&EMPTY_PRODUCT)
     }
 
     /// Whether it can be used, accepted and passed on at this moment, as far as time goes.

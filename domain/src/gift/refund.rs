@@ -9,7 +9,7 @@ use crate::payment::{self, Payment};
 use super::record::Gift;
 
 /// Gives the money back, from where it is.
-pub(super) fn give_back(
+pub(super) fn start_refund(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &Gift,
     from: Account,

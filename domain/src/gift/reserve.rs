@@ -17,7 +17,10 @@ use crate::refusal::Refusal;
 use crate::triggers::{self, Planned, Purpose};
 
 use super::manage::take_back;
-use super::{Gift, Reserve, SendWork, State, find, give_back, go, note, notify, save, settle_attention, validate};
+use super::{
+    Gift, Reserve, SendWork, State, add_event, change_state, find, notify, save, settle_attention, start_refund,
+    validate,
+};
 
 /// How long a payment may take before its sender is told that it was declined: until then, the answer to the reservation may say so.
 const ANSWERED_WITHIN: Delay = Delay::from_secs(10);
@@ -63,7 +66,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
         fingerprint: command.fingerprint,
         ..Gift::default()
     };
-    go(cx, &mut gift, State::PendingPayment, "reserved, the payment begins")?;
+    change_state(cx, &mut gift, State::PendingPayment, "reserved, the payment begins")?;
     payment::begin(cx, &gift.id, payment, gift.price())?;
     let listed = keys::gift_of_sender(cx.namespace(), &gift.sender().id, made);
     cx.put_raw(&listed, gift.id.as_bytes())?;
@@ -87,27 +90,27 @@ pub(crate) fn paid(
     let send_at = Timestamp::from_millis(gift.send_at);
     if cx.now() > send_at.after(PAID_LATE_MAX) {
         gift.trouble = "the payment was confirmed too late".to_owned();
-        go(cx, &mut gift, State::Failed, "paid more than an hour after its moment")?;
+        change_state(cx, &mut gift, State::Failed, "paid more than an hour after its moment")?;
         settle_attention(cx, &mut gift)?;
-        *payment = give_back(cx, &gift, Account::Held, "the gift could not be sent in time")?;
-        notify::tell(cx, &gift, News::Failed)?;
+        *payment = start_refund(cx, &gift, Account::Held, "the gift could not be sent in time")?;
+        notify::send(cx, &gift, News::Failed)?;
         save(cx, &mut gift)?;
         return Ok(gift);
     }
     // If it could not be sent then, nobody could give the money back.
     if refundable_until != 0 && gift.send_at >= refundable_until {
         gift.trouble = format!("{} is not given back as late as on the day of this gift", payment.method);
-        go(cx, &mut gift, State::Failed, "paid in a way that cannot be given back on its day")?;
+        change_state(cx, &mut gift, State::Failed, "paid in a way that cannot be given back on its day")?;
         settle_attention(cx, &mut gift)?;
-        *payment = give_back(cx, &gift, Account::Held, "a gift so far ahead has to be paid in another way")?;
-        notify::tell(cx, &gift, News::Failed)?;
+        *payment = start_refund(cx, &gift, Account::Held, "a gift so far ahead has to be paid in another way")?;
+        notify::send(cx, &gift, News::Failed)?;
         save(cx, &mut gift)?;
         return Ok(gift);
     }
-    go(cx, &mut gift, State::Reserved, "paid")?;
+    change_state(cx, &mut gift, State::Reserved, "paid")?;
     plan_send(cx, &mut gift, send_at, 1)?;
     settle_attention(cx, &mut gift)?;
-    notify::tell(cx, &gift, News::Reserved)?;
+    notify::send(cx, &gift, News::Reserved)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }
@@ -118,14 +121,19 @@ pub(crate) fn unpaid(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captur
     gift.trouble = format!("not paid: {}", payment.error);
     gift.unpaid = !captured;
     if gift.state() == State::PendingPayment {
-        go(cx, &mut gift, State::Failed, if captured { "paid wrongly, the money goes back" } else { "not paid" })?;
+        change_state(
+            cx,
+            &mut gift,
+            State::Failed,
+            if captured { "paid wrongly, the money goes back" } else { "not paid" },
+        )?;
     } else {
-        note(cx, &mut gift, "money arrived late, it goes back");
+        add_event(cx, &mut gift, "money arrived late, it goes back");
     }
     settle_attention(cx, &mut gift)?;
     let waited = cx.now() > Timestamp::from_millis(gift.created).after(ANSWERED_WITHIN);
     if !captured && (payment.queries > 0 || waited) {
-        notify::tell(cx, &gift, News::Declined)?;
+        notify::send(cx, &gift, News::Declined)?;
     }
     save(cx, &mut gift)?;
     Ok(gift)
@@ -150,9 +158,9 @@ pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(),
 /// The money is back.
 pub(crate) fn refunded(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
-    go(cx, &mut gift, State::Refunded, "the money is back")?;
+    change_state(cx, &mut gift, State::Refunded, "the money is back")?;
     settle_attention(cx, &mut gift)?;
-    notify::tell(cx, &gift, News::Refunded)?;
+    notify::send(cx, &gift, News::Refunded)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }

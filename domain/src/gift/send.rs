@@ -26,8 +26,8 @@ use crate::triggers::{self, Planned, Purpose};
 use super::record::Attempt;
 use super::reserve::plan_send;
 use super::{
-    BeginSend, Draw, Found, Gift, ResolveSend, SendLater, SendUnknown, SendWork, Sending, Sent, State, Turn,
-    delivery_reports, find, give_back, go, lifetime, note, notify, save, settle_attention,
+    BeginSend, Draw, Found, Gift, ResolveSend, SendLater, SendUnknown, SendWork, Sending, Sent, State, Turn, add_event,
+    change_state, delivery_reports, find, lifetime, notify, save, settle_attention, start_refund,
 };
 
 /// Retries after the first attempt.
@@ -141,7 +141,7 @@ fn first_turn(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, command: &Begin
     gift.draw = Some(draw_anew(cx, gift, command)?);
     gift.holder = 1;
     gift.sending = Some(Sending { round: command.round, ..Sending::default() });
-    go(cx, gift, State::Sending, "a gifticon was drawn, it is being sent")?;
+    change_state(cx, gift, State::Sending, "a gifticon was drawn, it is being sent")?;
     ledger::post(cx, &gift.id, Account::Held, Account::InTransit, gift.price())
 }
 
@@ -214,14 +214,14 @@ fn has_arrived(
     let sending = gift.sending.get_or_insert_default();
     sending.begun = None;
     sending.sent = Some(attempt);
-    go(cx, gift, State::Sent, &format!("sent by {}", channel.name()))?;
+    change_state(cx, gift, State::Sent, &format!("sent by {}", channel.name()))?;
     super::outcomes::count(cx, State::Sent)?;
     ledger::post(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
     settle_attention(cx, gift)?;
     lifetime::plan_next(cx, gift, 0)?;
-    delivery_reports::ask_later(cx, gift, channel, &provider_id)?;
+    delivery_reports::schedule_check(cx, gift, channel, &provider_id)?;
     let news = if channel == Channel::Unspecified { News::PassOn } else { News::Sent };
-    notify::tell(cx, gift, news)?;
+    notify::send(cx, gift, news)?;
     save(cx, gift)
 }
 
@@ -264,7 +264,7 @@ pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -
     gift.sending = Some(sending);
     // Once for an outage, which may take thousands of rounds.
     if !goes_on {
-        note(
+        add_event(
             cx,
             &mut gift,
             if command.outage { "a provider is down, it waits" } else { "not sent, it is tried again" },
@@ -284,7 +284,7 @@ pub(crate) fn send_unknown(
             in_last_turn(cx, &gift, command.turn)?;
             has_begun(&gift)?;
             gift.trouble = cut(command.error, 256);
-            lose_sight(cx, &mut gift)?;
+            mark_unknown(cx, &mut gift)?;
             Ok(Answered::now(gift))
         }
         Err(reply) => Ok(reply),
@@ -292,8 +292,8 @@ pub(crate) fn send_unknown(
 }
 
 /// Nobody knows whether it was sent: the provider is asked, then a human.
-fn lose_sight(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
-    go(cx, gift, State::SendUnknown, "it may have been sent")?;
+fn mark_unknown(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
+    change_state(cx, gift, State::SendUnknown, "it may have been sent")?;
     super::outcomes::count(cx, State::SendUnknown)?;
     let round = gift.sending.as_ref().map_or(0, |sending| sending.round);
     let due = cx.now().after(FIND_AFTER);
@@ -322,18 +322,18 @@ pub(crate) fn resolve_send(
         let wanted = if command.found() == Found::Sent { State::Sent } else { State::Failed };
         // What a provider says may be about a message that it took; a human is told.
         return match command.by.as_str() {
-            "provider" => delivery_reports::said(cx, gift, &command),
+            "provider" => delivery_reports::apply_report(cx, gift, &command),
             _ => Err(Refusal::wrong_state(gift.state(), wanted).into()),
         };
     }
     let channel = gift.sending.as_ref().and_then(|sending| sending.begun.as_ref()).map(Attempt::channel);
     match command.found() {
         Found::Sent => {
-            note(cx, &mut gift, &format!("{} says that it was sent", cx.kept(command.by, 64)));
+            add_event(cx, &mut gift, &format!("{} says that it was sent", cx.truncate(command.by, 64)));
             has_arrived(cx, &mut gift, channel.unwrap_or(Channel::Unspecified), command.provider_id)?;
         }
         Found::NotSent => {
-            note(cx, &mut gift, &format!("{} says that it was not sent", cx.kept(command.by, 64)));
+            add_event(cx, &mut gift, &format!("{} says that it was not sent", cx.truncate(command.by, 64)));
             fail(cx, &mut gift, "it was not sent")?;
         }
         Found::Nothing => gift = super::needs_attention(cx, &command.gift, "nobody knows whether it was sent")?,
@@ -342,12 +342,12 @@ pub(crate) fn resolve_send(
 }
 
 /// Every attempt to send it was given up: executors died over it.
-pub(super) fn given_up(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift) -> Result<(), DomainError> {
+pub(super) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift) -> Result<(), DomainError> {
     gift.trouble = "every attempt to send it was given up".to_owned();
     let begun = gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some());
     match gift.state() {
         State::Reserved => fail(cx, &mut gift, "nobody could begin to send it"),
-        State::Sending if begun => lose_sight(cx, &mut gift),
+        State::Sending if begun => mark_unknown(cx, &mut gift),
         State::Sending => fail(cx, &mut gift, "nobody could send it"),
         _ => Ok(()),
     }
@@ -359,7 +359,7 @@ fn fail(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, why: &str) -> Result<
     if gift.trouble.is_empty() {
         gift.trouble = why.to_owned();
     }
-    go(cx, gift, State::Failed, why)?;
+    change_state(cx, gift, State::Failed, why)?;
     super::outcomes::count(cx, State::Failed)?;
     if let Some((link, code)) = gift.draw.as_ref().and_then(super::Draw::whole) {
         let (link, code) = (keys::link(cx.namespace(), &link.hash), keys::code(cx.namespace(), &code.hash));
@@ -367,7 +367,7 @@ fn fail(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, why: &str) -> Result<
         cx.delete(&code)?;
     }
     settle_attention(cx, gift)?;
-    give_back(cx, gift, from, "the gift could not be sent")?;
-    notify::tell(cx, gift, News::Failed)?;
+    start_refund(cx, gift, from, "the gift could not be sent")?;
+    notify::send(cx, gift, News::Failed)?;
     save(cx, gift)
 }

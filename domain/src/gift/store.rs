@@ -51,7 +51,7 @@ fn overwrite(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), Do
     } else {
         gift.recipient = Some(gift.recipient().erased());
     }
-    crate::notification::erase_readers(cx, &gift.id)
+    crate::notification::erase_addressees(cx, &gift.id)
 }
 
 /// What watchers are told about a change of a gift: no trigger has such an id.
@@ -60,17 +60,22 @@ pub fn watched(gift: &str) -> String {
 }
 
 /// The gift goes into another state, or is refused to.
-pub(super) fn go(cx: &Context<'_, '_, '_, '_>, gift: &mut Gift, to: State, what: &str) -> Result<(), Refusal> {
+pub(super) fn change_state(
+    cx: &Context<'_, '_, '_, '_>,
+    gift: &mut Gift,
+    to: State,
+    what: &str,
+) -> Result<(), Refusal> {
     if !gift.state().leads_to(to) {
         return Err(Refusal::wrong_state(gift.state(), to));
     }
     gift.state = to.into();
-    note(cx, gift, what);
+    add_event(cx, gift, what);
     Ok(())
 }
 
 /// Keeps what happened.
-pub(super) fn note(cx: &Context<'_, '_, '_, '_>, gift: &mut Gift, what: &str) {
+pub(super) fn add_event(cx: &Context<'_, '_, '_, '_>, gift: &mut Gift, what: &str) {
     let event = Event { at: cx.now().as_millis(), state: gift.state, what: what.to_owned(), log_index: cx.index() };
     if gift.events.len() >= EVENTS_MAX {
         gift.events.remove(1);

@@ -14,12 +14,16 @@ use super::{Gift, find, needs_attention, save, settle_attention};
 const TROUBLE: &str = "its link reached nobody: tell it again, or pass it on by hand";
 
 /// Whether nobody has the link, as far as is known.
-pub(super) fn is_untold(gift: &Gift) -> bool {
+pub(super) fn is_marked(gift: &Gift) -> bool {
     gift.untold || gift.attention && gift.trouble == TROUBLE
 }
 
 /// News that was to bring the link was given up.
-pub(super) fn lost(cx: &mut Context<'_, '_, '_, '_>, id: &str, news: &Notification) -> Result<(), DomainError> {
+pub(super) fn dead_lettered(
+    cx: &mut Context<'_, '_, '_, '_>,
+    id: &str,
+    news: &Notification,
+) -> Result<(), DomainError> {
     let Some(gift) = cx.get::<Gift>("gift", &keys::gift(cx.namespace(), id))? else { return Ok(()) };
     let is_current = match news.holder {
         // That of the first holder is of no use to anybody once the gift was passed on.
@@ -27,13 +31,13 @@ pub(super) fn lost(cx: &mut Context<'_, '_, '_, '_>, id: &str, news: &Notificati
         holder => holder == gift.holder,
     };
     if gift.state().is_held() && is_current {
-        reached_nobody(cx, id)?;
+        mark(cx, id)?;
     }
     Ok(())
 }
 
 /// A human has to see to it.
-pub(super) fn reached_nobody(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, DomainError> {
+pub(super) fn mark(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, DomainError> {
     if !cx.is_corrected() {
         return needs_attention(cx, id, TROUBLE);
     }
@@ -48,7 +52,7 @@ pub(super) fn reached_nobody(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Resu
 
 /// Somebody has the link. Whether the gift waited for that; what else it may wait for stays.
 pub(super) fn settle(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<bool, DomainError> {
-    let waited = is_untold(gift);
+    let waited = is_marked(gift);
     gift.untold = false;
     if gift.attention && gift.trouble == TROUBLE {
         gift.trouble.clear();
@@ -59,7 +63,7 @@ pub(super) fn settle(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Resul
 
 /// Whatever else it waited for a human for is settled.
 pub(super) fn settle_all_else(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
-    if cx.is_corrected() && is_untold(gift) {
+    if cx.is_corrected() && is_marked(gift) {
         TROUBLE.clone_into(&mut gift.trouble);
         return Ok(());
     }

@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_CORRECTED;
 
-use super::{Gift, State, find, note, save, validate};
+use super::{Gift, State, add_event, find, save, validate};
 use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::{keys, stored};
@@ -59,7 +59,7 @@ impl Business for Moves {
             }
         }
         (gift.send_at, gift.local) = (command.to, command.local);
-        note(cx, &mut gift, "moved, because the rules of its time zone have changed");
+        add_event(cx, &mut gift, "moved, because the rules of its time zone have changed");
         save(cx, &mut gift)?;
         Ok(Answered::now(true))
     }

@@ -12,7 +12,7 @@ pub use channel::Channel;
 pub use news::News;
 pub use party::Party;
 pub use record::{Fate, KEPT_MAX, Notification, Told, Way, list};
-pub(crate) use record::{delete_all, erase_readers, given_up, may_have_brought_link, not_delivered, told};
+pub(crate) use record::{dead_lettered, delete_all, erase_addressees, may_have_brought_link, not_delivered, told};
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -77,7 +77,7 @@ pub struct Notice {
 
 /// Tells somebody something, at once, by the first of the channels that takes it. False when nobody will be told: there is no channel, or no room for the
 /// trigger.
-pub(crate) fn tell(cx: &mut Context<'_, '_, '_, '_>, notice: &Notice) -> Result<bool, DomainError> {
+pub(crate) fn schedule(cx: &mut Context<'_, '_, '_, '_>, notice: &Notice) -> Result<bool, DomainError> {
     let Some(first) = notice.channels().next() else { return Ok(false) };
     let nobody = Party::default();
     let reader = notice.to.as_ref().unwrap_or(&nobody);

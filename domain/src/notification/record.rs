@@ -160,7 +160,7 @@ pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<Op
 }
 
 /// Its trigger has become a dead letter. Which news that was, if it was not told meanwhile.
-pub(crate) fn given_up(
+pub(crate) fn dead_lettered(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &str,
     number: u64,
@@ -207,7 +207,7 @@ pub(crate) fn may_have_brought_link(
 }
 
 /// Removes the masked names and addresses from the news about a gift.
-pub(crate) fn erase_readers(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result<(), DomainError> {
+pub(crate) fn erase_addressees(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result<(), DomainError> {
     let key = keys::notifications(cx.namespace(), gift);
     let Some(mut found) = cx.get::<Notifications>("notifications", &key)? else { return Ok(()) };
     for news in &mut found.kept {

@@ -2,14 +2,14 @@
 
 use scheduler::domain::DomainError;
 
-use super::refund::refund_given_up;
-use super::settle::{ask_later, fate_unknown};
+use super::refund::refund_dead_lettered;
+use super::settle::{mark_unknown, schedule_query};
 use super::{Owner, Payment, RefundState};
 use crate::context::Context;
 use crate::triggers::Purpose;
 
 /// A trigger of a payment has become a dead letter. One that the payment does not wait for any more changes nothing.
-pub(crate) fn given_up(
+pub(crate) fn dead_lettered(
     cx: &mut Context<'_, '_, '_, '_>,
     owner: &impl Owner,
     trigger: &str,
@@ -18,12 +18,12 @@ pub(crate) fn given_up(
 ) -> Result<(), DomainError> {
     let is_waited_for = payment.is_open() && payment.trigger == trigger;
     match purpose {
-        Purpose::Pay if is_waited_for => fate_unknown(cx, owner, payment, "every attempt to confirm it was given up"),
+        Purpose::Pay if is_waited_for => mark_unknown(cx, owner, payment, "every attempt to confirm it was given up"),
         Purpose::Query if is_waited_for => {
             owner.needs_attention(cx, &payment.id, "the trigger that was to query was given up").map(drop)
         }
-        Purpose::Query if payment.doubted && payment.trigger == trigger => ask_later(cx, &mut payment).map(drop),
-        Purpose::Refund if payment.refund() == RefundState::Requested => refund_given_up(cx, owner, payment),
+        Purpose::Query if payment.doubted && payment.trigger == trigger => schedule_query(cx, &mut payment).map(drop),
+        Purpose::Refund if payment.refund() == RefundState::Requested => refund_dead_lettered(cx, owner, payment),
         _ => Ok(()),
     }
 }

@@ -16,7 +16,7 @@ mod settle;
 pub use crate::ledger::WON_MAX;
 pub use archive::archived;
 pub(crate) use archive::{archive, is_settled};
-pub(crate) use dead_letters::given_up;
+pub(crate) use dead_letters::dead_lettered;
 pub use list::{list, list_possibly_unknown};
 pub(crate) use owner::{Owner, Settled};
 pub use record::{Ask, PayWork, Payment, PaymentState, RefundState, RefundWork, WALLET};

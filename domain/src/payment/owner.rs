@@ -64,7 +64,7 @@ pub(crate) trait Owner {
     ) -> Result<Self::Record, DomainError>;
 
     /// Whether a human has to, or may.
-    fn waits_for_human(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError>;
+    fn needs_review(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError>;
 
     /// Returns whether an open payment has had no result for so long that an operator may resolve it, even if no
     /// executor ever worked on it.

@@ -158,7 +158,7 @@ pub(crate) fn settle_refund<O: Owner>(
 }
 
 /// Every attempt to give it back was given up: a human has to see to it, as when the provider refuses.
-pub(super) fn refund_given_up(
+pub(super) fn refund_dead_lettered(
     cx: &mut Context<'_, '_, '_, '_>,
     owner: &impl Owner,
     mut payment: Payment,

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 
 use super::refund::refund_again;
-use super::settle::{QUERIES_MAX, ask_later};
+use super::settle::{QUERIES_MAX, schedule_query};
 use super::{
     Outcome, Owner, Payment, PaymentState, RefundOutcome, RefundState, Settle, SettleRefund, Settled, find, settle,
     settle_refund,
 };
 use crate::business::Answered;
 use crate::context::Context;
-use crate::idempotency::{Asked, Request};
+use crate::idempotency::{Request, RequestKind};
 use crate::refusal::Refusal;
 
 /// Characters of an operator's name that are kept.
@@ -78,14 +78,14 @@ pub(crate) fn resolve<O: Owner>(
     owner: &O,
     command: Resolve,
 ) -> Result<Answered<Settled<O::Record>>, DomainError> {
-    let request = Request::new(Asked::ResolvePayment, &command.request, &command);
+    let request = Request::new(RequestKind::ResolvePayment, &command.request, &command);
     let Resolve { payment: id, captured, payment_key, captured_won, by, .. } = command;
     let payment = find(cx, &id)?;
     if let Some(first) = owner.decided_before(cx, &id, &request)? {
         return Ok(first.map(|record| Settled::new(payment, Some(record))));
     }
     // While programs still ask, what a human saw a moment ago may be out of date.
-    let is_waiting = payment.state() == PaymentState::Unknown && owner.waits_for_human(cx, &payment)?;
+    let is_waiting = payment.state() == PaymentState::Unknown && owner.needs_review(cx, &payment)?;
     let is_stalled = cx.has_control_level() && payment.is_open() && owner.is_stalled(cx, &payment)?;
     if !is_waiting && !is_stalled {
         let wanted = if captured { PaymentState::Done } else { PaymentState::Fail };
@@ -97,10 +97,10 @@ pub(crate) fn resolve<O: Owner>(
         return Err(Refusal::invalid("payment_key", expected).into());
     }
     if captured {
-        must_be_outside(&payment)?;
+        check_not_wallet(&payment)?;
     }
     let was = if captured { "was captured" } else { "was not captured" };
-    let what = format!("{} says that the payment {was}", cx.kept(by, NAME_CHARS_MAX));
+    let what = format!("{} says that the payment {was}", cx.truncate(by, NAME_CHARS_MAX));
     owner.decided_by(cx, &id, &request, &what)?;
     let said = match (captured, captured_won) {
         (true, 0) => Settle { captured_won: payment.amount_won, ..of(&id, Outcome::Captured) },
@@ -115,7 +115,7 @@ pub(crate) fn resolve<O: Owner>(
         && payment.queries < QUERIES_MAX
     {
         payment.doubted = true;
-        ask_later(cx, payment)?;
+        schedule_query(cx, payment)?;
     }
     Ok(reply)
 }
@@ -129,15 +129,15 @@ pub(crate) fn resolve_refund<O: Owner>(
     owner: &O,
     command: ResolveRefund,
 ) -> Result<Answered<Settled<O::Record>>, DomainError> {
-    let request = Request::new(Asked::ResolveRefund, &command.request, &command);
+    let request = Request::new(RequestKind::ResolveRefund, &command.request, &command);
     let ResolveRefund { payment: id, note, by, .. } = command;
     let payment = find(cx, &id)?;
     if let Some(first) = owner.decided_before(cx, &id, &request)? {
         return Ok(first.map(|record| Settled::new(payment, Some(record))));
     }
     must_have_failed(&payment, RefundState::Done)?;
-    must_be_outside(&payment)?;
-    let (by, note) = (cx.kept(by, NAME_CHARS_MAX), cx.kept(note, NOTE_CHARS_MAX));
+    check_not_wallet(&payment)?;
+    let (by, note) = (cx.truncate(by, NAME_CHARS_MAX), cx.truncate(note, NOTE_CHARS_MAX));
     owner.decided_by(cx, &id, &request, &format!("{by} gave the money back: {note}"))?;
     settle_refund(
         cx,
@@ -151,14 +151,14 @@ pub(crate) fn retry_refund<O: Owner>(
     owner: &O,
     command: RetryRefund,
 ) -> Result<Answered<Settled<O::Record>>, DomainError> {
-    let request = Request::new(Asked::RetryRefund, &command.request, &command);
+    let request = Request::new(RequestKind::RetryRefund, &command.request, &command);
     let RetryRefund { payment: id, by, .. } = command;
     let mut payment = find(cx, &id)?;
     if let Some(first) = owner.decided_before(cx, &id, &request)? {
         return Ok(first.map(|record| Settled::new(payment, Some(record))));
     }
     must_have_failed(&payment, RefundState::Requested)?;
-    let what = format!("{} has the provider asked for the money again", cx.kept(by, NAME_CHARS_MAX));
+    let what = format!("{} has the provider asked for the money again", cx.truncate(by, NAME_CHARS_MAX));
     let record = owner.decided_by(cx, &id, &request, &what)?;
     refund_again(cx, &mut payment)?;
     Ok(Answered::now(Settled::new(payment, Some(record))))
@@ -173,7 +173,7 @@ fn must_have_failed(payment: &Payment, wanted: RefundState) -> Result<(), Refusa
 }
 
 /// An operator's word moves no money in a wallet: the ledger and the balance would differ.
-fn must_be_outside(payment: &Payment) -> Result<(), Refusal> {
+fn check_not_wallet(payment: &Payment) -> Result<(), Refusal> {
     if payment.is_from_wallet() {
         let text =
             "only the wallet can say that its money moved: retry the refund, or declare the payment not captured";

@@ -119,10 +119,10 @@ pub(crate) fn settle<O: Owner>(
             owner.withdraw(cx, &payment.id)?;
             None
         }
-        (true, Outcome::NotReached | Outcome::Unknown) => ask_again(cx, owner, &mut payment)?,
+        (true, Outcome::NotReached | Outcome::Unknown) => query_or_escalate(cx, owner, &mut payment)?,
         (_, Outcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
         (false, Outcome::NotReached | Outcome::Unknown) if payment.doubted => {
-            ask_later(cx, &mut payment)?;
+            schedule_query(cx, &mut payment)?;
             None
         }
         (false, _) => return Ok(Answered::again(Settled::new(payment, None))),
@@ -131,14 +131,14 @@ pub(crate) fn settle<O: Owner>(
 }
 
 /// An executor that was to ask the provider, or did, is not heard of again.
-pub(super) fn fate_unknown(
+pub(super) fn mark_unknown(
     cx: &mut Context<'_, '_, '_, '_>,
     owner: &impl Owner,
     mut payment: Payment,
     error: &str,
 ) -> Result<(), DomainError> {
     payment.error = error.to_owned();
-    ask_again(cx, owner, &mut payment).map(drop)
+    query_or_escalate(cx, owner, &mut payment).map(drop)
 }
 
 /// Makes a payment UNKNOWN whose confirmation is overdue. It keeps its trigger, and no query starts: a query that
@@ -169,7 +169,7 @@ fn capture(
 }
 
 /// Asks what became of it, later; when that was done often enough, a human.
-fn ask_again<O: Owner>(
+fn query_or_escalate<O: Owner>(
     cx: &mut Context<'_, '_, '_, '_>,
     owner: &O,
     payment: &mut Payment,
@@ -178,14 +178,14 @@ fn ask_again<O: Owner>(
         owner.unknown(cx, payment)?;
     }
     payment.state = PaymentState::Unknown.into();
-    match ask_later(cx, payment)? {
+    match schedule_query(cx, payment)? {
         true => Ok(None),
         false => owner.needs_attention(cx, &payment.id, "the payment's fate is unknown").map(Some),
     }
 }
 
 /// Asks what became of it, after a pause that grows. False: that was done often enough.
-pub(super) fn ask_later(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Result<bool, DomainError> {
+pub(super) fn schedule_query(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Result<bool, DomainError> {
     let pause = Delay::from_secs(5_u64.saturating_mul(1 << payment.queries.min(10)).min(3_600));
     payment.queries = payment.queries.saturating_add(1);
     // Reports that were repeated make no second chain of questions.

@@ -10,7 +10,7 @@ use super::record::{Order, OrderState, VoucherState};
 use super::transition::{self, wrong_state};
 use crate::business::Answered;
 use crate::context::Context;
-use crate::idempotency::{Asked, Request};
+use crate::idempotency::{Request, RequestKind};
 use crate::refusal::{Detail, Refusal};
 
 /// The longest time from now to an extended expiry.
@@ -21,7 +21,7 @@ pub(super) fn refund(cx: &mut Context<'_, '_, '_, '_>, command: &RefundOrder) ->
     if command.request.is_empty() {
         return Err(Refusal::invalid("request_id", "one: a repeat would refund more").into());
     }
-    let (subject, request) = (order.subject(), Request::new(Asked::RefundOrder, &command.request, command));
+    let (subject, request) = (order.subject(), Request::new(RequestKind::RefundOrder, &command.request, command));
     if request.decided(cx, &subject, &order.requests)?.is_some() {
         return Ok(Answered::again(answer(order)));
     }
@@ -92,7 +92,7 @@ pub(super) fn extend(
         return Ok(Answered::again(answer(order)));
     }
     let what = format!("an operator extended {extended} of {} vouchers", order.units);
-    transition::note(cx, &mut order, &what);
+    transition::add_event(cx, &mut order, &what);
     transition::save(cx, &mut order)?;
     Ok(Answered::now(answer(order)))
 }

@@ -52,8 +52,8 @@ pub(super) fn decide(cx: &mut Context<'_, '_, '_, '_>, command: DecideOrder) -> 
     if command.approved && order.price_won > 0 {
         transition::announce(cx, &mut order, "approved, to be paid")?;
     } else {
-        holds::let_go(cx, &order)?;
-        holds::settled(cx, &order)?;
+        holds::unindex(cx, &order)?;
+        holds::cancel_timer(cx, &order)?;
         if command.approved { complete(cx, &mut order) } else { reject(cx, &mut order, command.reason) }?;
     }
     transition::save(cx, &mut order)?;
@@ -63,14 +63,14 @@ pub(super) fn decide(cx: &mut Context<'_, '_, '_, '_>, command: DecideOrder) -> 
 fn complete(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
     let ends = transition::item(cx, order)?.voucher_ends(cx.now());
     if ends <= cx.now().as_millis() {
-        return holds::give_up(cx, order, OrderState::Failed, "approved too late to use its vouchers");
+        return holds::abandon(cx, order, OrderState::Failed, "approved too late to use its vouchers");
     }
     order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = ends);
-    transition::go(cx, order, OrderState::Completed, "approved")
+    transition::change_state(cx, order, OrderState::Completed, "approved")
 }
 
 fn reject(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, reason: String) -> Result<(), DomainError> {
     order.rejection = if reason.is_empty() { "no reason given".to_owned() } else { cut(reason, REASON_CHARS_MAX) };
     transition::count(cx, order, |counts| counts.rejected += 1)?;
-    holds::give_up(cx, order, OrderState::Failed, "rejected")
+    holds::abandon(cx, order, OrderState::Failed, "rejected")
 }

@@ -8,7 +8,7 @@ use super::record::{Order, OrderState};
 use super::{holds, transition};
 use crate::business::Answered;
 use crate::context::Context;
-use crate::idempotency::{Asked, Request};
+use crate::idempotency::{Request, RequestKind};
 use crate::ledger::{self, Account};
 use crate::payment;
 use crate::refusal::{Detail, Refusal};
@@ -16,7 +16,7 @@ use crate::refusal::{Detail, Refusal};
 pub(super) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: &CancelOrder) -> Result<Answered<Answer>, DomainError> {
     let mut order = transition::find(cx, &command.sale, &command.order)?;
     let answer = |order| Answer { order: Some(order), ..Answer::default() };
-    let (subject, request) = (order.subject(), Request::new(Asked::CancelOrder, &command.request, command));
+    let (subject, request) = (order.subject(), Request::new(RequestKind::CancelOrder, &command.request, command));
     if request.decided(cx, &subject, &order.requests)?.is_some() {
         return Ok(Answered::again(answer(order)));
     }
@@ -30,12 +30,12 @@ pub(super) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: &CancelOrder) ->
         return Err(Refusal::named("REFUND_CHANGED", text, [Detail::text("refundWon", won)]).into());
     }
     if order.state() == OrderState::Pending {
-        holds::let_go(cx, &order)?;
-        holds::settled(cx, &order)?;
+        holds::unindex(cx, &order)?;
+        holds::cancel_timer(cx, &order)?;
         holds::stop_approval(cx, &order)?;
         let what =
             if order.price_won == 0 { "cancelled before it was approved" } else { "cancelled before it was paid" };
-        holds::give_up(cx, &mut order, OrderState::Cancelled, what)?;
+        holds::abandon(cx, &mut order, OrderState::Cancelled, what)?;
     } else {
         revoke(cx, &mut order, &quote)?;
     }
@@ -63,7 +63,7 @@ pub(super) fn revoke(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, quote:
     order.refund_won += won;
     let back = if order.price_won == 0 { String::new() } else { format!(", {won} won go back") };
     if order.cancelled_units() == order.units {
-        transition::go(cx, order, OrderState::Cancelled, &format!("cancelled{back}"))?;
+        transition::change_state(cx, order, OrderState::Cancelled, &format!("cancelled{back}"))?;
     } else {
         let what = format!("{} of {} units cancelled{back}", quote.units.len(), order.units);
         transition::announce(cx, order, &what)?;
@@ -74,7 +74,7 @@ pub(super) fn revoke(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, quote:
         && order.refund_won > 0
         && !payment::find(cx, &order.subject())?.is_refunding()
     {
-        transition::go(cx, order, OrderState::Refunded, "the money of earlier cancellations is back")?;
+        transition::change_state(cx, order, OrderState::Refunded, "the money of earlier cancellations is back")?;
     }
     Ok(())
 }

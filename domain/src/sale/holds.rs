@@ -8,7 +8,7 @@ use scheduler::time::Timestamp;
 
 use super::command::{Answer, EndOrder, Kind};
 use super::record::{Item, Order, OrderState};
-use super::transition::{self, go, note, save};
+use super::transition::{self, add_event, change_state, save};
 use super::{line, notify, seats, timer, voucher};
 use crate::business::Answered;
 use crate::context::Context;
@@ -17,11 +17,11 @@ use crate::triggers::{self, Purpose};
 
 /// Holds the units of a new order until it ends.
 pub(super) fn wait(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, item: &Item) -> Result<(), DomainError> {
-    note(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
+    add_event(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
     hold(cx, order)?;
     let end = Kind::EndOrder(EndOrder { sale: order.sale.clone(), order: order.id.clone() });
     timer::set(cx, &order.subject(), Purpose::End, order.expires_at, end)?;
-    notify::tell(cx, order, &item.topic)
+    notify::send(cx, order, &item.topic)
 }
 
 /// The order is one of those that end at their time.
@@ -31,7 +31,7 @@ pub(super) fn hold(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<()
 }
 
 /// It is not any more.
-pub(super) fn let_go(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
+pub(super) fn unindex(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
     cx.delete(&key(cx.namespace(), order))
 }
 
@@ -40,7 +40,7 @@ fn key(namespace: &str, order: &Order) -> Vec<u8> {
 }
 
 /// Nobody has to end it any more.
-pub(super) fn settled(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
+pub(super) fn cancel_timer(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
     triggers::drop_quietly(cx, &triggers::id(&order.subject(), Purpose::End, order.made))
 }
 
@@ -59,23 +59,23 @@ pub(super) fn end(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> Resul
     if order.state() != OrderState::Pending || order.state_at(cx.now()) != OrderState::Failed {
         return Ok(Answered::again(Answer::default()));
     }
-    let_go(cx, &order)?;
+    unindex(cx, &order)?;
     stop_approval(cx, &order)?;
     let what = if order.awaits_approval { "not approved in time" } else { "not paid in time" };
-    give_up(cx, &mut order, OrderState::Failed, what)?;
+    abandon(cx, &mut order, OrderState::Failed, what)?;
     save(cx, &mut order)?;
     Ok(Answered::now(Answer::default()))
 }
 
 /// An order that was not paid comes to nothing.
-pub(super) fn give_up(
+pub(super) fn abandon(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &mut Order,
     to: OrderState,
     what: &str,
 ) -> Result<(), DomainError> {
     transition::release(cx, order, 0..order.units as usize)?;
-    go(cx, order, to, what)?;
+    change_state(cx, order, to, what)?;
     line::undo_extension(cx, order)?;
     // Of a payment that came to nothing.
     voucher::forget(cx, order)

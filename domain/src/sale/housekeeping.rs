@@ -34,21 +34,26 @@ pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale) -> Result<(
     let has_line = sale.line.is_some() || line::counters(cx, cx.namespace(), &sale.id)?.waiting() > 0;
     let opens_later = has_line && cx.now().as_millis() < sale.opens_at;
     let due = if opens_later { sale.opens_at } else { sweeps_from(&sale) };
-    come_back(cx, &mut sale, due, Tend::default())
+    schedule_next(cx, &mut sale, due, Tend::default())
 }
 
 fn sweeps_from(sale: &Sale) -> u64 {
     sale.closes_at.saturating_add(DAY_MS)
 }
 
-fn come_back(cx: &mut Context<'_, '_, '_, '_>, sale: &mut Sale, due: u64, progress: Tend) -> Result<(), DomainError> {
+fn schedule_next(
+    cx: &mut Context<'_, '_, '_, '_>,
+    sale: &mut Sale,
+    due: u64,
+    progress: Tend,
+) -> Result<(), DomainError> {
     let command = Kind::Tend(Tend { sale: sale.id.clone(), version: sale.version, ..progress });
     let due = due.min(cx.now().as_millis() + YEAR_MS);
     sale.timer = timer::set(cx, &subject::of_sale(&sale.id), Purpose::Tend, due, command)?;
     cx.put(&keys::sale(cx.namespace(), &sale.id), sale)
 }
 
-pub(super) fn tend(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progress: Tend) -> Result<(), DomainError> {
+pub(super) fn run(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progress: Tend) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     if progress.version != sale.version {
         // The sale was changed after this trigger had fired, and has another one.
@@ -58,26 +63,26 @@ pub(super) fn tend(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progres
         return save(cx, sale);
     }
     if sweep_places(cx, &sale, &mut progress)? || departures::sweep(cx, &sale.id)? {
-        return come_back(cx, &mut sale, now, progress);
+        return schedule_next(cx, &mut sale, now, progress);
     }
     let keep_ms = u64::from(if sale.keep_days == 0 { KEEP_DAYS } else { sale.keep_days }) * DAY_MS;
     let earliest = sale.closes_at + keep_ms;
     if now < earliest {
-        return come_back(cx, &mut sale, earliest, Tend::default());
+        return schedule_next(cx, &mut sale, earliest, Tend::default());
     }
     let orders = read::orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_STEP)?;
     let has_more = orders.len() == ORDERS_PER_STEP;
     for order in orders {
         let id = order.id.clone();
         if !sweep_order(cx, order, keep_ms)? {
-            return come_back(cx, &mut sale, now, progress);
+            return schedule_next(cx, &mut sale, now, progress);
         }
         progress.after_order = id;
     }
     if has_more {
-        come_back(cx, &mut sale, now, progress)
+        schedule_next(cx, &mut sale, now, progress)
     } else {
-        come_back(cx, &mut sale, now + YEAR_MS, Tend::default())
+        schedule_next(cx, &mut sale, now + YEAR_MS, Tend::default())
     }
 }
 
@@ -147,7 +152,11 @@ fn sweep_history(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<bool
 
 /// A trigger of a sale has become a dead letter. What the whole line waits for is done at once. The end of a single place is left to an
 /// operator, who can requeue it: only its payload names the user.
-pub(crate) fn timer_given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
+pub(crate) fn timer_dead_lettered(
+    cx: &mut Context<'_, '_, '_, '_>,
+    id: &str,
+    trigger: &Named,
+) -> Result<(), DomainError> {
     let Some((sale, _)) = subject::order_of(&trigger.subject) else { return Ok(()) };
     let Some(sale) = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))? else { return Ok(()) };
     match trigger.purpose {

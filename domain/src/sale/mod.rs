@@ -41,11 +41,11 @@ pub use command::{
 pub use departures::Leavers;
 pub use holds::earliest_return;
 pub use housekeeping::KEEP_DAYS;
-pub(crate) use housekeeping::timer_given_up;
+pub(crate) use housekeeping::timer_dead_lettered;
 pub use line::{Standing, standing, watched_place};
 pub use line_record::{Line, LineTerms, Place, PlaceState, Queue};
 pub use order::{Weighed, weigh};
-pub(crate) use owner::{Orders, given_up};
+pub(crate) use owner::{Orders, dead_lettered};
 pub use payment_metrics::{Unknown, payment_outcomes, unknown_payments};
 pub use quote::{Quote, quote};
 pub use read::{
@@ -86,8 +86,8 @@ impl Business for Sales {
             Some(Kind::Close(command)) => manage::close(cx, &command),
             Some(Kind::PlaceOrder(command)) => order::place(cx, command),
             Some(Kind::Tally(command)) => tally::add(cx, command),
-            Some(Kind::UseVoucher(command)) => voucher::take(cx, command),
-            Some(Kind::ReturnVoucher(command)) => voucher::give_back(cx, &command),
+            Some(Kind::UseVoucher(command)) => voucher::redeem(cx, command),
+            Some(Kind::ReturnVoucher(command)) => voucher::return_use(cx, &command),
             Some(Kind::PayOrder(command)) => pay::pay(cx, command),
             Some(Kind::CancelOrder(command)) => cancel::cancel(cx, &command),
             Some(Kind::EndOrder(command)) => owner::end_hold(cx, &command),
@@ -96,7 +96,7 @@ impl Business for Sales {
                 line::end_offers(cx, &manage::find(cx, &command.sale)?).map(|()| Answered::default())
             }
             Some(Kind::Tend(command)) => {
-                housekeeping::tend(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
+                housekeeping::run(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
             }
             Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_control_level() => {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))

@@ -10,7 +10,7 @@ use crate::triggers::{self, Planned, Purpose};
 /// An order as the HTTP API shows it, without codes. The fields keep their order: all replicas write the same bytes.
 #[derive(Debug, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
-struct News<'a> {
+struct OrderJson<'a> {
     id: &'a str,
     sale_id: &'a str,
     item_id: &'a str,
@@ -34,7 +34,7 @@ struct News<'a> {
 }
 
 /// Tells the state of an order, if its item has a topic.
-pub(super) fn tell(cx: &mut Context<'_, '_, '_, '_>, order: &Order, topic: &str) -> Result<(), DomainError> {
+pub(super) fn send(cx: &mut Context<'_, '_, '_, '_>, order: &Order, topic: &str) -> Result<(), DomainError> {
     if topic.is_empty() {
         return Ok(());
     }
@@ -58,7 +58,7 @@ pub(super) fn tell(cx: &mut Context<'_, '_, '_, '_>, order: &Order, topic: &str)
 
 /// Returns the order in JSON.
 pub(super) fn payload(order: &Order) -> Result<Vec<u8>, DomainError> {
-    let news = News {
+    let news = OrderJson {
         id: &order.id,
         sale_id: &order.sale,
         item_id: &order.item,

@@ -218,7 +218,7 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
     } else {
         order.vouchers = voucher::drawn(cx, &order, codes, item.voucher_ends(now))?;
         seats::occupy(cx, &order)?;
-        notify::tell(cx, &order, &item.topic)?;
+        notify::send(cx, &order, &item.topic)?;
         if place.is_some() {
             line::complete(cx, &order.sale, &order.user)?;
         }

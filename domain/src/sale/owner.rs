@@ -5,7 +5,7 @@ use scheduler::time::{Delay, Timestamp};
 
 use super::command::{Answer, EndOrder};
 use super::record::{Order, OrderState};
-use super::transition::{self, go, note, save, wrong_state};
+use super::transition::{self, add_event, change_state, save, wrong_state};
 use super::{holds, payment_metrics};
 use crate::business::Answered;
 use crate::context::Context;
@@ -33,17 +33,17 @@ impl payment::Owner for Orders {
     ) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
-        holds::settled(cx, &order)?;
+        holds::cancel_timer(cx, &order)?;
         payment_metrics::count(cx, &order, payment, Outcome::Captured)?;
         let item = transition::item(cx, &order)?;
         let ends = item.voucher_ends(cx.now());
         if ends <= cx.now().as_millis() || item.has_begun(cx.now()) {
-            holds::give_up(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
+            holds::abandon(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
             ledger::post(cx, &payment.id, Account::Held, Account::InTransit, payment.captured_won)?;
             payment::refund(cx, payment, "the payment was confirmed too late")?;
         } else {
             order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = ends);
-            go(cx, &mut order, OrderState::Completed, "paid")?;
+            change_state(cx, &mut order, OrderState::Completed, "paid")?;
             ledger::post(cx, &payment.id, Account::Held, Account::Delivered, payment.captured_won)?;
         }
         save(cx, &mut order)
@@ -54,10 +54,10 @@ impl payment::Owner for Orders {
         settle_attention(cx, &mut order)?;
         if order.state() == OrderState::Pending {
             payment_metrics::count(cx, &order, payment, Outcome::Declined)?;
-            holds::settled(cx, &order)?;
-            holds::give_up(cx, &mut order, OrderState::Failed, &format!("not paid: {}", payment.error))?;
+            holds::cancel_timer(cx, &order)?;
+            holds::abandon(cx, &mut order, OrderState::Failed, &format!("not paid: {}", payment.error))?;
         } else if captured {
-            note(cx, &mut order, "money arrived late, it goes back");
+            add_event(cx, &mut order, "money arrived late, it goes back");
         }
         save(cx, &mut order)
     }
@@ -71,9 +71,9 @@ impl payment::Owner for Orders {
         payment_metrics::count(cx, &order, &payment::find(cx, id)?, Outcome::NotReached)?;
         cx.delete(&keys::payment(cx.namespace(), id))?;
         order.paying_since = 0;
-        note(cx, &mut order, "the provider was not reached");
+        add_event(cx, &mut order, "the provider was not reached");
         match order.state_at(cx.now()) {
-            OrderState::Failed => holds::give_up(cx, &mut order, OrderState::Failed, "not paid in time")?,
+            OrderState::Failed => holds::abandon(cx, &mut order, OrderState::Failed, "not paid in time")?,
             _ => holds::hold(cx, &order)?,
         }
         save(cx, &mut order)
@@ -82,7 +82,7 @@ impl payment::Owner for Orders {
     fn unknown(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
         payment_metrics::count(cx, &order, payment, Outcome::Unknown)?;
-        note(cx, &mut order, "the provider's answer is not known: it is asked again");
+        add_event(cx, &mut order, "the provider's answer is not known: it is asked again");
         save(cx, &mut order)
     }
 
@@ -90,9 +90,9 @@ impl payment::Owner for Orders {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         match order.state() {
-            _ if payment.is_refunding() => note(cx, &mut order, "a part of the money is back"),
-            OrderState::Cancelled => go(cx, &mut order, OrderState::Refunded, "the money is back")?,
-            _ => note(cx, &mut order, "the money is back"),
+            _ if payment.is_refunding() => add_event(cx, &mut order, "a part of the money is back"),
+            OrderState::Cancelled => change_state(cx, &mut order, OrderState::Refunded, "the money is back")?,
+            _ => add_event(cx, &mut order, "the money is back"),
         }
         save(cx, &mut order)
     }
@@ -101,11 +101,11 @@ impl payment::Owner for Orders {
         let mut order = find(cx, id)?;
         order.attention = true;
         cx.put_raw(&keys::order_attention(cx.namespace(), &order.sale, &order.id), &[])?;
-        note(cx, &mut order, why);
+        add_event(cx, &mut order, why);
         save(cx, &mut order)
     }
 
-    fn waits_for_human(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
+    fn needs_review(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
         let order = find(cx, &payment.id)?;
         let doubted = cx.now() >= Timestamp::from_millis(order.paying_since).after(DOUBTED_AFTER);
         Ok(order.attention || doubted && payment.state() == PaymentState::Unknown)
@@ -137,7 +137,7 @@ impl payment::Owner for Orders {
         let mut order = find(cx, id)?;
         request.remember(cx, id, &mut order.requests)?;
         settle_attention(cx, &mut order)?;
-        note(cx, &mut order, what);
+        add_event(cx, &mut order, what);
         save(cx, &mut order)
     }
 }
@@ -170,7 +170,7 @@ pub(super) fn end_hold(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> 
 }
 
 /// A trigger of an order has become a dead letter: nobody will do what it was for. Nothing of this can be refused.
-pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
+pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
     let Some((sale, order)) = subject::order_of(&trigger.subject) else { return Ok(()) };
     if cx.raw(&keys::order(cx.namespace(), sale, order))?.is_none() {
         return Ok(());
@@ -178,7 +178,7 @@ pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Nam
     if trigger.purpose == Purpose::End {
         end_hold(cx, &EndOrder { sale: sale.to_owned(), order: order.to_owned() })?;
     } else if let Some(payment) = payment::get(cx, cx.namespace(), &trigger.subject)? {
-        payment::given_up(cx, &Orders, id, trigger.purpose, payment)?;
+        payment::dead_lettered(cx, &Orders, id, trigger.purpose, payment)?;
     }
     // There was no room for what comes next: it does not come by itself.
     if cx.take_unscheduled() {

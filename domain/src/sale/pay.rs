@@ -5,7 +5,7 @@ use scheduler::lane::Generation;
 
 use super::command::{Answer, PayOrder};
 use super::record::{Order, OrderState};
-use super::transition::{self, note, save, wrong_state};
+use super::transition::{self, add_event, save, wrong_state};
 use super::{holds, seats, voucher};
 use crate::business::Answered;
 use crate::context::Context;
@@ -55,11 +55,11 @@ pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result
         order.vouchers = voucher::drawn(cx, &order, codes, 0)?;
     }
     payment::begin(cx, &subject, asked, order.price_won)?;
-    holds::let_go(cx, &order)?;
+    holds::unindex(cx, &order)?;
     order.paying_since = now.as_millis();
     seats::occupy(cx, &order)?;
     transition::count(cx, &order, |counts| counts.paying += 1)?;
-    note(cx, &mut order, "the payment begins");
+    add_event(cx, &mut order, "the payment begins");
     save(cx, &mut order)?;
     Ok(Answered::now(Answer { order: Some(order), ..Answer::default() }))
 }

@@ -34,7 +34,7 @@ pub fn watched(subject: &str) -> String {
 }
 
 /// Keeps what happened.
-pub(super) fn note(cx: &Context<'_, '_, '_, '_>, order: &mut Order, what: &str) {
+pub(super) fn add_event(cx: &Context<'_, '_, '_, '_>, order: &mut Order, what: &str) {
     let event = Event { at: cx.now().as_millis(), state: order.state, what: what.to_owned(), log_index: cx.index() };
     if order.events.len() >= EVENTS_MAX {
         order.events.remove(1);
@@ -43,7 +43,7 @@ pub(super) fn note(cx: &Context<'_, '_, '_, '_>, order: &mut Order, what: &str) 
 }
 
 /// The order goes into another state. Units that it loses were [released](release) before.
-pub(super) fn go(
+pub(super) fn change_state(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &mut Order,
     to: OrderState,
@@ -76,9 +76,9 @@ pub(super) fn go(
 /// Keeps what happened, and tells the business.
 pub(super) fn announce(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, what: &str) -> Result<(), DomainError> {
     order.version = cx.generation().number();
-    note(cx, order, what);
+    add_event(cx, order, what);
     let topic = item(cx, order)?.topic;
-    notify::tell(cx, order, &topic)
+    notify::send(cx, order, &topic)
 }
 
 /// Changes the counters of the order's item.
@@ -99,9 +99,9 @@ pub(super) fn release(
     order: &Order,
     units: impl IntoIterator<Item = usize>,
 ) -> Result<(), DomainError> {
-    let (mut given_up, mut freed) = (0, 0);
+    let (mut released, mut freed) = (0, 0);
     for unit in units {
-        given_up += 1;
+        released += 1;
         freed += order.seats.get(unit).map_or(Ok(true), |seat| seats::vacate(cx, order, seat)).map(u32::from)?;
     }
     count(cx, order, |counts| match order.state() {
@@ -110,7 +110,7 @@ pub(super) fn release(
     })?;
     let key = keys::buyer(cx.namespace(), &order.sale, &order.pool(), &order.user);
     let buyer: Buyer = cx.get("buyer", &key)?.unwrap_or_default();
-    match buyer.units.saturating_sub(given_up) {
+    match buyer.units.saturating_sub(released) {
         0 => cx.delete(&key),
         units => cx.put(&key, &Buyer { units, ..buyer }),
     }

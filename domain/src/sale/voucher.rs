@@ -47,14 +47,14 @@ pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Res
     Ok(())
 }
 
-pub(super) fn take(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Result<Answered<Answer>, DomainError> {
+pub(super) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Result<Answered<Answer>, DomainError> {
     check_request(&command.request)?;
     let mut found = find(cx, &command.code)?;
     check_expected(&found, &command)?;
     let UseVoucher { request, shop, amount_won, key_id, shop_key, .. } = command;
     let now = cx.now();
     let key_id = if cx.has_control_level() { key_id } else { String::new() };
-    let shop = cx.kept(shop, SHOP_CHARS_MAX);
+    let shop = cx.truncate(shop, SHOP_CHARS_MAX);
     let new = Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won, key_id };
     match uses::find(cx, &found, &new.request)? {
         Some(Known::Use(_, first)) => {
@@ -133,7 +133,7 @@ fn use_returned(at: u64) -> Refusal {
     Refusal::named("USE_RETURNED", text, [Detail::at("returnedAt", at)])
 }
 
-pub(super) fn give_back(
+pub(super) fn return_use(
     cx: &mut Context<'_, '_, '_, '_>,
     command: &ReturnVoucher,
 ) -> Result<Answered<Answer>, DomainError> {

@@ -92,7 +92,7 @@ pub(super) fn resume(cx: &mut Context<'_, '_, '_, '_>, id: &str, resume: Resume)
     }
     if !resume.catch_up {
         for (date, why) in [(series.waiting.take(), Why::Overlap), (series.carried.take(), Why::Missed)] {
-            date.map_or(Ok(()), |date| occurrence::pass_over(cx, &mut series, date, why))?;
+            date.map_or(Ok(()), |date| occurrence::record_not_run(cx, &mut series, date, why))?;
         }
         series.done_until = series.done_until.max(cx.now().as_millis());
     }

@@ -23,7 +23,7 @@ pub use record::{
 };
 pub use scheduler::record::SERIES_TOPIC as TIMER_TOPIC;
 pub use skipping::{SKIPS_BEFORE_WARNING, for_each_skipping};
-pub(crate) use timer::given_up;
+pub(crate) use timer::dead_lettered;
 pub use timer::series_of_timer;
 pub use verify::verify;
 pub use work::{LABEL, WORK_PREFIX, work};

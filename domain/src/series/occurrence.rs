@@ -47,7 +47,7 @@ fn advance(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, mut occur: Occ
         count(cx, series, why, *occur.passed.of(why))?;
     }
     for passed in occur.not_run {
-        deal_with(series, &passed.date);
+        mark_handled(series, &passed.date);
         remember(series, passed);
     }
     if let Some(date) = occur.run {
@@ -56,7 +56,7 @@ fn advance(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, mut occur: Occ
             series.next = Some(date);
             return Ok(next_check(series, now));
         }
-        deal_with(series, &date);
+        mark_handled(series, &date);
         series.caught_up = series.caught_up.saturating_add(occur.catches_up.into());
         match series.settings.overlap() {
             _ if is_free => run(cx, series, date)?,
@@ -65,11 +65,11 @@ fn advance(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, mut occur: Occ
         }
     }
     series.next = occur.next;
-    Ok(go_on(series, now))
+    Ok(finish(series, now))
 }
 
 /// Tidies up after the dates are dealt with, and answers when the next timer is due.
-fn go_on(series: &mut Series, now: u64) -> u64 {
+fn finish(series: &mut Series, now: u64) -> u64 {
     let (next, done_until) = (series.next.as_ref().map(|next| next.at), series.done_until);
     series.excluded.retain(|date| date.at.saturating_add(EXCLUDED_KEPT_MS) > done_until);
     if next.is_none_or(|next| next > now) {
@@ -103,7 +103,7 @@ fn next_check(series: &mut Series, now: u64) -> u64 {
 }
 
 /// Notes that a date will not be looked at again.
-fn deal_with(series: &mut Series, date: &Date) {
+fn mark_handled(series: &mut Series, date: &Date) {
     series.done_until = series.done_until.max(date.at);
     if series.carried.take().as_ref() != Some(date) {
         series.last_date.clone_from(&date.name);
@@ -119,7 +119,7 @@ fn run(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> Res
     }
     let id = work.id.clone();
     if !cx.try_schedule(work)? {
-        return pass_over(cx, series, date, Why::Refused);
+        return record_not_run(cx, series, date, Why::Refused);
     }
     series.work = id;
     series.counts.ran += 1;
@@ -133,11 +133,11 @@ fn buffer(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> 
 
 fn skip(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> Result<(), DomainError> {
     skipping::count(cx, series)?;
-    pass_over(cx, series, date, Why::Overlap)
+    record_not_run(cx, series, date, Why::Overlap)
 }
 
 /// Notes that a date does not run.
-pub(super) fn pass_over(
+pub(super) fn record_not_run(
     cx: &mut Context<'_, '_, '_, '_>,
     series: &mut Series,
     date: Date,

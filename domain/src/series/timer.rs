@@ -46,7 +46,7 @@ pub(super) fn remove(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series) -> R
 }
 
 /// A trigger has become a dead letter. If it is the timer of a series, that gets another.
-pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, timer: &str) -> Result<(), DomainError> {
+pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, timer: &str) -> Result<(), DomainError> {
     let Some(id) = series_of_timer(timer) else { return Ok(()) };
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer == timer) else { return Ok(()) };
     set(cx, &mut series, cx.now().as_millis() + AGAIN_AFTER_MS)?;

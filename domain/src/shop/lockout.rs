@@ -81,7 +81,7 @@ pub(crate) fn count(
         Err(halt) => return Err(halt),
     };
     let now = cx.now();
-    terminal.tidy(now);
+    terminal.prune(now);
     let proven = terminal.is_proven_by(&command.secret);
     let known = terminal.counted.iter().find(|one| {
         proven && !command.request.is_empty() && one.request == command.request && one.code == command.code
@@ -98,7 +98,7 @@ pub(crate) fn count(
     terminal.counted.push(Counted { number, at: now.as_millis(), request: command.request, code });
     let until = terminal.locked_until(now);
     if let Some(until) = until {
-        terminal.alert = tell_operators(cx, &terminal, until)?;
+        terminal.alert = alert_operators(cx, &terminal, until)?;
     }
     save(cx, &terminal)?;
     let kind = if proven { VerdictKind::Admitted } else { VerdictKind::Wrong };
@@ -112,7 +112,7 @@ pub(crate) fn forget(cx: &mut Context<'_, '_, '_, '_>, command: Forget) -> Resul
     terminal.counted.retain(|one| one.number != command.number);
     let replayed = terminal.counted.len() == before;
     if !replayed {
-        call_off(cx, &mut terminal)?;
+        cancel_alert(cx, &mut terminal)?;
         save(cx, &terminal)?;
     }
     Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
@@ -123,20 +123,20 @@ pub(crate) fn unlock(cx: &mut Context<'_, '_, '_, '_>, command: Unlock) -> Resul
     let replayed = terminal.counted.is_empty();
     if !replayed {
         terminal.counted.clear();
-        call_off(cx, &mut terminal)?;
+        cancel_alert(cx, &mut terminal)?;
         save(cx, &terminal)?;
     }
     Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
 }
 
 /// It is not locked any more: operators are not told, unless they have been.
-fn call_off(cx: &mut Context<'_, '_, '_, '_>, terminal: &mut Terminal) -> Result<(), DomainError> {
+fn cancel_alert(cx: &mut Context<'_, '_, '_, '_>, terminal: &mut Terminal) -> Result<(), DomainError> {
     let alert = std::mem::take(&mut terminal.alert);
     triggers::drop_quietly(cx, &alert)
 }
 
 /// Schedules what tells the operators, and answers its id.
-fn tell_operators(
+fn alert_operators(
     cx: &mut Context<'_, '_, '_, '_>,
     terminal: &Terminal,
     until: Timestamp,

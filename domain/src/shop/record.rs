@@ -67,7 +67,7 @@ impl Terminal {
     }
 
     /// Drops what is not counted any more.
-    pub(super) fn tidy(&mut self, now: Timestamp) {
+    pub(super) fn prune(&mut self, now: Timestamp) {
         if self.locked_until(now).is_some() {
             return;
         }
