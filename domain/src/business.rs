@@ -1,4 +1,5 @@
-//! Businesses with commands, answers and rows of their own. `registry.rs` lists them.
+//! The trait that a business implements, and the envelopes of its commands and answers. `registry.rs` lists the
+//! implementations.
 
 use bytes::Bytes;
 use prost::Message;
@@ -7,52 +8,50 @@ use scheduler::domain::DomainError;
 use crate::context::Context;
 use crate::stored;
 
-/// A business. It is a folder of this crate, and the folder of the same name in `server` has its calls.
+/// A domain module with its own commands, answers and rows. The server has its handlers in a folder of the same name.
 pub trait Business {
-    /// Its number in logs, which no other business ever gets.
+    /// The number that identifies the business in logs. It is never reused.
     const NUMBER: u32;
-    /// The feature level of the first release that knows it. Nodes of older releases halt when they meet one of its commands, so none is
-    /// proposed before the level is in force.
+    /// The feature level of the first release that has this business. Older nodes halt on its commands, so none is
+    /// proposed before this level is in force.
     const LEVEL: u32;
-    /// What it can be asked to do. Stored in logs: fields keep their numbers and meanings.
+    /// The command type. It is stored in logs, so fields keep their numbers and meanings.
     type Command: Message + Default;
-    /// What it answers. Sent between nodes of different builds: fields keep their numbers and meanings.
+    /// The answer type. It travels between nodes of different builds, so fields keep their numbers and meanings.
     type Answer: Message + Default;
 
-    /// Applies a command. When it fails, nothing it did remains.
+    /// Applies a command. If it fails, all its changes are rolled back.
     ///
-    /// # Errors
-    ///
-    /// [`DomainError::Refused`] with a [`Refusal`](crate::Refusal), or [`DomainError::Halt`] for what this build does not understand.
+    /// The error is [`DomainError::Refused`] with a [`Refusal`](crate::Refusal), or [`DomainError::Halt`] for input
+    /// that this build does not understand.
     fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Self::Command) -> Result<Answered<Self::Answer>, DomainError>;
 
-    /// Calls with the keys of rows that applying this command will read: read together with those of other commands they cost less. A row
-    /// that is left out is read when it is needed.
+    /// Passes the keys that this command will read to `call`, so that the rows of a whole entry are fetched in one
+    /// batch. A row that is left out is read on demand.
     fn reads(command: &Self::Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
         let _ = (command, namespace, call);
     }
 }
 
-/// An answer, and what a receipt says about it.
+/// An answer with the data of its receipt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Answered<A> {
-    /// What was answered.
     pub answer: A,
-    /// It answers a repeated request, or one that had nothing left to do.
+    /// True if the request was a duplicate, or had nothing left to do.
     pub replayed: bool,
-    /// The entry that decided; 0: the one that is being applied.
+    /// The log entry that decided the request; 0 for the entry that is being applied.
     pub log_index: u64,
-    /// Its time.
+    /// The time of that entry.
     pub time: u64,
 }
 
 impl<A> Answered<A> {
-    /// Decided now.
+    /// Returns an answer that the current entry decided.
     pub(crate) fn now(answer: A) -> Answered<A> {
         Answered { answer, replayed: false, log_index: 0, time: 0 }
     }
 
-    /// Nothing was left to do.
+    /// Returns an answer to a request that had nothing left to do.
     pub(crate) fn again(answer: A) -> Answered<A> {
         Answered { replayed: true, ..Answered::now(answer) }
     }
@@ -63,19 +62,19 @@ impl<A> Answered<A> {
     }
 }
 
-/// A command of a business, as logs have it.
+/// The envelope in which the log stores the command of a business.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Own {
     /// [`Business::NUMBER`].
     #[prost(uint32, tag = "1")]
     pub business: u32,
-    /// [`Business::Command`].
+    /// The encoded [`Business::Command`].
     #[prost(bytes = "bytes", tag = "2")]
     pub command: Bytes,
 }
 
 impl Own {
-    /// Of this business.
+    /// Wraps a command of the business `B`.
     pub fn of<B: Business>(command: &B::Command) -> Own {
         Own { business: B::NUMBER, command: command.encode_to_vec().into() }
     }

@@ -1,5 +1,5 @@
-//! The commands of all domains: the stored form, apart from the public protocol. A field, once in a log,
-//! keeps its number and meaning.
+//! The commands of all businesses as the log stores them, and their dispatch. This format is separate from the public
+//! protocol. A released field keeps its number and meaning.
 
 use scheduler::domain::DomainError;
 
@@ -9,10 +9,9 @@ use crate::refusal::Refusal;
 use crate::reply::Reply;
 use crate::{business, gift, notification, payment, registry, sale, shop, subject};
 
-/// One command. `None` after decoding means a kind this build does not know.
+/// One command. If `kind` is `None` after decoding, this build does not know the kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
-    /// Which.
     #[prost(
         oneof = "Kind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
@@ -30,10 +29,10 @@ pub enum Kind {
     /// Reserves a gift.
     #[prost(message, tag = "2")]
     Reserve(gift::Reserve),
-    /// What a provider said about a payment.
+    /// Reports the provider's result for a payment.
     #[prost(message, tag = "3")]
     SettlePayment(payment::Settle),
-    /// What a provider said about a refund.
+    /// Reports the provider's result for a refund.
     #[prost(message, tag = "4")]
     SettleRefund(payment::SettleRefund),
     /// Changes a gift that is not sent yet.
@@ -42,37 +41,37 @@ pub enum Kind {
     /// Cancels a gift that is not sent yet.
     #[prost(message, tag = "6")]
     Cancel(gift::Cancel),
-    /// An executor is about to send.
+    /// Records that an executor is about to send a gift.
     #[prost(message, tag = "7")]
     BeginSend(gift::BeginSend),
-    /// It was sent.
+    /// Reports that a gift was sent.
     #[prost(message, tag = "8")]
     Sent(gift::Sent),
-    /// It was not sent this time.
+    /// Reports that a gift was not sent, and schedules a retry.
     #[prost(message, tag = "9")]
     SendLater(gift::SendLater),
-    /// It is not known whether it was sent.
+    /// Reports that the result of sending is unknown.
     #[prost(message, tag = "11")]
     SendUnknown(gift::SendUnknown),
-    /// Now it is.
+    /// Resolves an unknown result of sending.
     #[prost(message, tag = "12")]
     ResolveSend(gift::ResolveSend),
-    /// The recipient takes it.
+    /// Accepts a gift for its recipient.
     #[prost(message, tag = "13")]
     Accept(gift::Accept),
-    /// The recipient passes it on.
+    /// Transfers a gift to another recipient.
     #[prost(message, tag = "14")]
     Transfer(gift::Transfer),
-    /// A shop takes the code.
+    /// Redeems a gift's code at a shop.
     #[prost(message, tag = "15")]
     Redeem(gift::Redeem),
-    /// Time to remind the recipient.
+    /// Reminds the recipient that a gift will expire.
     #[prost(message, tag = "16")]
     Remind(gift::Remind),
-    /// Time is up.
+    /// Expires a gift.
     #[prost(message, tag = "17")]
     Expire(gift::Expire),
-    /// What came of telling news.
+    /// Reports the result of a notification.
     #[prost(message, tag = "18")]
     Told(notification::Told),
     /// Creates a shop or changes its name.
@@ -81,28 +80,28 @@ pub enum Kind {
     /// Registers a terminal.
     #[prost(message, tag = "20")]
     AddTerminal(shop::AddTerminal),
-    /// Revokes one.
+    /// Revokes a terminal.
     #[prost(message, tag = "21")]
     RevokeTerminal(shop::RevokeTerminal),
-    /// Counts an attempt against one.
+    /// Counts an attempt against a terminal.
     #[prost(message, tag = "22")]
     Count(shop::Count),
-    /// It was no failure.
+    /// Removes a counted attempt that was not a failure.
     #[prost(message, tag = "23")]
     Forget(shop::Forget),
-    /// Forgets all of them.
+    /// Removes all counted attempts of a terminal.
     #[prost(message, tag = "24")]
     Unlock(shop::Unlock),
-    /// An operator found out what became of a payment.
+    /// Records an operator's decision about a payment.
     #[prost(message, tag = "25")]
     ResolvePayment(payment::Resolve),
-    /// An operator gave the money back.
+    /// Records that an operator refunded a payment manually.
     #[prost(message, tag = "26")]
     ResolveRefund(payment::ResolveRefund),
-    /// The provider is to be asked for the money once more.
+    /// Retries a failed refund.
     #[prost(message, tag = "27")]
     RetryRefund(payment::RetryRefund),
-    /// Whatever a [`Business`](crate::Business) can be asked.
+    /// A command of a [`Business`](crate::Business).
     #[prost(message, tag = "28")]
     Own(business::Own),
 }
@@ -117,7 +116,8 @@ macro_rules! with_owner {
     };
 }
 
-/// The first release counts code points. While its nodes may apply the log, every node refuses what they refuse.
+/// Applies the length limits of the first release, which counts code points. While its nodes may apply the log, every
+/// node must reject the same commands as they do.
 fn check_first_lengths(kind: &Kind) -> Result<(), Refusal> {
     let fits = |field: &str, text: &str, max: usize| match text.chars().count() <= max {
         true => Ok(()),
@@ -147,7 +147,7 @@ pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, kind: Kind) -> Result<Repl
     if !cx.is_corrected() {
         check_first_lengths(&kind)?;
     }
-    // Who sends the link, and who holds the gift.
+    // Only the executor that sends the link and the holder of the gift may see its secrets.
     let shows_secrets = matches!(kind, Kind::BeginSend(_) | Kind::Accept(_) | Kind::Transfer(_));
     let (log_index, time) = (cx.index(), cx.now().as_millis());
     let mut reply = match kind {
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
     use crate::stored;
 
-    /// Red when a command that schedules itself has another number there than in logs.
+    /// Fails if a command that is encoded by field number gets other bytes than `Command` gives it.
     #[test]
     fn commands_that_run_later_are_those_of_the_log() {
         let remind = gift::Remind { gift: "g".into(), number: 3 };

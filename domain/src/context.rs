@@ -1,4 +1,4 @@
-//! What a domain sees and does while it applies a command: the scheduler's context, in one namespace.
+//! The rows and triggers that a command can use while it is applied: the scheduler's context, limited to one namespace.
 
 use std::ops::ControlFlow;
 
@@ -15,60 +15,60 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 use crate::refusal::Refusal;
 use crate::stored;
 
-/// One command being applied in a namespace.
+/// The context of one command.
 pub struct Context<'a, 'c, 's, 'o> {
     cx: &'a mut DomainContext<'c, 's, 'o>,
     namespace: &'a str,
-    /// Movements of money so far.
+    /// The number of ledger movements that this command has posted.
     pub(crate) movements: u32,
-    /// A dead letter is a fact that no rule can refuse: what cannot be scheduled then is left to a human.
+    /// Set while a dead letter is handled, which cannot be rejected. A trigger that cannot be scheduled then leads to
+    /// manual review.
     cannot_reject: bool,
-    /// How much could not be scheduled.
+    /// The number of triggers that could not be scheduled.
     unscheduled: u32,
 }
 
 impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
-    /// Of this namespace.
+    /// Creates the context of a command in `namespace`.
     pub fn new(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
         Context { cx, namespace, movements: 0, cannot_reject: false, unscheduled: 0 }
     }
 
-    /// To note a fact: where there is no room for a trigger, it is left out, and [`Context::take_unscheduled`] says so.
+    /// Creates a context that skips triggers for which there is no room. [`Context::take_unscheduled`] reports them.
     pub(crate) fn for_dead_letter(cx: &'a mut DomainContext<'c, 's, 'o>, namespace: &'a str) -> Self {
         Context { cannot_reject: true, ..Context::new(cx, namespace) }
     }
 
-    /// Whether a trigger was left out, since this was last asked.
+    /// Returns whether a trigger was skipped since the last call.
     pub(crate) fn take_unscheduled(&mut self) -> bool {
         std::mem::take(&mut self.unscheduled) > 0
     }
 
-    /// How many triggers were left out, since that was last taken.
+    /// Returns the number of triggers skipped since the last [`Context::take_unscheduled`].
     pub(crate) fn left_out(&self) -> u32 {
         self.unscheduled
     }
 
-    /// The tenant.
     pub fn namespace(&self) -> &'a str {
         self.namespace
     }
 
-    /// Replicated time.
+    /// Returns the replicated time.
     pub fn now(&self) -> Timestamp {
         self.cx.now()
     }
 
-    /// Index of the entry.
+    /// Returns the index of the current log entry.
     pub fn index(&self) -> u64 {
         self.cx.index()
     }
 
-    /// The feature level in force.
+    /// Returns the feature level in force.
     pub fn level(&self) -> u32 {
         self.cx.level()
     }
 
-    /// Whether what was corrected after the first release is in force.
+    /// Returns whether feature level 2, which corrects rules of the first release, is in force.
     pub(crate) fn is_corrected(&self) -> bool {
         self.level() >= LEVEL_CORRECTED
     }
@@ -78,12 +78,12 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.level() >= LEVEL_CONTROL
     }
 
-    /// A name or note of so many characters, as it is kept: whole if the edge has let it pass.
+    /// Cuts a name or note to its stored length. A text that passed the server's limit of `chars_max` stays whole.
     pub(crate) fn truncate(&self, text: String, chars_max: usize) -> String {
         crate::text::cut(text, chars_max * if self.is_corrected() { crate::text::CODE_POINTS_PER_CHAR } else { 1 })
     }
 
-    /// Number of what is made now, unique in the partition.
+    /// Returns the number of the current command, which is unique in the partition.
     pub fn generation(&self) -> Generation {
         self.cx.generation()
     }
@@ -116,8 +116,8 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         self.cx.changed(self.namespace, id);
     }
 
-    /// Schedules a trigger. The domains' own triggers are within every bound but one: a topic more than there is room for.
-    /// Their ids hold the number of the command ([`Context::generation`]).
+    /// Schedules a trigger of a business. Its id must contain the number of the command ([`Context::generation`]). Such
+    /// triggers are always valid, but may need a topic for which there is no room.
     pub(crate) fn schedule(&mut self, schedule: Schedule) -> Result<(), DomainError> {
         match self.cx.schedule_numbered(schedule)? {
             Ok(_) => Ok(()),
@@ -129,7 +129,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         }
     }
 
-    /// Schedules a trigger in a topic of the caller's, within the bounds that callers have.
+    /// Schedules a trigger in a caller's topic, with the limits that apply to callers.
     pub(crate) fn schedule_for_caller(&mut self, schedule: Schedule) -> Result<Receipt, DomainError> {
         match self.cx.schedule(schedule)? {
             Ok(Reply::Scheduled { receipt, .. }) => Ok(receipt),
@@ -138,7 +138,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         }
     }
 
-    /// Replaces such a trigger. `None`: it has fired or ended.
+    /// Replaces a trigger in a caller's topic. Returns `None` if it has fired or ended.
     pub(crate) fn replace_for_caller(&mut self, schedule: Schedule) -> Result<Option<Receipt>, DomainError> {
         match self.cx.replace(schedule)? {
             Ok(Reply::Existed { receipt, .. }) => Ok(Some(receipt)),
@@ -148,17 +148,18 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         }
     }
 
-    /// Schedules a trigger in a caller's topic, by the rules for callers. False: it was refused, and nothing happened.
+    /// Schedules a trigger in a caller's topic, with the limits that apply to callers. Returns false, and changes
+    /// nothing, if the trigger is rejected.
     pub(crate) fn try_schedule(&mut self, schedule: Schedule) -> Result<bool, DomainError> {
         Ok(self.cx.schedule(schedule)?.is_ok())
     }
 
-    /// As [`DomainContext::has_ended`].
+    /// See [`DomainContext::has_ended`].
     pub(crate) fn has_ended(&self, id: &str) -> Result<Option<bool>, DomainError> {
         self.cx.has_ended(self.namespace, id)
     }
 
-    /// As [`DomainContext::is_dead_letter`].
+    /// See [`DomainContext::is_dead_letter`].
     pub(crate) fn is_dead_letter(&self, id: &str) -> Result<bool, DomainError> {
         self.cx.is_dead_letter(self.namespace, id)
     }
@@ -170,16 +171,16 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         Ok(())
     }
 
-    /// Cancels a trigger: its receipt, or the one that says why it was too late.
+    /// Cancels a trigger and returns its receipt. If it is too late, the inner error holds the receipt that shows why.
     pub(crate) fn cancel(&mut self, id: &str) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
         decided(self.cx.cancel(cancel)?)
     }
 
-    /// Cancels a trigger if it is still there to be cancelled.
+    /// Cancels a trigger if that is still possible.
     pub(crate) fn drop_trigger(&mut self, id: &str) -> Result<(), DomainError> {
         let cancel = Cancel { namespace: self.namespace.to_owned(), id: id.to_owned(), ..Cancel::default() };
-        // Fired, ended, or past its retention: all the same.
+        // It does not matter whether the trigger has fired, has ended or is past its retention.
         let _ = self.cx.cancel(cancel)?;
         Ok(())
     }
@@ -196,7 +197,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 }
 
-/// So that what reads rows can be used in a command too.
+/// Lets commands use the same read functions as queries.
 impl Read for Context<'_, '_, '_, '_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.cx.get(key).map_err(unreadable)
@@ -212,7 +213,7 @@ impl Read for Context<'_, '_, '_, '_> {
     }
 }
 
-/// Rows are never refused.
+/// Converts an error of a read. Reads are never rejected.
 fn unreadable(error: DomainError) -> StoreError {
     match error {
         DomainError::Halt(reason) => StoreError(reason),
@@ -229,7 +230,7 @@ fn decided(answer: Result<Reply, Refused>) -> Result<Result<Receipt, Box<Receipt
     }
 }
 
-/// What the trigger of a caller is refused for. Trying again makes no room for its topic.
+/// Converts the rejection of a caller's trigger. Too many topics is a permanent error here, because a retry frees none.
 fn of_caller(refusal: &Refused) -> DomainError {
     match refusal {
         Refused::TooManyTopics { max } => {
@@ -239,7 +240,7 @@ fn of_caller(refusal: &Refused) -> DomainError {
     }
 }
 
-/// What a trigger is refused for. The domains' own are within every bound but those of room: places in the entry, topics.
+/// Converts the rejection of a trigger. A business's own trigger can only lack room, in the entry or among the topics.
 fn scheduling_error(refusal: &Refused) -> DomainError {
     if matches!(refusal, Refused::Invalid { field: "entry", .. } | Refused::TooManyTopics { .. }) {
         return Refusal::no_room(refusal.to_string()).into();

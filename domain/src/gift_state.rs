@@ -1,6 +1,7 @@
-//! The states of a gift, and every way from one to another.
+//! The states of a gift and their transitions. They are outside `gift` because a [`Refusal`](crate::Refusal) holds
+//! them.
 
-/// Where a gift is in its life.
+/// The state of a gift.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum State {
@@ -8,30 +9,30 @@ pub enum State {
     Unspecified = 0,
     /// The payment is not captured yet.
     PendingPayment = 1,
-    /// Paid; it waits for its moment.
+    /// Paid, and waiting for its time.
     Reserved = 2,
-    /// The gifticon is drawn, an executor is sending it.
+    /// The gifticon is generated, and an executor is sending it.
     Sending = 3,
     /// The recipient has the link.
     Sent = 4,
-    /// The recipient took it and sees the code.
+    /// The recipient has accepted the gift and can see the code.
     Accepted = 5,
-    /// A shop took the code.
+    /// A shop has redeemed the code.
     Used = 6,
-    /// Nobody used it in time.
+    /// The gift was not used in time.
     Expired = 7,
-    /// The money is back at the sender.
+    /// The sender has been refunded.
     Refunded = 8,
-    /// The sender took it back before it was sent.
+    /// The sender cancelled the gift before it was sent.
     Cancelled = 9,
-    /// It was not paid, or could not be sent.
+    /// The gift was not paid, or could not be sent.
     Failed = 10,
-    /// It may have been sent, or not; somebody finds out.
+    /// The result of sending is unknown. The provider or an operator must resolve it.
     SendUnknown = 11,
 }
 
 impl State {
-    /// All that are stored.
+    /// All states that can be stored.
     pub const ALL: [State; 11] = [
         State::PendingPayment,
         State::Reserved,
@@ -46,7 +47,7 @@ impl State {
         State::SendUnknown,
     ];
 
-    /// As it is written.
+    /// Returns the public name.
     pub fn name(self) -> &'static str {
         match self {
             State::Unspecified => "UNSPECIFIED",
@@ -64,7 +65,7 @@ impl State {
         }
     }
 
-    /// Where a gift can go from here.
+    /// Returns the states that can follow this one.
     pub fn next(self) -> &'static [State] {
         match self {
             State::Unspecified => &[State::PendingPayment],
@@ -79,12 +80,12 @@ impl State {
         }
     }
 
-    /// Whether a gift can go from here to there.
+    /// Returns whether `to` can follow this state.
     pub fn leads_to(self, to: State) -> bool {
         self.next().contains(&to)
     }
 
-    /// Whether the recipient holds it, and it is neither used nor given back.
+    /// Returns whether the recipient holds the gift, and it is neither used nor expired.
     pub fn is_held(self) -> bool {
         matches!(self, State::Sent | State::Accepted)
     }

@@ -1,4 +1,5 @@
-//! Requests that are repeated: they change nothing more, and get the receipt of the first time, whoever asks and whenever.
+//! Duplicate requests. A duplicate changes nothing and gets the receipt of the first request, from any caller and at
+//! any time.
 
 use std::ops::ControlFlow;
 
@@ -13,12 +14,12 @@ use crate::context::Context;
 use crate::keys;
 use crate::refusal::Refusal;
 
-/// Requests whose repetition is known of one record; the oldest is forgotten for one more.
+/// The most requests that a record lists itself. When the list is full, the oldest is dropped.
 const REQUESTS_MAX: usize = 8;
-/// Bytes of a request's id.
+/// The length of a request id.
 const REQUEST_BYTES: usize = 16;
 
-/// Commands that can be repeated, by their number in [`Kind`](crate::Kind).
+/// The commands that take a request id. The numbers are stored; up to 27 they match those in [`Kind`](crate::Kind).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     Edit = 5,
@@ -33,7 +34,7 @@ pub(crate) enum RequestKind {
     RefundOrder = 29,
 }
 
-/// The entry that decided something, and its time. Zeros: those of the entry that asks.
+/// The index and time of the log entry that applied a request. Zeros stand for the current entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Decided {
     log_index: u64,
@@ -41,12 +42,11 @@ pub(crate) struct Decided {
 }
 
 impl Decided {
-    /// By this entry, at its time.
     pub fn by(log_index: u64, time: u64) -> Decided {
         Decided { log_index, time }
     }
 
-    /// The answer to a repetition: the record as it is now, and the receipt of the first time.
+    /// Returns the answer to a duplicate: the current record with the receipt of the first request.
     pub fn again<A>(self, answer: A) -> Answered<A> {
         Answered { answer, replayed: true, log_index: self.log_index, time: self.time }
     }
@@ -125,17 +125,17 @@ pub(crate) fn forget(cx: &mut Context<'_, '_, '_, '_>, subject: &str, max: usize
     Ok(found.len())
 }
 
-/// Where this request has changed a record already, if it has: these are the newest that did.
+/// Looks a request up in a record's own list, and returns the entry that applied it.
 fn decided(requests: &[Bytes], asked: RequestKind, request: &Bytes) -> Result<Option<Decided>, Refusal> {
     match requests.iter().filter_map(read).find(|(_, known, _)| known == request) {
         Some((kind, _, decided)) if kind == asked as u8 => Ok(Some(decided)),
-        // The answer to another command would be taken for that to this one.
+        // The caller would mistake the answer to another command for the answer to this one.
         Some(_) => Err(Refusal::invalid("request_id", "one that no other command has used")),
         None => Ok(None),
     }
 }
 
-/// So that a repetition is known.
+/// Adds a request to a record's own list.
 fn remember(
     cx: &Context<'_, '_, '_, '_>,
     requests: &mut Vec<Bytes>,
@@ -156,7 +156,8 @@ fn remember(
     Ok(())
 }
 
-/// Kind, request, and where it was decided; zeros in what was written before that was kept.
+/// Parses an item of the list into kind, request id and log entry. The older, shorter format has no entry and yields
+/// zeros.
 fn read(kept: &Bytes) -> Option<(u8, &[u8], Decided)> {
     let (kind, rest) = kept.split_first()?;
     let (request, rest) = rest.split_at_checked(REQUEST_BYTES)?;
@@ -169,7 +170,7 @@ fn read(kept: &Bytes) -> Option<(u8, &[u8], Decided)> {
 mod tests {
     use super::*;
 
-    /// Red when requests are not known any more that were kept in one of the two forms there have been.
+    /// Fails if a request in one of the two stored formats is no longer recognized.
     #[test]
     fn what_was_kept_is_known() {
         let request = Bytes::from(vec![7; REQUEST_BYTES]);

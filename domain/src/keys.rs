@@ -1,5 +1,7 @@
-//! Every key of the domains' rows: a table tag, then the namespace, a zero byte, and fields whose order of bytes is the order of
-//! meaning. A tag that was ever released keeps its meaning for good. `0x80` is left to tests of upgrades.
+//! The keys of all rows of the businesses.
+//!
+//! A key is a table tag, the namespace, a zero byte, and fields whose bytes sort in the order of their meaning. A
+//! released tag keeps its meaning forever. `0x80` is reserved for upgrade tests.
 
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
@@ -20,9 +22,9 @@ pub const PAYMENT: u8 = 0x86;
 pub const JOURNAL: u8 = 0x87;
 /// (namespace, day, account) → counter of won.
 pub const DAY: u8 = 0x88;
-/// (namespace, gift) → nothing: gifts that wait for a human.
+/// (namespace, gift) → nothing: gifts that need manual review.
 pub const ATTENTION: u8 = 0x89;
-/// (namespace, gift) → the newest news about it.
+/// (namespace, gift) → its newest notifications.
 pub const NOTIFICATIONS: u8 = 0x8a;
 /// (namespace, shop) → shop.
 pub const SHOP: u8 = 0x8b;
@@ -32,17 +34,17 @@ pub const TERMINAL: u8 = 0x8c;
 pub const SALE: u8 = 0x8d;
 /// (namespace, sale, item) → item.
 pub const ITEM: u8 = 0x8e;
-/// (namespace, sale, item) → units given out, and results. Without an item: the newest tally.
+/// (namespace, sale, item) → the item's counters. With an empty item: the sale's newest tally.
 pub const COUNTS: u8 = 0x8f;
 /// (namespace, sale, order) → order.
 pub const ORDER: u8 = 0x90;
-/// (namespace, sale, item, end, order) → nothing: orders that end then unless they are paid.
+/// (namespace, sale, item, end, order) → nothing: unpaid orders by the end of their hold.
 pub const UNPAID: u8 = 0x91;
-/// (namespace, sale, item, user) → what the user has of it.
+/// (namespace, sale, item, user) → the units that the user has.
 pub const BUYER: u8 = 0x92;
 /// (namespace, user, newest first) → order, for lists.
 pub const ORDER_OF_USER: u8 = 0x93;
-/// (namespace, sale, item, seat) → who has it. Free seats have no row.
+/// (namespace, sale, item, seat) → the order that has the seat. Free seats have no row.
 pub const SEAT: u8 = 0x94;
 /// (namespace, sale, user) → place in the line.
 pub const PLACE: u8 = 0x95;
@@ -50,7 +52,7 @@ pub const PLACE: u8 = 0x95;
 pub const VOUCHER: u8 = 0x96;
 /// (namespace, user) → wallet.
 pub const WALLET: u8 = 0x97;
-/// (namespace, sale, order) → nothing: orders that wait for a human.
+/// (namespace, sale, order) → nothing: orders that need manual review.
 pub const ORDER_ATTENTION: u8 = 0x98;
 /// (namespace, sale) → the counters of its line.
 pub const LINE: u8 = 0x99;
@@ -58,7 +60,7 @@ pub const LINE: u8 = 0x99;
 pub const WALLET_MOVEMENT: u8 = 0x9a;
 /// (namespace) → counter of won in all wallets.
 pub const WALLET_TOTAL: u8 = 0x9b;
-/// (namespace, sale, order) → since when it is being paid: orders whose payment is UNKNOWN.
+/// (namespace, sale, order) → the start of the payment: orders whose payment is UNKNOWN.
 pub const ORDER_UNKNOWN: u8 = 0x9c;
 /// (namespace, provider, outcome) → counter of payments of orders.
 pub const PAYMENT_OUTCOMES: u8 = 0x9d;
@@ -81,7 +83,7 @@ pub const SERIES: u8 = 0xa8;
 pub const SERIES_NOT_RUN: u8 = 0xa9;
 /// (namespace, id) → the newest round of debounced calls.
 pub const DEBOUNCE: u8 = 0xab;
-/// Series that keep skipping occurrences because their work does not end.
+/// (namespace, series) → series id: series that keep skipping occurrences because their work does not end.
 pub const SERIES_SKIPPING: u8 = 0xac;
 /// (namespace, subject, request) → a request that has changed a gift or an order.
 pub const REQUEST: u8 = 0xad;
@@ -107,8 +109,8 @@ fn table(tag: u8, namespace: &str) -> Vec<u8> {
     key
 }
 
-/// A text and the zero byte behind it. A zero in it is written otherwise, so that no text ends early; those that can be stored
-/// have none.
+/// Appends a text and a terminating zero byte. The bytes 0 and 1 are escaped, so that no text ends early. Valid names
+/// contain neither.
 fn text(key: &mut Vec<u8>, text: &str) {
     for byte in text.bytes() {
         match byte {
@@ -125,7 +127,7 @@ fn named(tag: u8, namespace: &str, name: &[u8]) -> Vec<u8> {
     key
 }
 
-/// All keys that begin with a text and its zero byte: the first, and the first one behind them.
+/// Returns the half-open range of all keys that begin with `from`, which must end with a zero byte.
 fn range(from: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
     let mut to = from.clone();
     if let Some(last) = to.last_mut() {
@@ -134,57 +136,54 @@ fn range(from: Vec<u8>) -> (Vec<u8>, Vec<u8>) {
     (from, to)
 }
 
-/// First key of a namespace in a table, and the first one behind it.
+/// Returns the half-open range of a namespace's keys in a table.
 pub fn namespace_range(tag: u8, namespace: &str) -> (Vec<u8>, Vec<u8>) {
     range(table(tag, namespace))
 }
 
-/// The namespace in a key of any table.
+/// Returns the namespace of a key in any table.
 pub(crate) fn namespace_of(key: &[u8]) -> String {
     let namespace = key.get(1..).unwrap_or_default().split(|byte| *byte == 0).next().unwrap_or_default();
     String::from_utf8_lossy(namespace).into_owned()
 }
 
-/// A product.
 pub fn product(namespace: &str, id: &str) -> Vec<u8> {
     named(PRODUCT, namespace, id.as_bytes())
 }
 
-/// A gift.
 pub fn gift(namespace: &str, id: &str) -> Vec<u8> {
     named(GIFT, namespace, id.as_bytes())
 }
 
-/// Gifts of a sender, the newest first.
+/// Returns the prefix of a sender's gifts, which sort newest first.
 pub fn gifts_of_sender(namespace: &str, sender: &str) -> Vec<u8> {
     let mut key = table(GIFT_OF_SENDER, namespace);
     text(&mut key, sender);
     key
 }
 
-/// One gift of a sender. `made` is the number of the command that made it.
+/// Returns the key of a gift in its sender's index. `made` is the number of the command that created it.
 pub fn gift_of_sender(namespace: &str, sender: &str, made: Generation) -> Vec<u8> {
     let mut key = gifts_of_sender(namespace, sender);
     key.extend_from_slice(&(!made.number()).to_be_bytes());
     key
 }
 
-/// The gift a link leads to.
+/// Returns the key that maps a link to its gift.
 pub fn link(namespace: &str, hash: &[u8]) -> Vec<u8> {
     named(LINK, namespace, hash)
 }
 
-/// The gift a code is for.
+/// Returns the key that maps a code to its gift.
 pub fn code(namespace: &str, hash: &[u8]) -> Vec<u8> {
     named(CODE, namespace, hash)
 }
 
-/// A payment.
 pub fn payment(namespace: &str, id: &str) -> Vec<u8> {
     named(PAYMENT, namespace, id.as_bytes())
 }
 
-/// A movement of money.
+/// Returns the key of a ledger movement.
 pub fn journal(namespace: &str, time: Timestamp, generation: Generation, number: u32) -> Vec<u8> {
     let mut key = journal_from(namespace, time);
     key.extend_from_slice(&generation.number().to_be_bytes());
@@ -192,46 +191,44 @@ pub fn journal(namespace: &str, time: Timestamp, generation: Generation, number:
     key
 }
 
-/// The first movement at this time or later.
+/// Returns the lowest key of the movements at or after this time.
 pub fn journal_from(namespace: &str, time: Timestamp) -> Vec<u8> {
     named(JOURNAL, namespace, &time.as_millis().to_be_bytes())
 }
 
-/// What an account gained on a day.
+/// Returns the key of an account's net change on a ledger day.
 pub fn day(namespace: &str, day: u32, account: u8) -> Vec<u8> {
     let mut key = day_from(namespace, day);
     key.push(account);
     key
 }
 
-/// The first account of a day.
+/// Returns the lowest key of a ledger day.
 pub fn day_from(namespace: &str, day: u32) -> Vec<u8> {
     named(DAY, namespace, &day.to_be_bytes())
 }
 
-/// The day and the number of the account in a key of [`day`].
+/// Returns the day and the account number in a key of [`day`].
 pub fn day_fields(key: &[u8]) -> Option<(u32, u8)> {
     let (rest, account) = key.split_last_chunk::<1>()?;
     let (_, day) = rest.split_last_chunk::<4>()?;
     Some((u32::from_be_bytes(*day), account[0]))
 }
 
-/// A gift that waits for a human.
+/// Returns the key that marks a gift for manual review.
 pub fn attention(namespace: &str, id: &str) -> Vec<u8> {
     named(ATTENTION, namespace, id.as_bytes())
 }
 
-/// The news about a gift.
+/// Returns the key of a gift's notifications.
 pub fn notifications(namespace: &str, gift: &str) -> Vec<u8> {
     named(NOTIFICATIONS, namespace, gift.as_bytes())
 }
 
-/// A shop.
 pub fn shop(namespace: &str, id: &str) -> Vec<u8> {
     named(SHOP, namespace, id.as_bytes())
 }
 
-/// A terminal of a shop.
 pub fn terminal(namespace: &str, shop: &str, id: &str) -> Vec<u8> {
     let mut key = table(TERMINAL, namespace);
     text(&mut key, shop);
@@ -239,12 +236,11 @@ pub fn terminal(namespace: &str, shop: &str, id: &str) -> Vec<u8> {
     key
 }
 
-/// First key of a shop's terminals, and the first one behind them.
+/// Returns the half-open range of a shop's terminals.
 pub fn terminals(namespace: &str, shop: &str) -> (Vec<u8>, Vec<u8>) {
     range(terminal(namespace, shop, ""))
 }
 
-/// A sale.
 pub fn sale(namespace: &str, id: &str) -> Vec<u8> {
     named(SALE, namespace, id.as_bytes())
 }
@@ -256,34 +252,32 @@ fn pair(tag: u8, namespace: &str, owner: &str, name: &str) -> Vec<u8> {
     key
 }
 
-/// First key of a sale in one of the tables that begin with it, and the first one behind them.
+/// Returns the half-open range of a sale's keys in a table whose first field is the sale, or a subject.
 pub fn within_sale(tag: u8, namespace: &str, sale: &str) -> (Vec<u8>, Vec<u8>) {
     range(pair(tag, namespace, sale, ""))
 }
 
-/// An item of a sale.
 pub fn item_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
     pair(ITEM, namespace, sale, item)
 }
 
-/// What became of an item; without one, the newest tally of the sale.
+/// Returns the key of an item's counters, or of the sale's newest tally if `item` is empty.
 pub fn counts_of_sale(namespace: &str, sale: &str, item: &str) -> Vec<u8> {
     pair(COUNTS, namespace, sale, item)
 }
 
-/// An order.
 pub fn order(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
     pair(ORDER, namespace, sale, id)
 }
 
-/// An order that ends then unless it is paid.
+/// Returns the key of an unpaid order whose hold ends at `end`.
 pub fn unpaid(namespace: &str, sale: &str, item: &str, end: Timestamp, order: &str) -> Vec<u8> {
     let mut key = unpaid_from(namespace, sale, item, end);
     key.extend_from_slice(order.as_bytes());
     key
 }
 
-/// The first order of an item that ends at this time or later, if it is not paid.
+/// Returns the lowest key of an item's unpaid orders whose holds end at or after `end`.
 pub fn unpaid_from(namespace: &str, sale: &str, item: &str, end: Timestamp) -> Vec<u8> {
     let mut key = pair(UNPAID, namespace, sale, "");
     text(&mut key, item);
@@ -291,26 +285,26 @@ pub fn unpaid_from(namespace: &str, sale: &str, item: &str, end: Timestamp) -> V
     key
 }
 
-/// The end in a key of [`unpaid`].
+/// Returns the end of the hold in a key of [`unpaid`]. `from` is a key of [`unpaid_from`] for the same item.
 pub fn end_of_unpaid(key: &[u8], from: &[u8]) -> Option<Timestamp> {
     let end = key.get(from.len().checked_sub(8)?..from.len())?;
     Some(Timestamp::from_millis(u64::from_be_bytes(end.try_into().ok()?)))
 }
 
-/// An order that waits for a human.
+/// Returns the key that marks an order for manual review.
 pub fn order_attention(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
     pair(ORDER_ATTENTION, namespace, sale, id)
 }
 
-/// The two texts behind the namespace in a key of [`order_attention`] or [`payment_outcomes`].
+/// Returns the two texts after the namespace in a key of [`order_attention`] or [`payment_outcomes`].
 pub fn pair_of(key: &[u8]) -> (String, String) {
     let mut parts = key.get(1..).unwrap_or_default().split(|byte| *byte == 0).skip(1);
-    // Neither has a byte that keys write in another way.
+    // Neither text contains an escaped byte.
     let mut part = || String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
     (part(), part())
 }
 
-/// What a user has of an item.
+/// Returns the key of the units that a user has of an item.
 pub fn buyer(namespace: &str, sale: &str, item: &str, user: &str) -> Vec<u8> {
     let mut key = pair(BUYER, namespace, sale, "");
     text(&mut key, item);
@@ -318,7 +312,7 @@ pub fn buyer(namespace: &str, sale: &str, item: &str, user: &str) -> Vec<u8> {
     key
 }
 
-/// One order of a user. `made` is the number of the command that made it.
+/// Returns the key of an order in its user's index. `made` is the number of the command that created it.
 pub fn order_of_user(namespace: &str, user: &str, made: Generation) -> Vec<u8> {
     let mut key = table(ORDER_OF_USER, namespace);
     text(&mut key, user);
@@ -326,13 +320,13 @@ pub fn order_of_user(namespace: &str, user: &str, made: Generation) -> Vec<u8> {
     key
 }
 
-/// The orders of a user that were made before the command with this number, the newest first; 0: all of them. First key, and the first
-/// one behind them.
+/// Returns the half-open range of a user's orders, newest first. Unless `before` is 0, they were created before the
+/// command with that number.
 pub fn orders_of_user(namespace: &str, user: &str, before: u64) -> (Vec<u8>, Vec<u8>) {
     let mut from = table(ORDER_OF_USER, namespace);
     text(&mut from, user);
     let mut to = from.clone();
-    // The zero byte behind the user.
+    // Raise the zero byte that terminates the user.
     if let Some(last) = to.last_mut() {
         *last = 1;
     }
@@ -342,7 +336,7 @@ pub fn orders_of_user(namespace: &str, user: &str, before: u64) -> (Vec<u8>, Vec
     (from, to)
 }
 
-/// The voucher with a code.
+/// Returns the key that maps a code to its voucher.
 pub fn voucher(namespace: &str, hash: &[u8]) -> Vec<u8> {
     named(VOUCHER, namespace, hash)
 }
@@ -362,7 +356,7 @@ pub fn voucher_request(namespace: &str, subject: &str, voucher: u32, request: &[
     [&pair(VOUCHER_REQUEST, namespace, subject, "")[..], &voucher.to_be_bytes(), request].concat()
 }
 
-/// A seat that is held or sold.
+/// Returns the key of a seat that is held or sold.
 pub fn seat(namespace: &str, sale: &str, item: &str, seat: &str) -> Vec<u8> {
     let mut key = pair(SEAT, namespace, sale, "");
     text(&mut key, item);
@@ -370,17 +364,17 @@ pub fn seat(namespace: &str, sale: &str, item: &str, seat: &str) -> Vec<u8> {
     key
 }
 
-/// First key of an item's seats, and the first one behind them.
+/// Returns the half-open range of an item's seats.
 pub fn seats(namespace: &str, sale: &str, item: &str) -> (Vec<u8>, Vec<u8>) {
     range(seat(namespace, sale, item, ""))
 }
 
-/// The counters of a line.
+/// Returns the key of a line's counters.
 pub fn line(namespace: &str, sale: &str) -> Vec<u8> {
     named(LINE, namespace, sale.as_bytes())
 }
 
-/// A user's place in a line.
+/// Returns the key of a user's place in a line.
 pub fn place(namespace: &str, sale: &str, user: &str) -> Vec<u8> {
     pair(PLACE, namespace, sale, user)
 }
@@ -390,67 +384,62 @@ pub fn leavers(namespace: &str, sale: &str, priority: bool, block: u64) -> Vec<u
     [&pair(LEAVERS, namespace, sale, "")[..], &[u8::from(priority)], &block.to_be_bytes()].concat()
 }
 
-/// An order whose payment is UNKNOWN.
+/// Returns the key that marks an order's payment as UNKNOWN.
 pub fn order_unknown(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
     pair(ORDER_UNKNOWN, namespace, sale, id)
 }
 
-/// How many gifts came into this state when they were sent.
+/// Returns the key of the counter of gifts whose sending ended in this state.
 pub fn send_outcomes(namespace: &str, state: &str) -> Vec<u8> {
     named(SEND_OUTCOMES, namespace, state.as_bytes())
 }
 
-/// How many payments of orders had this outcome.
+/// Returns the key of the counter of order payments with this outcome.
 pub fn payment_outcomes(namespace: &str, provider: &str, outcome: &str) -> Vec<u8> {
     pair(PAYMENT_OUTCOMES, namespace, provider, outcome)
 }
 
-/// A series.
 pub fn series(namespace: &str, id: &str) -> Vec<u8> {
     named(SERIES, namespace, id.as_bytes())
 }
 
-/// The mark of a series that keeps skipping.
+/// Returns the key that marks a series that keeps skipping.
 pub fn series_skipping(namespace: &str, id: &str) -> Vec<u8> {
     named(SERIES_SKIPPING, namespace, id.as_bytes())
 }
 
-/// How many occurrences of series did not run for this reason.
+/// Returns the key of the counter of occurrences that did not run for this reason.
 pub fn series_not_run(namespace: &str, reason: &str) -> Vec<u8> {
     named(SERIES_NOT_RUN, namespace, reason.as_bytes())
 }
 
-/// A user.
 pub fn user(namespace: &str, id: &str) -> Vec<u8> {
     named(USER, namespace, id.as_bytes())
 }
 
-/// The user who has a login.
+/// Returns the key that maps a login to its user.
 pub fn login(namespace: &str, hash: &[u8]) -> Vec<u8> {
     named(LOGIN, namespace, hash)
 }
 
-/// An erasure that is due at this time.
+/// Returns the key of an erasure that is due at this time.
 pub fn erasure(due: u64, user: &str) -> Vec<u8> {
     [&[ERASURE][..], &due.to_be_bytes(), user.as_bytes()].concat()
 }
 
-/// An entry of the audit log.
 pub fn audit(time: u64, number: u64) -> Vec<u8> {
     [&[AUDIT][..], &time.to_be_bytes(), &number.to_be_bytes()].concat()
 }
 
-/// The newest round of the calls with this id.
+/// Returns the key of the newest round of the calls with this id.
 pub fn debounce(namespace: &str, id: &str) -> Vec<u8> {
     named(DEBOUNCE, namespace, id.as_bytes())
 }
 
-/// A wallet.
 pub fn wallet(namespace: &str, user: &str) -> Vec<u8> {
     named(WALLET, namespace, user.as_bytes())
 }
 
-/// A movement of a wallet.
 pub fn wallet_movement(namespace: &str, user: &str, id: &str) -> Vec<u8> {
     pair(WALLET_MOVEMENT, namespace, user, id)
 }
@@ -480,7 +469,7 @@ pub fn archived_payment(namespace: &str, id: &str) -> Vec<u8> {
     named(ARCHIVED_PAYMENT, namespace, id.as_bytes())
 }
 
-/// What is in all wallets.
+/// Returns the key of the total balance of all wallets.
 pub fn wallet_total(namespace: &str) -> Vec<u8> {
     table(WALLET_TOTAL, namespace)
 }
@@ -526,7 +515,7 @@ mod tests {
         assert!((from.clone()..to.clone()).contains(&terminal("shop", "a", "t-1")));
         assert!(!(from.clone()..to.clone()).contains(&terminal("shop", "a.b", "t-1")));
         assert!(!(from..to).contains(&terminal("shop-2", "a", "t-1")));
-        // A zero byte in the name of one is no end of it: hashes may hold any bytes.
+        // A zero byte must not terminate a namespace, because the hash after it can hold any bytes.
         assert_ne!(link("a\0b", b"12345678"), link("a", b"b\x0012345678"));
         assert_ne!(link("a\x01b", b"12345678"), link("a\0b", b"12345678"));
     }

@@ -1,9 +1,43 @@
-//! The business domains: what the state machine knows beside triggers.
+//! The business rules of the replicated state machine: gifts, sales, wallets, users, series and debounce.
 //!
-//! Each domain is a folder: records, commands, and what applying them does. A command is applied in the same log entry as
-//! the triggers it schedules or cancels, over the rows of one partition, so that "reserve the gift" and "send it at 00:00"
-//! cannot come apart. Like the scheduler this is a calculation: no asynchrony, I/O, clock, randomness or hash-map order.
-//! Whatever has to be drawn or looked up (codes, links, local times) is drawn before proposing and travels in the command.
+//! [`Domains`] plugs them into the scheduler. It decodes a [`Command`], applies it to the rows of one partition, and
+//! returns a [`Reply`] or a [`Refusal`].
+//!
+//! # Invariants
+//!
+//! - Apply is deterministic: no I/O, asynchrony, clock, randomness or hash-map order. Random and looked-up values
+//!   (codes, links, local times) are produced before proposing and travel in the command.
+//! - A command and the triggers that it schedules or cancels are atomic, so "reserve the gift" and "send it at 00:00"
+//!   cannot come apart. A rejected command changes nothing.
+//! - Stored bytes keep their meaning: field numbers, table tags, and the texts of events and replies. A rule changes
+//!   only with a new feature level.
+//! - Modules have no import cycles, and shared parts never import a business.
+//!
+//! # Modules, in reading order
+//!
+//! The foundation:
+//!
+//! - `business`: the trait [`Business`]. `context`: the [`Context`] through which a command uses rows and triggers.
+//! - [`keys`] and [`stored`]: the layout of keys and values.
+//! - [`refusal`]: why a command was rejected. It can name the states in `gift_state`.
+//! - [`triggers`] and [`subject`]: the ids, topics and retry policies of the businesses' triggers.
+//! - `idempotency`: duplicate requests. [`secret`], [`text`], `user_id`: small shared values.
+//!
+//! Parts that several businesses share: [`ledger`], [`payment`] and [`notification`].
+//!
+//! The businesses:
+//!
+//! - [`wallet`], the best example to follow, and [`sale`], the largest.
+//! - [`gift`], with [`product`], [`gifticon`] and [`shop`]. Most of their commands are variants of [`Kind`] and do not
+//!   use [`Business`]. That style is frozen, because logs store it.
+//! - [`users`], [`series`], [`debounce`], [`audit`] and [`recovery`].
+//!
+//! The top, which knows all businesses:
+//!
+//! - [`command`] and `registry` dispatch a command, `reply` encodes its answer, and `prefetch` lists the rows that it
+//!   will read.
+//! - [`results`] and [`remote`] are for the leader. They turn executors' results and cross-partition steps into
+//!   commands.
 
 pub mod audit;
 pub mod command;
@@ -50,7 +84,7 @@ use bytes::Bytes;
 use prost::Message;
 use scheduler::domain::{Domain, DomainContext, DomainError};
 
-/// All domains, composed with the scheduler's machine.
+/// All businesses, as an extension of the scheduler's state machine.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Domains;
 
@@ -69,7 +103,7 @@ impl Domain for Domains {
     }
 
     fn reads(&self, namespace: &str, body: &Bytes, call: &mut dyn FnMut(Vec<u8>)) {
-        // What cannot be decoded is refused when it is applied.
+        // Apply reports a command that cannot be decoded.
         if let Ok(Command { kind: Some(kind) }) = Command::decode(body.clone()) {
             prefetch::of(&kind, namespace, call);
         }
@@ -82,7 +116,7 @@ impl Domain for Domains {
             (Some(triggers::Business::Order), Some(trigger)) => sale::dead_lettered(&mut cx, id, &trigger),
             (Some(triggers::Business::Sale), Some(trigger)) => sale::timer_dead_lettered(&mut cx, id, &trigger),
             (None, _) => series::dead_lettered(&mut cx, id),
-            // Operators who were not told that a terminal is locked see it in the list of terminals.
+            // If the alert about a locked terminal is lost, operators still see the lock in the list of terminals.
             (
                 Some(
                     triggers::Business::Gift
@@ -102,7 +136,7 @@ fn applied(cx: &mut DomainContext<'_, '_, '_>, namespace: &str, body: &Bytes) ->
     let Some(kind) = command.kind else {
         return Err(DomainError::Halt("business command of a kind this build does not know".to_owned()));
     };
-    // What no tenant can be called would get keys among those of others, or triggers that cannot be.
+    // Reject invalid namespaces: their keys could collide with others, and they could not have triggers.
     let allowed = namespace.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-');
     if !allowed || !(1..=64).contains(&namespace.len()) {
         return Err(Refusal::invalid("namespace", "1..64 characters of [a-z0-9-]").into());

@@ -1,10 +1,12 @@
-//! Which rows a command will read, told before it is applied so that those of a whole entry are read at once. Only what comes by the hundred
-//! thousand is worth it, which is what reserving and sending a gift consists of. A row that is missing here is read when it is needed.
+//! Lists the rows that a command will read, so that those of a whole log entry are fetched in one batch.
+//!
+//! This pays only for commands that come by the hundred thousand, such as those that reserve and send gifts. A row that
+//! is missing here is read on demand.
 
 use crate::command::Kind;
 use crate::{keys, registry, subject};
 
-/// Calls with the key of each.
+/// Passes each key to `call`.
 pub(crate) fn of(kind: &Kind, namespace: &str, mut call: impl FnMut(Vec<u8>)) {
     match kind {
         Kind::Reserve(command) => {

@@ -1,4 +1,4 @@
-//! What backups and restores read and write in the rows of the businesses.
+//! The commands and queries that backups and restores need from the businesses.
 
 use std::ops::ControlFlow;
 
@@ -12,17 +12,18 @@ use crate::context::Context;
 use crate::gift::{self, Gift, State};
 use crate::{keys, stored};
 
-/// The commands of backups and restores.
+/// The business of backups and restores.
 #[derive(Clone, Copy, Debug)]
 pub struct Recovery;
 
-/// An empty command changes nothing: a backup proposes it to bring a partition up to the present.
+/// Records a backup or marks a restored gift. An empty command changes nothing: a backup proposes it to advance a
+/// partition's time.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
-    /// A backup as of this time is complete; 0: none.
+    /// The time of a backup that is complete; 0: none.
     #[prost(uint64, tag = "1")]
     pub backup_at: u64,
-    /// This gift may have been sent by the lost cluster; empty: none.
+    /// A gift that the lost cluster may have sent; empty: none.
     #[prost(string, tag = "2")]
     pub gift: String,
     /// With a gift: the time of the restore.
@@ -56,21 +57,13 @@ impl Business for Recovery {
     }
 }
 
-/// The time of the newest complete backup, from the rows of partition 0.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the time of the newest complete backup. `rows` are those of partition 0.
 pub fn last_backup(rows: &dyn Read) -> Result<Option<Timestamp>, StoreError> {
     let found: Option<LastBackup> = stored::read(rows, "last backup", &[keys::LAST_BACKUP])?;
     Ok(found.map(|backup| Timestamp::from_millis(backup.at)))
 }
 
-/// Namespace and id of every gift that is due at `now` and not sent.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the namespace and id of every gift that is due at `now` and not sent.
 pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, String)>, StoreError> {
     let mut found = Vec::new();
     each(rows, keys::GIFT, |namespace, gift: Gift| {
@@ -85,10 +78,6 @@ pub fn unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, Stri
 }
 
 /// Visits the records of a table in all namespaces, each with its namespace.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn each<M: prost::Message + Default>(
     rows: &dyn Read,
     table: u8,
@@ -105,11 +94,7 @@ pub fn each<M: prost::Message + Default>(
     result
 }
 
-/// The namespaces that have moved money, in order.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the namespaces that have ledger entries, in order.
 pub fn ledgers(rows: &dyn Read) -> Result<Vec<String>, StoreError> {
     let mut namespaces: Vec<String> =
         stored::counters(rows, keys::DAY)?.iter().map(|(key, _)| keys::namespace_of(key)).collect();

@@ -1,4 +1,4 @@
-//! Why a domain refused a command: the same on every replica, and nothing of the command remains.
+//! The rejection of a command. It is the same on every replica, and the command changes nothing.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -7,106 +7,102 @@ use scheduler::time::Timestamp;
 
 use crate::gift_state::State;
 
-/// Why, for programs.
+/// The machine-readable reason for a rejection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Reason {
     /// Never stored.
     Unspecified = 0,
-    /// A field of the command is wrong; `field` and `expected` say which and how.
+    /// A field is invalid. `field` names it, and `expected` describes valid values.
     Invalid = 1,
     /// There is no such record.
     NotFound = 2,
-    /// The id is taken by a record with another content.
+    /// A record with this id and different content exists.
     AlreadyExists = 3,
-    /// The record is in a state from which there is no way to the one wanted; `state` and `wanted` name both.
+    /// The record cannot go from its `state` to the `wanted` one.
     WrongState = 4,
-    /// It was possible, until a moment that has passed; `expected` says which.
+    /// The deadline has passed. `expected` describes it.
     TooLate = 5,
-    /// The record has another version than expected.
+    /// The record's version is not the expected one.
     VersionMismatch = 6,
-    /// What was drawn is taken already: draw again.
+    /// A generated code or link is in use. Generate another and retry.
     Collision = 7,
     /// The link or nonce belongs to an earlier holder.
     Stale = 8,
-    /// Nothing is wrong with the command: the entry, or the partition, had no room for its triggers. Ask again.
+    /// The command is valid, but the entry or the partition had no room for its triggers. Retry it.
     NoRoom = 9,
-    /// The terminal is not known, or revoked, or its secret is wrong, or there has to be one.
+    /// The terminal is missing, unknown or revoked, or its secret is wrong.
     NotAuthenticated = 10,
-    /// The terminal is locked; `until` says until when.
+    /// The terminal is locked until `until`.
     Locked = 11,
-    /// One of the public reasons, which `name` says. Businesses refuse with it what is in none of the others.
+    /// The public reason in `name`. Businesses use this for everything that the other variants do not cover.
     Named = 12,
 }
 
-/// Why a command was refused.
+/// The reason why a command was rejected, with its details.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Refusal {
-    /// Why.
     #[prost(enumeration = "Reason", tag = "1")]
     pub reason: i32,
-    /// Which record or field.
+    /// The record or field.
     #[prost(string, tag = "2")]
     pub field: String,
-    /// What was expected.
+    /// A description of what was expected. For [`Reason::Named`], the whole message.
     #[prost(string, tag = "3")]
     pub expected: String,
-    /// Of the gift, where it is about one.
+    /// For a gift: its current state.
     #[prost(enumeration = "State", tag = "4")]
     pub state: i32,
-    /// The state that was wanted.
+    /// For a gift: the state that the command asked for.
     #[prost(enumeration = "State", tag = "5")]
     pub wanted: i32,
-    /// The version found, where another was expected.
+    /// For a version mismatch: the current version.
     #[prost(uint64, tag = "6")]
     pub version: u64,
-    /// Of a terminal that is locked, in replicated time.
+    /// For a locked terminal: the end of the lock, in replicated time.
     #[prost(uint64, tag = "7")]
     pub until: u64,
-    /// How long that is from when it was refused, in milliseconds.
+    /// For a locked terminal: the time from the rejection to the end of the lock.
     #[prost(uint64, tag = "8")]
     pub left_ms: u64,
-    /// Of a payment or refund, where it is about one: the name of the state it is in.
+    /// For a payment or refund: the name of its current state.
     #[prost(string, tag = "9")]
     pub found: String,
-    /// The name of the one that was wanted.
+    /// For a payment or refund: the name of the state that the command asked for.
     #[prost(string, tag = "10")]
     pub sought: String,
-    /// The entry that had decided it, where one did; 0: none.
+    /// The log entry that had already decided the matter; 0: none.
     #[prost(uint64, tag = "11")]
     pub log_index: u64,
-    /// Its time.
+    /// The time of that entry.
     #[prost(uint64, tag = "12")]
     pub decided: u64,
-    /// The public reason, such as `SOLD_OUT`, where `reason` leaves it to this.
+    /// For [`Reason::Named`]: the public reason, such as `SOLD_OUT`.
     #[prost(string, tag = "13")]
     pub name: String,
-    /// What programs may want to know beside the reason.
+    /// Further machine-readable values.
     #[prost(message, repeated, tag = "14")]
     pub details: Vec<Detail>,
 }
 
-/// A fact beside a reason.
+/// A named value that accompanies a rejection: a text or a timestamp.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Detail {
-    /// What it is called, in camelCase.
+    /// The name, in camelCase.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Its value.
     #[prost(string, tag = "2")]
     pub text: String,
-    /// Its value, where it is a moment of replicated time.
+    /// The value, if it is a timestamp in replicated time.
     #[prost(uint64, tag = "3")]
     pub at: u64,
 }
 
 impl Detail {
-    /// A fact.
     pub fn text(name: &str, value: impl ToString) -> Detail {
         Detail { name: name.to_owned(), text: value.to_string(), at: 0 }
     }
 
-    /// A moment.
     pub fn at(name: &str, at: u64) -> Detail {
         Detail { name: name.to_owned(), text: String::new(), at }
     }
@@ -117,38 +113,38 @@ impl Refusal {
         Refusal { reason: reason.into(), ..Refusal::default() }
     }
 
-    /// A field is wrong.
+    /// Rejects an invalid field.
     pub fn invalid(field: impl Into<String>, expected: impl Into<String>) -> Refusal {
         Refusal { field: field.into(), expected: expected.into(), ..Refusal::of(Reason::Invalid) }
     }
 
-    /// There is no such record.
+    /// Rejects a command about a missing record.
     pub fn not_found(what: &str) -> Refusal {
         Refusal { field: what.to_owned(), ..Refusal::of(Reason::NotFound) }
     }
 
-    /// The id is taken.
+    /// Rejects an id that is in use.
     pub fn already_exists(what: &str) -> Refusal {
         Refusal { field: what.to_owned(), ..Refusal::of(Reason::AlreadyExists) }
     }
 
-    /// No way from one state to the other.
+    /// Rejects an invalid transition of a gift.
     pub fn wrong_state(state: State, wanted: State) -> Refusal {
         Refusal { state: state.into(), wanted: wanted.into(), ..Refusal::of(Reason::WrongState) }
     }
 
-    /// Programs still see to it, or it has ended: nothing of a payment or refund is left to an operator.
+    /// Rejects an operator's command about a payment or refund that is still handled automatically, or has ended.
     pub fn no_human_needed(what: &str, found: &str, sought: &str) -> Refusal {
         let (found, sought) = (found.to_owned(), sought.to_owned());
         Refusal { field: what.to_owned(), found, sought, ..Refusal::of(Reason::WrongState) }
     }
 
-    /// Possible until a moment that has passed.
+    /// Rejects a command about a gift after its deadline.
     pub fn too_late(state: State, wanted: State, expected: &str) -> Refusal {
         Refusal { expected: expected.to_owned(), reason: Reason::TooLate.into(), ..Refusal::wrong_state(state, wanted) }
     }
 
-    /// With what the log had decided about the trigger.
+    /// Adds the log entry that fired or ended the trigger.
     #[must_use]
     pub fn decided_by(self, receipt: &Receipt) -> Refusal {
         let decided = (receipt.log_index, receipt.decided);
@@ -156,44 +152,44 @@ impl Refusal {
         Refusal { log_index, decided: at.as_millis(), ..self }
     }
 
-    /// Another version than expected.
+    /// Rejects an unexpected version. `found` is the current one.
     pub fn version(found: u64) -> Refusal {
         Refusal { version: found, ..Refusal::of(Reason::VersionMismatch) }
     }
 
-    /// What was drawn is taken.
+    /// Rejects a generated code or link that is in use.
     pub fn collision(what: &str) -> Refusal {
         Refusal { field: what.to_owned(), ..Refusal::of(Reason::Collision) }
     }
 
-    /// No room for the triggers of the command.
+    /// Rejects a command because there is no room for its triggers.
     pub fn no_room(why: impl Into<String>) -> Refusal {
         Refusal { field: "trigger".to_owned(), expected: why.into(), ..Refusal::of(Reason::NoRoom) }
     }
 
-    /// No terminal, or none that is known by what it showed.
+    /// Rejects a request without a terminal, or with wrong credentials.
     pub fn not_authenticated() -> Refusal {
         Refusal { field: "terminal".to_owned(), ..Refusal::of(Reason::NotAuthenticated) }
     }
 
-    /// Too much is counted against a terminal.
+    /// Rejects a terminal that is locked after too many failures.
     pub fn locked(until: Timestamp, now: Timestamp) -> Refusal {
         let (until, left_ms) = (until.as_millis(), until.since(now).as_millis());
         Refusal { field: "terminal".to_owned(), until, left_ms, ..Refusal::of(Reason::Locked) }
     }
 
-    /// For one of the public reasons, with a sentence for people and facts for programs.
+    /// Rejects with a public reason, a message for people and details for programs.
     pub fn named(name: &str, text: impl Into<String>, details: impl IntoIterator<Item = Detail>) -> Refusal {
         let (name, details) = (name.to_owned(), details.into_iter().collect());
         Refusal { name, details, expected: text.into(), ..Refusal::of(Reason::Named) }
     }
 
-    /// Of an earlier holder.
+    /// Rejects the link or nonce of an earlier holder.
     pub fn stale(what: &str) -> Refusal {
         Refusal { field: what.to_owned(), ..Refusal::of(Reason::Stale) }
     }
 
-    /// The state that was found and the one that was wanted, by name.
+    /// Returns the names of the current and the wanted state.
     pub fn states(&self) -> (&str, &str) {
         let name = |number| State::try_from(number).map_or("UNKNOWN", |state| state.name());
         if self.found.is_empty() { (name(self.state), name(self.wanted)) } else { (&self.found, &self.sought) }

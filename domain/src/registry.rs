@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::reply::Reply;
 use crate::{audit, debounce, gift, recovery, sale, series, users, wallet};
 
-/// Defines what is done with a command, by the number of its business.
+/// Defines `apply` and `reads`, which dispatch a command by the number of its business.
 macro_rules! businesses {
     ($($business:ty),+ $(,)?) => {
         pub(crate) fn apply(cx: &mut Context<'_, '_, '_, '_>, own: Own) -> Result<Reply, DomainError> {
@@ -54,7 +54,7 @@ fn apply_to<B: Business>(cx: &mut Context<'_, '_, '_, '_>, command: Bytes) -> Re
 }
 
 fn reads_of<B: Business>(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-    // What cannot be decoded is refused when it is applied.
+    // Apply reports a command that cannot be decoded.
     if let Ok(command) = B::Command::decode(own.command.clone()) {
         B::reads(&command, namespace, call);
     }
@@ -64,7 +64,6 @@ fn reads_of<B: Business>(own: &Own, namespace: &str, call: &mut dyn FnMut(Vec<u8
 mod tests {
     use super::*;
 
-    /// Red when a business gets the number of another.
     #[test]
     fn every_business_has_a_number_of_its_own() {
         let distinct: std::collections::BTreeSet<u32> = NUMBERS.iter().copied().collect();

@@ -1,8 +1,9 @@
-//! Steps to another partition.
+//! Cross-partition requests ("steps").
 //!
-//! A trigger of the topic [`REMOTE`](triggers::REMOTE) stands for a command that another partition has to apply. The leader carries the
-//! command there until it is answered, and completes the trigger with the command that the answer means here. The other side stores its
-//! first answer, and a completion counts once. So the step takes effect once, whoever dies.
+//! A trigger in the topic [`REMOTE`](triggers::REMOTE) stands for a command that another partition must apply. The
+//! leader sends the command there until it gets an answer, and then completes the trigger with a command that applies
+//! the answer here. The other partition stores its first answer, and a trigger is completed only once. So the step
+//! takes effect exactly once, whichever node fails.
 
 use prost::Message;
 
@@ -13,15 +14,15 @@ use crate::reply::Reply;
 use crate::triggers::{self, Purpose};
 use crate::wallet::{self, Wallets};
 
-/// What a trigger asks of another partition. So far that is always a movement of a wallet.
+/// A request to another partition. At present it is always a wallet movement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step(wallet::Command);
 
 impl Step {
-    /// The step of a trigger; `None`: it stands for none.
+    /// Returns the step that a trigger stands for, if any.
     pub fn of(trigger: &str, payload: &[u8]) -> Option<Step> {
         let (kind, user, key, part, reference, won) = match triggers::parse(trigger)?.purpose {
-            // Asking what became of a debit is the same debit again.
+            // A query repeats the debit, which is idempotent.
             Purpose::Pay | Purpose::Query => {
                 let work = PayWork::decode(payload).ok()?;
                 (wallet::Kind::Debit, work.payment_key, work.idempotency_key, 0, work.payment, work.amount_won)
@@ -36,26 +37,23 @@ impl Step {
         Some(Step(wallet::Command { kind: kind.into(), user, id, part, reference, won }))
     }
 
-    /// The id of the record whose partition applies it.
+    /// Returns the id of the record that selects the target partition.
     pub fn record(&self) -> &str {
         &self.0.user
     }
 
-    /// The feature level that this partition needs for it.
+    /// Returns the feature level that the target partition needs.
     pub fn level(&self) -> u32 {
         <Wallets as crate::Business>::LEVEL
     }
 
-    /// What is applied there.
+    /// Returns the command for the target partition.
     pub fn command(&self) -> Kind {
         Kind::Own(Own::of::<Wallets>(&self.0))
     }
 
-    /// What is applied here, with the completion of the trigger.
-    ///
-    /// # Errors
-    ///
-    /// It is not the reply to this step.
+    /// Converts the target's reply into the command that completes the trigger here. Fails if the reply is not one to
+    /// this step.
     pub fn result(&self, reply: Reply) -> Result<Kind, prost::DecodeError> {
         let (movement, payment) = (reply.own::<Wallets>()?.answer.movement, self.0.reference.clone());
         Ok(if self.0.kind() == wallet::Kind::Refund {

@@ -1,4 +1,6 @@
-//! The answer to a command, of whichever domain: a field for each kind of record. A field, once answered, keeps its number and meaning.
+//! The encoded answer to any command. A released field keeps its number and meaning.
+//!
+//! The businesses return typed answers, and this module converts them.
 
 use bytes::Bytes;
 use prost::Message;
@@ -9,38 +11,35 @@ use crate::payment::{Payment, Settled};
 use crate::product::Product;
 use crate::shop::{Shop, Terminal, Verdict};
 
-/// The answer to a command.
+/// The answer to a command, with a field for each kind of record. Records are shown as the command left them.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Reply {
-    /// The product as it is now.
     #[prost(message, optional, tag = "1")]
     pub product: Option<Product>,
-    /// The gift as it is now; absent when it was withdrawn. Without `draw` and `requests`, but for `BeginSend`, `Accept` and
+    /// Absent if the gift was withdrawn. It includes `draw` and `requests` only for `BeginSend`, `Accept` and
     /// `Transfer`, whose callers hold or send the link.
     #[prost(message, optional, tag = "2")]
     pub gift: Option<Gift>,
-    /// The payment as it is now.
     #[prost(message, optional, tag = "3")]
     pub payment: Option<Payment>,
-    /// It answers a repeated request, or one that had nothing left to do.
+    /// True if the request was a duplicate, or had nothing left to do.
     #[prost(bool, tag = "4")]
     pub replayed: bool,
-    /// What an executor that begins to send needs to know.
+    /// The instructions for an executor that begins to send.
     #[prost(message, optional, tag = "5")]
     pub turn: Option<Turn>,
-    /// The entry that decided, for receipts.
+    /// The log entry that decided the request, for receipts.
     #[prost(uint64, tag = "6")]
     pub log_index: u64,
-    /// Its time.
+    /// The time of that entry.
     #[prost(uint64, tag = "7")]
     pub time: u64,
-    /// The shop as it is now.
     #[prost(message, optional, tag = "8")]
     pub shop: Option<Shop>,
-    /// The terminal as it is now, without secrets.
+    /// The terminal, without secrets.
     #[prost(message, optional, tag = "9")]
     pub terminal: Option<Terminal>,
-    /// What becomes of an attempt.
+    /// The decision about a terminal's attempt.
     #[prost(message, optional, tag = "10")]
     pub verdict: Option<Verdict>,
     /// The answer of a [`Business`], in its own schema.
@@ -49,11 +48,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// The answer of this business.
-    ///
-    /// # Errors
-    ///
-    /// Another business answered, or a build that is not compatible.
+    /// Decodes the answer of the business `B`. This can fail if another business or an incompatible build answered.
     pub fn own<B: Business>(self) -> Result<Answered<B::Answer>, prost::DecodeError> {
         let answer = B::Answer::decode(self.own)?;
         Ok(Answered { answer, replayed: self.replayed, log_index: self.log_index, time: self.time })
@@ -84,7 +79,7 @@ macro_rules! answers {
 }
 
 answers! {
-    (): |_| {},
+    (): |()| {},
     Gift: |gift| { gift: Some(gift) },
     (Gift, Turn): |(gift, turn)| { gift: Some(gift), turn: Some(turn) },
     Terminal: |terminal| { terminal: Some(terminal) },

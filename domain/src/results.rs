@@ -1,6 +1,6 @@
-//! What executors report with the completion of a trigger: which commands it can be, and about what.
+//! Validates the results that executors report when they complete a trigger of a business.
 //!
-//! The edge asks this before it proposes a completion; the simulation does too.
+//! The server and the simulation call this before they propose a completion.
 
 use prost::Message;
 use scheduler::dispatcher::Done;
@@ -11,11 +11,8 @@ use crate::payment::Outcome;
 use crate::triggers::{self, Purpose};
 use crate::{Own, sale, subject};
 
-/// The command that a result of a trigger is. It has to be about the gift that the trigger is about.
-///
-/// # Errors
-///
-/// What was expected.
+/// Returns the command for a trigger's result. The result must be about the same gift or order as the trigger. The
+/// error describes what was expected.
 pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
     let Some(named) = triggers::parse(trigger) else {
         return Err("expected no result: the trigger is not of a business service".to_owned());
@@ -27,21 +24,17 @@ pub fn of_trigger(trigger: &str, result: Kind) -> Result<Kind, String> {
         return Err(format!("expected a result about {:?}, got one about {subject:?}", named.subject));
     }
     match result {
-        // Which news it is about is in the name of its trigger.
+        // The trigger's id identifies the notification.
         Kind::Told(told) if named.purpose == Purpose::Notify => Ok(Kind::Told(Told { number: named.number, ..told })),
         Kind::Told(_) => Err("expected a result other than bosingak.notification.v1.Told, which is of news".to_owned()),
         result => Ok(result),
     }
 }
 
-/// What a result makes of the delivery it came with.
+/// Validates a result like [`of_trigger`], and converts it into the outcome of the delivery.
 ///
-/// A payment whose provider was not reached leaves nothing behind that would ever ask after it. So that counts only while nobody else has
-/// been handed the payment, who may have found somebody.
-///
-/// # Errors
-///
-/// As [`of_trigger`].
+/// A payment whose provider was not reached is deleted, and is never queried again. So that result counts only if no
+/// other executor has received the trigger, since that one may have reached the provider.
 pub fn done(trigger: &str, result: Kind) -> Result<Done, String> {
     let kind = of_trigger(trigger, result)?;
     let is_nothing = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
@@ -64,13 +57,14 @@ pub fn with_approval(trigger: &str, done: Done) -> Done {
     Done::Success { business: Command { kind: Some(Kind::Own(own)) }.encode_to_vec().into() }
 }
 
-/// Whether a gift waits for what comes of a trigger: completed without a word it would wait for ever. Sending may turn out to be over.
+/// Returns whether a trigger must be completed with a result, because its gift or order would otherwise wait forever. A
+/// send trigger needs none: sending may turn out to be over.
 pub fn is_needed(trigger: &str) -> bool {
     let waits = [Purpose::Pay, Purpose::Query, Purpose::Refund, Purpose::Find];
     triggers::parse(trigger).is_some_and(|named| waits.contains(&named.purpose))
 }
 
-/// The gift that a report is about; `None` for what executors do not report.
+/// Returns the gift or order that a result is about, or `None` for a command that executors may not report.
 fn subject(result: &Kind) -> Option<&str> {
     Some(match result {
         Kind::SettlePayment(command) => &command.payment,
@@ -89,7 +83,7 @@ mod tests {
     use super::*;
     use crate::gift::{Cancel, Sent};
 
-    /// Red when what an executor says of one piece of news is kept of another, or what came of one gift is taken for another's.
+    /// Fails if a result is applied to the wrong notification or the wrong gift.
     #[test]
     fn a_result_is_about_its_trigger() {
         let (news, send) = (triggers::id("g", Purpose::Notify, 7), triggers::id("g", Purpose::Send, 8));

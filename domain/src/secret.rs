@@ -1,8 +1,8 @@
-//! Secret texts as they are kept.
+//! The stored form of secrets, such as codes and link tokens.
 
 use bytes::Bytes;
 
-/// A secret text: a hash to find it by, and itself, sealed. What is in here cannot be read without the cluster's key.
+/// A secret: a hash to look it up by, and its encrypted text. Neither reveals it without the cluster's key.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Secret {
     /// Keyed hash of the text.

@@ -1,4 +1,4 @@
-//! How records are stored: a format byte, then prost.
+//! The encoding of records: a format byte, followed by Protobuf.
 
 use std::ops::ControlFlow;
 
@@ -7,23 +7,19 @@ use prost::Message;
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
-/// The one format there is so far.
+/// The only format so far.
 const FORMAT: u8 = 1;
 
-/// The value of a record.
+/// Encodes a record.
 pub fn encode(record: &impl Message) -> Vec<u8> {
     let mut value = Vec::with_capacity(1 + record.encoded_len());
     value.push(FORMAT);
-    // `encode` would measure it again.
+    // `encode` would calculate the length again.
     record.encode_raw(&mut value);
     value
 }
 
-/// The record in a value.
-///
-/// # Errors
-///
-/// The row is damaged or of a format this build does not know: the replica must halt.
+/// Decodes a record. Fails if the row is damaged or has an unknown format; the replica must then halt.
 pub fn decode<M: Message + Default>(row: &'static str, value: &[u8]) -> Result<M, StoreError> {
     match value {
         [FORMAT, rest @ ..] => M::decode(rest).map_err(|_| corrupt(row)),
@@ -31,16 +27,12 @@ pub fn decode<M: Message + Default>(row: &'static str, value: &[u8]) -> Result<M
     }
 }
 
-/// Reads a record; `None` when there is no row.
-///
-/// # Errors
-///
-/// As [`decode`], or the rows cannot be read.
+/// Reads a record. Returns `None` if there is no row.
 pub fn read<M: Message + Default>(rows: &dyn Read, row: &'static str, key: &[u8]) -> Result<Option<M>, StoreError> {
     rows.get(key)?.map(|value| decode(row, &value)).transpose()
 }
 
-/// At most `max` records of a range, in order.
+/// Returns at most `max` records of a key range, in order.
 pub(crate) fn scan<M: Message + Default>(
     rows: &dyn Read,
     row: &'static str,
@@ -62,14 +54,10 @@ pub(crate) fn scan<M: Message + Default>(
     broken.map_or(Ok(found), Err)
 }
 
-/// Records of a table in all namespaces, each with its namespace, and the key at which to go on if there may be more.
+/// Records with their namespaces, and the key to continue at if there may be more.
 pub type Page<M> = (Vec<(String, M)>, Option<Vec<u8>>);
 
-/// At most `max` records of a table, from a key or from its beginning.
-///
-/// # Errors
-///
-/// As [`read`].
+/// Returns at most `max` records of a table in all namespaces, from the key `from` or from the start.
 pub fn page<M: Message + Default>(
     rows: &dyn Read,
     row: &'static str,
@@ -88,7 +76,7 @@ pub fn page<M: Message + Default>(
     Ok((found, end?))
 }
 
-/// All counters of a table, with their keys.
+/// Returns all counters of a table, with their keys.
 pub(crate) fn counters(rows: &dyn Read, table: u8) -> Result<Vec<(Vec<u8>, i64)>, StoreError> {
     let mut found = Vec::new();
     rows.scan(&[table], &[table + 1], &mut |key, value| {
@@ -109,7 +97,8 @@ fn corrupt(row: &'static str) -> StoreError {
     StoreError(format!("{row} row cannot be read: damaged, or of a format this build does not know"))
 }
 
-/// A command as a log has it ([`Command`](crate::Command)), by its number there: for those who know one command and not all.
+/// Encodes a [`Command`](crate::Command) from the field number and content of its kind. This spares a business an
+/// import of `command`, which would be a cycle.
 pub(crate) fn command(number: u32, command: &impl Message) -> Vec<u8> {
     let mut bytes = Vec::new();
     prost::encoding::message::encode(number, command, &mut bytes);

@@ -1,19 +1,19 @@
-//! What is paid for, and has triggers: a gift, or an order of a sale. Both are known by one text, which is also the id of their payment.
+//! Subjects: one text that identifies a gift or an order. It is the id of the payment, and a part of the trigger ids.
 
-/// Stands between the sale and the order, and in no id of a gift.
+/// The separator between the sale and the order. Gift ids cannot contain it.
 const SEPARATOR: char = '=';
 
-/// The text of an order.
+/// Returns the subject of an order.
 pub fn of_order(sale: &str, order: &str) -> String {
     format!("{sale}{SEPARATOR}{order}")
 }
 
-/// The text of a sale itself, for triggers that belong to none of its orders.
+/// Returns the subject of a sale, for triggers that belong to none of its orders.
 pub fn of_sale(sale: &str) -> String {
     of_order(sale, "")
 }
 
-/// The sale and the order; `None` for a gift, whose text is its id.
+/// Returns the sale and the order of a subject, or `None` for a gift, whose subject is its id.
 pub fn order_of(subject: &str) -> Option<(&str, &str)> {
     subject.split_once(SEPARATOR)
 }

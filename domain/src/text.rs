@@ -1,14 +1,15 @@
-//! Texts as they are kept.
+//! Length limits of stored texts.
 
-/// The edge counts characters as people do. Apply cannot, because the rules change with Unicode. It allows so many code points for each.
+/// The number of code points allowed per character. The server counts characters as people see them. Apply cannot do
+/// that, because the rules change with the version of Unicode.
 pub const CODE_POINTS_PER_CHAR: usize = 4;
 
-/// Whether a text may be one of at most so many characters.
+/// Returns whether a text has few enough code points for `chars_max` characters.
 pub(crate) fn fits(text: &str, chars_max: usize) -> bool {
     text.chars().count() <= chars_max * CODE_POINTS_PER_CHAR
 }
 
-/// The first characters of a text, at most so many.
+/// Cuts a text to at most `chars_max` code points.
 pub(crate) fn cut(mut text: String, chars_max: usize) -> String {
     if let Some((end, _)) = text.char_indices().nth(chars_max) {
         text.truncate(end);

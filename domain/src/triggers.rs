@@ -1,7 +1,7 @@
-//! The triggers of the domains: what they are called, which topics they are of, and how they are retried.
+//! The ids, topics and retry policies of the businesses' triggers.
 //!
-//! External ones are done by executors, which report what came of it with the completion. Internal ones are on
-//! [`INTERNAL`]: their payload is a [`Command`](crate::Command), and the node that leads completes them with it.
+//! Executors run external triggers, and report a result with the completion. Internal triggers are in the topic
+//! [`INTERNAL`]. Their payload is a [`Command`](crate::Command), with which the leader completes them.
 
 use scheduler::command::{Label, LocalTime, RetryPolicy, Schedule, When};
 use scheduler::domain::DomainError;
@@ -11,48 +11,46 @@ use scheduler::time::Timestamp;
 use crate::context::Context;
 use crate::subject;
 
-/// Topic of pure changes of state, run by the node itself.
+/// The topic of pure state changes, which the node runs itself.
 pub const INTERNAL: &str = "bosingak.internal";
-/// Topic of steps to another partition ([`remote`](crate::remote)), run by the node itself.
+/// The topic of cross-partition steps ([`remote`](crate::remote)), which the node runs itself.
 pub const REMOTE: &str = "bosingak.remote";
-/// Topic of payments to be confirmed.
+/// The topic for confirming payments.
 pub const PAYMENT_CONFIRM: &str = "payment.confirm";
-/// Topic of payments whose fate is not known.
+/// The topic for querying payments whose result is unknown.
 pub const PAYMENT_QUERY: &str = "payment.query";
-/// Topic of payments to be given back.
+/// The topic for full refunds.
 pub const PAYMENT_REFUND: &str = "payment.refund";
-/// Topic of payments to be given back in part.
+/// The topic for partial refunds.
 pub const PAYMENT_REFUND_PART: &str = "payment.refund-part";
-/// Topic of gifts to be sent.
+/// The topic for sending gifts.
 pub const GIFT_SEND: &str = "gift.send";
-/// Topic of gifts of which it is not known whether they were sent.
+/// The topic for checking whether a gift's message was sent or delivered.
 pub const GIFT_FIND: &str = "gift.find";
 
-/// Whose a trigger is. All have ids that clients cannot make: `bosingak.gift.{GIFT}.PURPOSE.NUMBER`, `bosingak.shop.{SHOP}.PURPOSE.NUMBER`,
-/// `bosingak.order.{SALE}.ORDER.PURPOSE.NUMBER`, `bosingak.sale.{SALE}.PURPOSE.NUMBER`.
-/// What stands in the braces puts the trigger into the partition of its subject.
+/// The owner of a trigger. Clients cannot create these ids. The part in braces puts the trigger into the partition of
+/// its subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Business {
-    /// A gift's.
+    /// `bosingak.gift.{GIFT}.PURPOSE.NUMBER`.
     Gift,
-    /// A shop's: operators are told that a terminal is locked.
+    /// `bosingak.shop.{SHOP}.PURPOSE.NUMBER`: the alert about a locked terminal.
     Shop,
-    /// An order's.
+    /// `bosingak.order.{SALE}.ORDER.PURPOSE.NUMBER`.
     Order,
-    /// A sale's, or that of its line.
+    /// `bosingak.sale.{SALE}.PURPOSE.NUMBER`: a trigger of a sale or its line.
     Sale,
 }
 
 impl Business {
-    /// All of them.
     pub const ALL: [Business; 4] = [Business::Gift, Business::Shop, Business::Order, Business::Sale];
 
-    /// Whose the trigger with this id is; `None`: a client's, or the server's own.
+    /// Returns the owner of a trigger, or `None` for a trigger of a client or of the server itself.
     pub fn of(id: &str) -> Option<Business> {
         Business::ALL.into_iter().find(|business| id.starts_with(business.prefix()))
     }
 
-    /// What the ids of its triggers begin with.
+    /// Returns the prefix of its trigger ids.
     fn prefix(self) -> &'static str {
         match self {
             Business::Gift => "bosingak.gift.{",
@@ -63,30 +61,30 @@ impl Business {
     }
 }
 
-/// What a trigger of a gift or an order is for.
+/// The purpose of a trigger of a gift, an order or a sale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Purpose {
     /// Confirm the payment.
     Pay,
-    /// Ask what became of the payment.
+    /// Query the result of the payment.
     Query,
     /// Send the gift.
     Send,
-    /// Ask whether the gift was sent.
+    /// Check whether the gift was sent or delivered.
     Find,
-    /// Give the money back.
+    /// Refund the payment.
     Refund,
     /// Remind the recipient.
     Remind,
-    /// Let the gift expire.
+    /// Expire the gift.
     Expire,
-    /// Tell somebody something.
+    /// Send a notification.
     Notify,
-    /// Let an order that is not paid fail.
+    /// End the hold of an order.
     End,
-    /// Admit the first users of a line, or delete what is left of an old sale.
+    /// Run a sale's housekeeping: admit the first users of its line, or delete its old rows.
     Tend,
-    /// End old offers to enter.
+    /// Expire unused offers to enter.
     Offer,
     /// End a place in a line.
     EndPlace,
@@ -95,7 +93,6 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// All of them.
     pub const ALL: [Purpose; 13] = [
         Purpose::Pay,
         Purpose::Query,
@@ -112,7 +109,7 @@ impl Purpose {
         Purpose::Approve,
     ];
 
-    /// As it stands in ids.
+    /// Returns the name that trigger ids use.
     pub fn name(self) -> &'static str {
         match self {
             Purpose::Pay => "pay",
@@ -132,18 +129,17 @@ impl Purpose {
     }
 }
 
-/// A trigger's id, read.
+/// A parsed trigger id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Named {
-    /// The gift, or the order by the id of its payment.
+    /// The [`subject`] of the gift, order or sale.
     pub subject: String,
-    /// What for.
     pub purpose: Purpose,
-    /// Tells triggers of one purpose apart.
+    /// The number that distinguishes triggers with the same purpose.
     pub number: u64,
 }
 
-/// The id of a trigger of a gift, or of an order ([`subject::of_order`]).
+/// Returns the id of a trigger for a [`subject`].
 pub fn id(subject: &str, purpose: Purpose, number: u64) -> String {
     let purpose = purpose.name();
     match subject::order_of(subject) {
@@ -153,12 +149,12 @@ pub fn id(subject: &str, purpose: Purpose, number: u64) -> String {
     }
 }
 
-/// The id of a trigger that tells operators about a shop: in the braces the shop, which puts it into the shop's partition.
+/// Returns the id of a trigger that alerts operators about a shop. The braces put it into the shop's partition.
 pub fn id_of_shop(shop: &str, number: u64) -> String {
     format!("{}{shop}}}.notify.{number}", Business::Shop.prefix())
 }
 
-/// What an id of [`id`] says; `None` when it is another trigger's.
+/// Parses an id that [`id`] returned. Returns `None` for any other id.
 pub fn parse(id: &str) -> Option<Named> {
     let business = Business::of(id)?;
     let (first, rest) = id.strip_prefix(business.prefix())?.split_once("}.")?;
@@ -176,11 +172,8 @@ pub fn parse(id: &str) -> Option<Named> {
     Some(Named { subject, purpose, number: number.parse().ok()? })
 }
 
-/// Checks that an operator may requeue the dead letter of a business.
-///
-/// # Errors
-///
-/// Advice for the operator. The gift or order has changed since, so a requeue could move money or send twice.
+/// Checks that an operator may requeue the dead letter of a business. The error is advice for the operator: the gift or
+/// order has changed since, so a requeue could move money or send twice.
 pub fn check_requeue(id: &str) -> Result<(), &'static str> {
     match parse(id).map(|named| named.purpose) {
         Some(Purpose::Pay | Purpose::Query) => Err("see `payment get`, and use `payment resolve` if it stays UNKNOWN"),
@@ -190,11 +183,8 @@ pub fn check_requeue(id: &str) -> Result<(), &'static str> {
     }
 }
 
-/// Checks that an operator may drop the dead letter of a business.
-///
-/// # Errors
-///
-/// Advice for the operator. The trigger cannot be dropped, because nothing else would do its work.
+/// Checks that an operator may drop the dead letter of a business. The error is advice for the operator: nothing else
+/// would do the trigger's work.
 pub fn check_drop(id: &str) -> Result<(), &'static str> {
     match parse(id).map(|named| named.purpose) {
         Some(Purpose::Remind | Purpose::Expire | Purpose::EndPlace) => {
@@ -206,11 +196,11 @@ pub fn check_drop(id: &str) -> Result<(), &'static str> {
 
 /// A trigger to be scheduled.
 pub(crate) struct Planned<'a> {
-    /// As of [`id`].
+    /// See [`id`].
     pub subject: &'a str,
     pub purpose: Purpose,
     pub topic: &'a str,
-    /// Not after now: at once.
+    /// A time that has passed means at once.
     pub due: Timestamp,
     pub local: Option<LocalTime>,
     pub payload: Vec<u8>,
@@ -218,7 +208,7 @@ pub(crate) struct Planned<'a> {
     pub retry: RetryPolicy,
 }
 
-/// Schedules it and answers its id.
+/// Schedules a trigger and returns its id.
 pub(crate) fn plan(cx: &mut Context<'_, '_, '_, '_>, planned: Planned<'_>) -> Result<String, DomainError> {
     let id = id(planned.subject, planned.purpose, cx.generation().number());
     let when = if planned.due > cx.now() { When::At(planned.due.as_millis()) } else { When::After(0) };
@@ -227,7 +217,7 @@ pub(crate) fn plan(cx: &mut Context<'_, '_, '_, '_>, planned: Planned<'_>) -> Re
         id: id.clone(),
         topic: planned.topic.to_owned(),
         when: Some(when),
-        // Work on one gift, or one order, is one executor's.
+        // One executor handles all work on a gift or an order.
         shard_key: planned.subject.to_owned(),
         payload: planned.payload.into(),
         labels: labels(planned.subject),
@@ -239,7 +229,7 @@ pub(crate) fn plan(cx: &mut Context<'_, '_, '_, '_>, planned: Planned<'_>) -> Re
     Ok(id)
 }
 
-/// By which people find the triggers of a gift or an order.
+/// Returns the labels by which operators find the triggers of a subject.
 fn labels(subject: &str) -> Vec<Label> {
     let label = |key: &str, value: &str| Label { key: key.to_owned(), value: value.to_owned() };
     match subject::order_of(subject) {
@@ -249,7 +239,7 @@ fn labels(subject: &str) -> Vec<Label> {
     }
 }
 
-/// Schedules a command ([`stored::command`](crate::stored)) to be applied at a moment.
+/// Schedules a command, encoded with [`stored::command`](crate::stored), to be applied at `due`.
 pub(crate) fn plan_internal(
     cx: &mut Context<'_, '_, '_, '_>,
     subject: &str,
@@ -258,12 +248,12 @@ pub(crate) fn plan_internal(
     payload: Vec<u8>,
 ) -> Result<String, DomainError> {
     let retry = retry(100, 1_000, 60_000);
-    // Others wait for the units of an order, or for a place. A midnight of gifts that expire does not hold them up.
+    // Other users wait for an order's units or a place, so gifts that all expire at midnight must not delay these.
     let class = if subject::order_of(subject).is_some() { Class::High } else { Class::Normal };
     plan(cx, Planned { subject, purpose, topic: INTERNAL, due, local: None, payload, class, retry })
 }
 
-/// Cancels a trigger of which it does not matter any more whether it has fired, or is there at all.
+/// Cancels an obsolete trigger. It may have fired or not exist, and `id` may be empty.
 pub(crate) fn drop_quietly(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
     if !id.is_empty() {
         cx.drop_trigger(id)?;
@@ -271,7 +261,7 @@ pub(crate) fn drop_quietly(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result
     Ok(())
 }
 
-/// So many attempts, the pause between them doubling up to a bound, a fifth of it left to chance.
+/// Returns a retry policy whose pauses double up to a limit, with 20 % jitter.
 pub(crate) fn retry(max_attempts: u32, initial_backoff_ms: u64, max_backoff_ms: u64) -> RetryPolicy {
     RetryPolicy {
         max_attempts,

@@ -7,55 +7,53 @@ use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::{keys, stored};
 
-/// Old entries that one new entry deletes.
+/// The most expired entries that one new entry deletes.
 const DELETED_MAX: usize = 100;
 
-/// The business.
+/// The business of the audit log.
 #[derive(Clone, Copy, Debug)]
 pub struct Audit;
 
-/// One call. `bosingak.admin.v1.AuditEntry` says more about the fields.
+/// One audited call. `bosingak.admin.v1.AuditEntry` describes the fields in more detail.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {
-    /// When it began, in replicated time.
+    /// The start of the call, in replicated time.
     #[prost(uint64, tag = "1")]
     pub time: u64,
-    /// Of the command that added it; 0: it is new.
+    /// The number of the command that added the entry; 0 for an entry that is not stored yet.
     #[prost(uint64, tag = "2")]
     pub number: u64,
-    /// Who called.
+    /// The caller's API key.
     #[prost(string, tag = "3")]
     pub key_id: String,
-    /// From where.
+    /// The caller's network address.
     #[prost(string, tag = "4")]
     pub address: String,
-    /// The node that received it.
+    /// The node that received the call.
     #[prost(uint64, tag = "5")]
     pub node: u64,
-    /// What was called.
     #[prost(string, tag = "6")]
     pub method: String,
-    /// What about.
+    /// The object of the call.
     #[prost(string, tag = "7")]
     pub subject: String,
-    /// Why, as the caller said.
+    /// The reason that the caller gave.
     #[prost(string, tag = "8")]
     pub reason: String,
-    /// Who the caller said it is.
+    /// The operator name that the caller gave.
     #[prost(string, tag = "9")]
     pub operator: String,
-    /// Empty: not known.
+    /// Empty while the outcome is unknown.
     #[prost(string, tag = "10")]
     pub outcome: String,
 }
 
-/// Adds an entry, or the outcome of one that has its number.
+/// Adds an entry, or sets the outcome of a stored entry if `entry.number` is not 0.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Write {
-    /// The entry.
     #[prost(message, required, tag = "1")]
     pub entry: Entry,
-    /// Entries that are older are deleted.
+    /// The age at which entries are deleted.
     #[prost(uint64, tag = "2")]
     pub retention_ms: u64,
 }
@@ -88,11 +86,7 @@ impl Business for Audit {
     }
 }
 
-/// At most `max` entries from this time and number on, oldest first.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` entries from this time and number on, oldest first.
 pub fn list(rows: &dyn Read, (time, number): (u64, u64), max: usize) -> Result<Vec<Entry>, StoreError> {
     stored::scan(rows, "audit", &keys::audit(time, number), &[keys::AUDIT + 1], max)
 }

@@ -1,10 +1,11 @@
 //! Debounce: calls with the same id become one trigger.
 //!
-//! A *round* begins with a call that schedules a trigger. Each further call replaces that trigger. The round ends when the trigger fires or
-//! is cancelled, and at its deadline even in a paused topic. One timer for each id removes the row after the last round.
+//! A *round* begins with a call that schedules a trigger. Each further call replaces that trigger. The round ends when
+//! the trigger fires or is cancelled, and at its deadline even in a paused topic. One timer for each id removes the row
+//! after the last round.
 //!
-//! From feature level 3 on, rounds run in order. While the previous trigger has not ended, the new one is *parked* with a
-//! due time far ahead, and takes further calls. The timer watches the previous trigger, and then unparks the new one.
+//! From feature level 3 on, rounds run in order. While the previous trigger has not ended, the new one is *parked* with
+//! a due time far ahead, and takes further calls. The timer watches the previous trigger, and then unparks the new one.
 
 mod record;
 mod timer;
@@ -24,23 +25,23 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::{keys, stored};
 
-/// What the ids of the triggers of rounds begin with.
+/// The prefix of the trigger ids of rounds.
 pub const PREFIX: &str = "bosingak.debounce.";
-/// Longest id in characters.
+/// The maximum length of an id.
 pub const ID_CHARS_MAX: usize = 64;
-/// Shortest quiet time.
+/// The shortest quiet time.
 pub const QUIET_MS_MIN: u64 = 100;
-/// Longest quiet time.
+/// The longest quiet time.
 pub const QUIET_MS_MAX: u64 = 3_600_000;
-/// Longest round.
+/// The longest duration of a round.
 pub const WAIT_MS_MAX: u64 = 86_400_000;
 
 /// How far ahead a parked trigger is due. No outage is long enough to let it fire beside the previous one.
 const PARKED_MS: u64 = 3_650 * 86_400_000;
-/// Request ids that a row remembers.
+/// The number of request ids that a row remembers.
 const REMEMBERED_MAX: usize = 32;
 
-/// The business.
+/// The business of debounced calls.
 #[derive(Clone, Copy, Debug)]
 pub struct Debounces;
 
@@ -63,22 +64,18 @@ impl Business for Debounces {
     }
 }
 
-/// The id of the trigger of a round. The braces put it into the partition of the row.
+/// Returns the trigger id of a round. The braces put the trigger into the partition of the row.
 pub fn trigger_id(id: &str, round: u64) -> String {
     format!("{PREFIX}{{{id}}}.{round}")
 }
 
-/// Whether calls can have this id.
+/// Returns whether `id` is a valid debounce id.
 pub fn is_id(id: &str) -> bool {
     (1..=ID_CHARS_MAX).contains(&id.len())
         && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
 }
 
-/// Whether a call at `now` would create a trigger: it is no repeat, and no round is open.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns whether a call at `now` would create a trigger: it is not a duplicate, and no round is open.
 pub fn starts_round(
     rows: &dyn Read,
     namespace: &str,
@@ -138,7 +135,7 @@ impl Round {
     }
 }
 
-/// Adds the call to a round. `None`: that round is over.
+/// Adds the call to a round. Returns `None` if that round is over.
 fn join(cx: &mut Context<'_, '_, '_, '_>, id: &str, call: &Call, round: &Round) -> Result<Option<Round>, DomainError> {
     if round.is_over(cx.now()) {
         return Ok(None);

@@ -18,7 +18,7 @@ pub struct Command {
 /// The kinds of command.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Kind {
-    /// A caller calls.
+    /// A call from a client.
     #[prost(message, boxed, tag = "2")]
     Call(Box<Call>),
     /// The timer of the row has fired.
@@ -32,30 +32,30 @@ pub struct Call {
     /// The content of the trigger. Apply sets its namespace, id and due time.
     #[prost(message, required, tag = "1")]
     pub trigger: Schedule,
-    /// How long no further call must come.
+    /// How long the trigger waits for a further call.
     #[prost(uint64, tag = "2")]
     pub quiet_ms: u64,
-    /// How long a round lasts at most, if this call starts one.
+    /// The maximum duration of the round, if this call starts one.
     #[prost(uint64, tag = "3")]
     pub max_wait_ms: u64,
-    /// 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
     pub request: Bytes,
 }
 
-/// A round as a call left it. It is the answer to that call.
+/// The state of a round after a call. It is also the answer to that call.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Round {
-    /// Of the command that started it; the id of its trigger ends in it.
+    /// The number of the command that started the round. The id of its trigger ends with it.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// When it ends at the latest, in milliseconds.
+    /// The latest end of the round, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub deadline: u64,
-    /// Calls so far.
+    /// The number of calls so far.
     #[prost(uint32, tag = "3")]
     pub calls: u32,
-    /// Of the newest version of its trigger.
+    /// The receipt of the newest version of its trigger.
     #[prost(message, required, tag = "4")]
     pub receipt: StoredReceipt,
     /// The number of the earlier round whose trigger must end first; else 0. Since feature level 3.
@@ -80,13 +80,11 @@ pub struct Debounce {
     pub requests: Vec<Remembered>,
 }
 
-/// A call and its answer.
+/// A request id and the answer that it got.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Remembered {
-    /// The request id.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
-    /// The answer.
     #[prost(message, required, tag = "2")]
     pub round: Round,
 }

@@ -1,11 +1,13 @@
-//! Where people can be reached. As strict as the channels that will use it: an address that they refuse later loses a gift that is passed on.
+//! Validation of addresses. It is as strict as the channels are, because a transferred gift is lost if they reject the
+//! address later.
 //!
-//! The edge asks this, whatever the feature level; what is stored may be older. That the channels agree is tested in `tests/sim`, which knows
-//! both.
+//! The server applies these checks at every feature level; stored addresses may predate them. `tests/sim` checks that
+//! the channels agree.
 
-/// Whether an e-mail address can be written to: at most 254 bytes of ASCII, one `@`, and a host of several labels.
+/// Returns whether `text` is a usable e-mail address: at most 254 bytes of ASCII, one `@`, and a host of several
+/// labels.
 ///
-/// Letters beyond ASCII (RFC 6531) are taken by few servers: names of hosts can be written in Punycode instead.
+/// Few mail servers accept non-ASCII addresses (RFC 6531). Such host names can be written in Punycode.
 pub fn is_email(text: &str) -> bool {
     let Some((local, host)) = text.split_once('@') else { return false };
     let plain = text.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>()[]\\,;:\"".contains(&byte));
@@ -15,8 +17,10 @@ pub fn is_email(text: &str) -> bool {
     text.len() <= 254 && plain && (1..=64).contains(&local.len()) && host.contains('.') && host.split('.').all(label)
 }
 
-/// Whether a phone number can be one: `+` and 8 to 15 digits (E.164, ITU-T), of which the first is not 0. Mobile phones of Korea that
-/// begin with 010 have eight digits more, so one that was forgotten or doubled is noticed. No Korean number has a 0 behind the country.
+/// Returns whether `text` is an E.164 phone number: `+` and 8 to 15 digits, of which the first is not 0.
+///
+/// Korean mobile numbers that begin with 010 have exactly eight more digits, so a missing or doubled digit is detected.
+/// No Korean number has a 0 after the country code.
 pub fn is_phone(text: &str) -> bool {
     let Some(digits) = text.strip_prefix('+') else { return false };
     let fits =
@@ -24,7 +28,7 @@ pub fn is_phone(text: &str) -> bool {
     fits && !digits.starts_with("820") && digits.strip_prefix("8210").is_none_or(|rest| rest.len() == 8)
 }
 
-/// Whether it can be the token of an app: printable ASCII.
+/// Returns whether `text` can be a push token: 1 to 512 printable ASCII characters.
 pub fn is_push_token(text: &str) -> bool {
     (1..=512).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
 }

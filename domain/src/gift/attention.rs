@@ -1,4 +1,4 @@
-//! The list of gifts that wait for a human.
+//! The list of gifts that need manual review ("attention").
 
 use scheduler::domain::DomainError;
 
@@ -9,7 +9,7 @@ use crate::notification::News;
 use super::record::Gift;
 use super::{add_event, find, notify, save};
 
-/// Puts a gift onto the list of those that wait for a human, and tells the operators, once.
+/// Marks a gift for manual review. Notifies the operators unless it is marked already.
 pub(crate) fn needs_attention(cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &str) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
     if !gift.attention {
@@ -25,7 +25,7 @@ pub(crate) fn needs_attention(cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &
     Ok(gift)
 }
 
-/// Takes a gift from the list of those that wait for a human.
+/// Removes a gift from the review list.
 pub(super) fn settle_attention(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.attention {
         gift.attention = false;

@@ -12,63 +12,60 @@ use super::{Attempt, Draw, Gift, Party, Secret};
 /// Reserves a gift; its payment begins at once.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Reserve {
-    /// 1..64 characters of `[A-Za-z0-9_-]`. Also what tells a repeated request.
+    /// The gift id: 1..64 characters of `[A-Za-z0-9_-]`. It also identifies a duplicate request.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// Who gives.
     #[prost(message, optional, tag = "2")]
     pub sender: Option<Party>,
-    /// Who gets it.
     #[prost(message, optional, tag = "3")]
     pub recipient: Option<Party>,
     /// At most 500 characters.
     #[prost(string, tag = "4")]
     pub message: String,
-    /// As it is now.
+    /// A copy of the product at the time of the request.
     #[prost(message, optional, tag = "5")]
     pub product: Option<Product>,
-    /// When it is to be sent: 10 minutes to 366 days ahead.
+    /// The time to send the gift: 10 minutes to 366 days ahead.
     #[prost(uint64, tag = "6")]
     pub send_at: u64,
-    /// The local time that was asked for.
+    /// `send_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "7")]
     pub local: Option<LocalTime>,
-    /// Hash of the request as it was sent.
+    /// A hash of the original request.
     #[prost(fixed64, tag = "8")]
     pub fingerprint: u64,
-    /// What the payer's side was given.
+    /// The payment to confirm.
     #[prost(message, optional, tag = "9")]
     pub payment: Option<Ask>,
 }
 
-/// Changes what is given, until an hour before it is sent; or to whom, when its link reached nobody.
+/// Changes a gift, until an hour before it is sent. Also changes the recipient of a gift whose link was not delivered.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Edit {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
-    /// 0: any.
+    /// 0 matches any version.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
-    /// Instead of the one there is.
+    /// The new recipient, if it changes.
     #[prost(message, optional, tag = "4")]
     pub recipient: Option<Party>,
-    /// Instead of the one there is.
+    /// The new message, if it changes.
     #[prost(string, optional, tag = "5")]
     pub message: Option<String>,
-    /// Instead of the one there is; 0: it stays.
+    /// The new time; 0 keeps the old one.
     #[prost(uint64, tag = "6")]
     pub send_at: u64,
-    /// Of the new moment.
+    /// The new time as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "7")]
     pub local: Option<LocalTime>,
-    /// The sender it must be of; empty: any.
+    /// The sender that the gift must belong to; empty: any.
     #[prost(string, tag = "8")]
     pub sender: String,
-    /// With a recipient for a gift whose link reached nobody: the new link and code.
+    /// The new link and code, for a new recipient of an undelivered gift.
     #[prost(message, optional, tag = "9")]
     pub draw: Option<Draw>,
     /// A checksum of the changes as the caller sent them, which a repeat must match. The other fields cannot serve for
@@ -77,245 +74,233 @@ pub struct Edit {
     pub checksum: u32,
 }
 
-/// Takes a gift back; until the moment it is sent.
+/// Cancels a gift. This is possible until its time to be sent.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Cancel {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
-    /// 0: any.
+    /// 0 matches any version.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
-    /// The sender it must be of; empty: any.
+    /// The sender that the gift must belong to; empty: any.
     #[prost(string, tag = "4")]
     pub sender: String,
 }
 
-/// An executor is about to send a gift on the next channel that has not refused it.
+/// Records that an executor is about to send a gift on the next channel that has not rejected it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct BeginSend {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// The round it was told to send in.
+    /// The round in the trigger's payload.
     #[prost(uint32, tag = "2")]
     pub round: u32,
-    /// Channels that refused it in this turn.
+    /// The channels that have rejected the gift in this turn.
     #[prost(message, repeated, tag = "3")]
     pub rejected: Vec<Attempt>,
-    /// What the gift gets if nothing has been drawn for it yet.
+    /// The link and code to use, if the gift has none yet.
     #[prost(message, optional, tag = "4")]
     pub draw: Option<Draw>,
-    /// When it expires if it is sent now.
+    /// The expiry, if the gift is sent now.
     #[prost(uint64, tag = "5")]
     pub expires_at: u64,
-    /// When the recipient is to be reminded then, in order.
+    /// The times of the reminders, in order, if the gift is sent now.
     #[prost(uint64, repeated, tag = "6")]
     pub remind_at: Vec<u64>,
-    /// The turn in which the newest of `rejected` refused it; 0: not said.
+    /// The turn in which the last channel of `rejected` rejected the gift; 0: not given.
     #[prost(uint32, tag = "7")]
     pub turn: u32,
 }
 
-/// What an executor that begins to send needs to know.
+/// The instructions for one attempt to send a gift.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Turn {
     /// The channel to send on.
     #[prost(enumeration = "Channel", tag = "1")]
     pub channel: i32,
-    /// An attempt on it began before, and it is not known what came of it.
+    /// True if an earlier attempt on this channel began and its result is unknown.
     #[prost(bool, tag = "2")]
     pub resumed: bool,
     /// When the attempt began, in replicated time.
     #[prost(uint64, tag = "3")]
     pub begun_at: u64,
-    /// Nothing is to be sent: it was, or never will be.
+    /// True if there is nothing to send: the gift was sent, or never will be.
     #[prost(bool, tag = "4")]
     pub over: bool,
-    /// The recipient's side of the gift.
+    /// The recipient's view of the gift.
     #[prost(message, optional, tag = "5")]
     pub gift: Option<Gift>,
-    /// Which turn of the gift it is, counted from 1: what comes of it is to name it. 0 below the feature level that numbers turns.
+    /// The number of this turn, from 1. The executor's report must include it. 0 below feature level 2.
     #[prost(uint32, tag = "6")]
     pub number: u32,
-    /// Nothing is to be sent in this round: no channel takes it until an account is mended.
+    /// True if nothing can be sent in this round, because a provider account must be fixed first.
     #[prost(bool, tag = "7")]
     pub later: bool,
 }
 
-/// A provider took it.
+/// Reports that a provider accepted the gift's message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Sent {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// The round it was told to send in.
+    /// The round in the trigger's payload.
     #[prost(uint32, tag = "2")]
     pub round: u32,
-    /// On which channel.
     #[prost(enumeration = "Channel", tag = "3")]
     pub channel: i32,
-    /// The provider's name for the message.
+    /// The provider's id of the message.
     #[prost(string, tag = "4")]
     pub provider_id: String,
 }
 
-/// It was certainly not sent, and is to be tried again.
+/// Reports that the gift was certainly not sent, and asks for a retry.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SendLater {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// The round it was told to send in.
+    /// The round in the trigger's payload.
     #[prost(uint32, tag = "2")]
     pub round: u32,
-    /// Why, at most 256 characters.
+    /// The error, at most 256 characters.
     #[prost(string, tag = "3")]
     pub error: String,
-    /// The provider is down for everybody: it does not count.
+    /// True if the provider is down. The round then does not count as a failure.
     #[prost(bool, tag = "4")]
     pub outage: bool,
-    /// No earlier than this many milliseconds from now.
+    /// The minimum delay before the retry.
     #[prost(uint64, tag = "5")]
     pub after_ms: u64,
-    /// The turn in which that was found out; 0: not said.
+    /// The turn that this report is about; 0: not given.
     #[prost(uint32, tag = "6")]
     pub turn: u32,
 }
 
-/// It may have been sent.
+/// Reports that the gift may or may not have been sent.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SendUnknown {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// The round it was told to send in.
+    /// The round in the trigger's payload.
     #[prost(uint32, tag = "2")]
     pub round: u32,
-    /// Why, at most 256 characters.
+    /// The error, at most 256 characters.
     #[prost(string, tag = "3")]
     pub error: String,
-    /// The turn in which that was found out; 0: not said.
+    /// The turn that this report is about; 0: not given.
     #[prost(uint32, tag = "4")]
     pub turn: u32,
 }
 
-/// Whether a gift was sent is known now.
+/// Reports what a provider or an operator found out about a gift's message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ResolveSend {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// What is known.
     #[prost(enumeration = "Found", tag = "2")]
     pub found: i32,
-    /// The provider's name for the message.
+    /// The provider's id of the message.
     #[prost(string, tag = "3")]
     pub provider_id: String,
-    /// Who says so: `provider`, or an operator's name.
+    /// The source of the report: `provider`, or an operator's name.
     #[prost(string, tag = "4")]
     pub by: String,
 }
 
-/// What is known about a message that may have been sent.
+/// The result of checking a message that may have been sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Found {
-    /// Still nothing: a human has to find out.
+    /// Still unknown. The gift needs manual review.
     Nothing = 0,
-    /// It was sent.
+    /// The message was sent.
     Sent = 1,
-    /// It was not.
+    /// The message was not sent.
     NotSent = 2,
 }
 
-/// The recipient takes the gift.
+/// Accepts a gift for its recipient.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Accept {
     /// Hash of the link's token.
     #[prost(bytes = "bytes", tag = "1")]
     pub link: Bytes,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
 }
 
-/// The recipient passes the gift on, once.
+/// Transfers a gift from its recipient to another person. This is possible once.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Transfer {
     /// Hash of the link's token.
     #[prost(bytes = "bytes", tag = "1")]
     pub link: Bytes,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
-    /// Who gets it now.
     #[prost(message, optional, tag = "3")]
     pub to: Option<Party>,
-    /// The new link, and the code for a gift whose code has been seen.
+    /// A new link, and a new code because the old one may have been seen.
     #[prost(message, optional, tag = "4")]
     pub draw: Option<Draw>,
 }
 
-/// A shop takes the code.
+/// Redeems a gift's code at a shop.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Redeem {
     /// Hash of the code.
     #[prost(bytes = "bytes", tag = "1")]
     pub code: Bytes,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
-    /// Which shop, at most 64 characters.
+    /// The shop, at most 64 characters.
     #[prost(string, tag = "3")]
     pub shop: String,
-    /// The terminal of that shop which proved who it is; or empty.
+    /// The shop's authenticated terminal, or empty.
     #[prost(string, tag = "4")]
     pub terminal: String,
 }
 
-/// Time to remind the recipient.
+/// Reminds the recipient that the gift will expire.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Remind {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// Which of the moments, counted from 0.
+    /// The index of the reminder in `remind_at`.
     #[prost(uint32, tag = "2")]
     pub number: u32,
 }
 
-/// Time is up.
+/// Expires a gift.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Expire {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
 }
 
-/// Payload of triggers that send a gift, find out whether it was, or whether a message of it reached anybody. The same bytes as
-/// `bosingak.gift.v1.SendWork`.
+/// The payload of triggers that send a gift, or check whether its message was sent or delivered. It has the same
+/// encoding as `bosingak.gift.v1.SendWork`.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct SendWork {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
     /// Counted from 1.
     #[prost(uint32, tag = "2")]
     pub round: u32,
-    /// Of a message that a provider took, and is asked about: the channel,
+    /// For a delivery check, the channel of the message.
     #[prost(enumeration = "Channel", tag = "3")]
     pub channel: i32,
-    /// and the provider's name for it. Empty: nothing is known to have been taken.
+    /// For a delivery check, the provider's id of the message. Empty if no provider is known to have accepted one.
     #[prost(string, tag = "4")]
     pub provider_id: String,
 }
 
 impl Draw {
-    /// The link and the code, when both are whole.
+    /// Returns the link and the code if both are present and have valid lengths.
     pub(crate) fn whole(&self) -> Option<(&Secret, &Secret)> {
         let whole =
             |secret: &&Secret| (8..=64).contains(&secret.hash.len()) && (1..=512).contains(&secret.sealed.len());
@@ -324,11 +309,11 @@ impl Draw {
 }
 
 impl Remind {
-    /// Its number among the commands ([`Kind`](crate::Kind)).
+    /// The field number in [`Command`](crate::Command).
     pub(crate) const NUMBER: u32 = 16;
 }
 
 impl Expire {
-    /// Its number among the commands.
+    /// The field number in [`Command`](crate::Command).
     pub(crate) const NUMBER: u32 = 17;
 }

@@ -1,4 +1,4 @@
-//! What becomes of a gift when nobody will do what one of its triggers was for.
+//! Handles the dead letters of gifts.
 
 use scheduler::domain::DomainError;
 
@@ -8,12 +8,12 @@ use crate::{keys, notification, payment};
 
 use super::{Gift, Gifts, State, needs_attention, send, undelivered};
 
-/// A trigger of a gift has become a dead letter: nobody will do what it was for.
+/// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected.
 ///
-/// One that the gift does not wait for any more changes nothing. Nothing of this can be refused.
+/// A trigger that the gift no longer waits for changes nothing.
 pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
     if trigger.purpose == Purpose::Notify {
-        // News never change a gift, unless they were to bring it.
+        // A notification changes the gift only if it was to deliver the link.
         return match notification::dead_lettered(cx, &trigger.subject, trigger.number)? {
             Some(news) if news.news().brings_gift() => undelivered::dead_lettered(cx, &trigger.subject, &news),
             _ => Ok(()),
@@ -37,7 +37,7 @@ pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger:
         }
         _ => {}
     }
-    // There was no room for what comes next: it does not come by itself.
+    // There was no room for the follow-up trigger, so the gift would be stuck.
     if cx.take_unscheduled() {
         needs_attention(cx, &trigger.subject, "what comes next could not be scheduled")?;
     }

@@ -1,8 +1,8 @@
-//! What became of a message after its provider took it: that a number is nobody's, the provider learns minutes later.
+//! Checks whether a message that a provider accepted was delivered. Providers learn only minutes later that a number
+//! does not exist.
 //!
-//! It is asked then. A message that reached nobody is told again by the next channel, as news; when there is none left, the gift waits for
-//! a human like any whose link reached nobody.
-//! So does a gift whose message is still pending or unknown at the last check.
+//! An undelivered message is sent again as a notification on the next channel. If no channel is left, the gift needs
+//! manual review. So does a gift whose message is still pending or unknown at the last check.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -17,12 +17,12 @@ use crate::triggers::{self, Planned, Purpose};
 
 use super::{Found, Gift, ResolveSend, SendWork, State, add_event, notify, save, undelivered};
 
-/// When a provider is asked what became of a message. Most are there or have failed by then.
+/// The delay before the first check. Most messages have arrived or failed by then.
 const ASK_AFTER: Delay = Delay::from_secs(300);
-/// What is said of a channel that took the message and did not deliver it.
+/// The error stored for a channel that accepted the message and did not deliver it.
 const NOT_DELIVERED: &str = "NOT_DELIVERED";
 
-/// An executor says what came of telling news.
+/// Applies an executor's result for a notification.
 pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<Answered<()>, DomainError> {
     let gift = command.gift.clone();
     let news = notification::told(cx, command)?;
@@ -33,14 +33,14 @@ pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<An
     Ok(Answered { replayed, ..Answered::now(()) })
 }
 
-/// News with the link was told, or there was nothing left to tell.
+/// Updates the gift after a notification with its link was sent or became obsolete.
 fn link_told(cx: &mut Context<'_, '_, '_, '_>, id: &str, news: &Notification) -> Result<(), DomainError> {
     let brings_gift = news.news().brings_gift();
     if !brings_gift && !cx.is_corrected() {
         return Ok(());
     }
     let Some(mut gift) = cx.get::<Gift>("gift", &keys::gift(cx.namespace(), id))? else { return Ok(()) };
-    // Somebody else's link, or none, is in nobody's hands by that.
+    // An obsolete notification, or one for an earlier holder, did not deliver the current link.
     let has_link = news.fate() == Fate::Told && (news.holder == 0 || news.holder == gift.holder);
     if cx.is_corrected() && !has_link {
         return Ok(());
@@ -51,7 +51,7 @@ fn link_told(cx: &mut Context<'_, '_, '_, '_>, id: &str, news: &Notification) ->
     if brings_gift { schedule_check(cx, &gift, news.channel(), &news.provider_id) } else { Ok(()) }
 }
 
-/// A provider took the message with the gift's link: it is asked later whether anybody got it, if it is one that can say so.
+/// Schedules a delivery check for a message with the gift's link, if its channel has delivery reports.
 pub(super) fn schedule_check(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &Gift,
@@ -73,14 +73,14 @@ pub(super) fn schedule_check(
             local: None,
             payload: work.encode_to_vec(),
             class: Class::Low,
-            // For more than a day: a phone that is off is tried for as long.
+            // Check for more than a day: that is how long providers retry a phone that is off.
             retry: triggers::retry(40, 300_000, 3_600_000),
         },
     )?;
     Ok(())
 }
 
-/// A provider says of a gift that was sent whether a message of it reached somebody.
+/// Applies a provider's delivery report for a gift that was sent.
 pub(super) fn apply_report(
     cx: &mut Context<'_, '_, '_, '_>,
     mut gift: Gift,
@@ -94,7 +94,7 @@ pub(super) fn apply_report(
         return Ok(Answered::again(gift));
     }
     let (news, mut failed) = notification::not_delivered(cx, &gift.id, gift.holder, &command.provider_id)?;
-    // The gift message itself, as long as its link is the gift's.
+    // The report may be about the original gift message, if its link is still the current one.
     let own = gift.sending.as_mut().and_then(|sending| sending.sent.as_mut()).filter(|_| gift.holder == 1);
     let mut is_own = false;
     if let Some(own) = own {

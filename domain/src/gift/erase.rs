@@ -26,10 +26,8 @@ pub struct Erase {
 /// A gift as the leader read it. Another version may have another recipient.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct GiftVersion {
-    /// The gift's id.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// The gift's version.
     #[prost(uint64, tag = "2")]
     pub version: u64,
 }

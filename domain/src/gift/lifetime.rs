@@ -1,4 +1,4 @@
-//! What time does to a gift that was sent: reminders, then expiry. One trigger at a time, each scheduled by the one before it.
+//! Reminders and expiry of a sent gift. The gift has one such trigger at a time, and each schedules the next.
 
 use scheduler::domain::DomainError;
 use scheduler::time::Timestamp;
@@ -15,7 +15,7 @@ use super::{
     undelivered,
 };
 
-/// Schedules the first reminder from this one on that is still ahead, or else the end, instead of what there was.
+/// Replaces the gift's timer with the first future reminder from index `from` on, or with the expiry if none is left.
 pub(super) fn plan_next(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, from: u32) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     let ahead = (0..).zip(&gift.remind_at).find(|(number, at)| *number >= from && **at > now);
@@ -32,12 +32,12 @@ pub(super) fn plan_next(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, from:
     Ok(())
 }
 
-/// Tells the recipient, unless the gift is used by now.
+/// Reminds the recipient, unless the gift has been used.
 pub(crate) fn remind(cx: &mut Context<'_, '_, '_, '_>, command: &Remind) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     let due = usize::try_from(command.number).ok().and_then(|number| gift.remind_at.get(number).copied());
     if !gift.state().is_held() || command.number != gift.reminded {
-        // The gift is over, or this was done before: the next one comes by itself.
+        // The gift has ended, or this is a duplicate and the next timer exists already.
         return Ok(Answered::again(gift));
     }
     if due.is_none_or(|due| due > cx.now().as_millis()) {
@@ -56,7 +56,7 @@ pub(crate) fn remind(cx: &mut Context<'_, '_, '_, '_>, command: &Remind) -> Resu
     Ok(Answered::now(gift))
 }
 
-/// Lets the gift expire, unless it is used by now, and gives the money back.
+/// Expires an unused gift and starts the refund.
 pub(crate) fn expire(cx: &mut Context<'_, '_, '_, '_>, command: &Expire) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     if !gift.state().is_held() {
@@ -74,7 +74,7 @@ pub(crate) fn expire(cx: &mut Context<'_, '_, '_, '_>, command: &Expire) -> Resu
     Ok(Answered::now(gift))
 }
 
-/// Somebody made the trigger run before its time: it was the only one, so there has to be another.
+/// Schedules the timer again after it was fired early. It was the gift's only timer.
 fn too_early(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift) -> Result<Answered<Gift>, DomainError> {
     let from = gift.reminded;
     plan_next(cx, &mut gift, from)?;

@@ -1,4 +1,4 @@
-//! What the sender can do with a gift that is not sent yet: change it, take it back. And one that reached nobody is given to another address.
+//! Edits and cancels gifts that are not sent yet, and redirects undelivered gifts to another address.
 
 use scheduler::command::{Reschedule, When};
 use scheduler::domain::DomainError;
@@ -66,7 +66,7 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
     Ok(Answered::now(gift))
 }
 
-/// Nobody has the link: it was mistyped where it was to go. The one there was is void, in case it was not quite nobody.
+/// Sends an undelivered gift to a corrected address. The old link is invalidated, in case the wrong person received it.
 fn redirect(
     cx: &mut Context<'_, '_, '_, '_>,
     mut gift: Gift,
@@ -107,8 +107,8 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
     }
     expect_version(&gift, command.expected_version)?;
     if gift.state() == State::PendingPayment {
-        // Whether there is money to give back is not known yet, and may not be for a day.
-        // The gift may still be withdrawn and its id used again, so the request must not outlive the record.
+        // The result of the payment is not known yet, and may not be for a day, so no refund can start. The gift may
+        // still be withdrawn and its id used again, so the request must not outlive the record.
         request.remember_in_record(cx, &mut gift.requests)?;
         if !gift.taken_back {
             gift.taken_back = true;
@@ -131,13 +131,13 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
     Ok(Answered::now(gift))
 }
 
-/// A gift that is paid and will not be sent: the money goes back.
+/// Cancels a paid gift and starts the refund.
 pub(super) fn take_back(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<Payment, DomainError> {
     change_state(cx, gift, State::Cancelled, "taken back by the sender")?;
     start_refund(cx, gift, Account::Held, "the sender took the gift back")
 }
 
-/// Another sender's gifts are not there.
+/// Returns the gift, or NOT_FOUND if it belongs to another sender.
 fn of_sender(gift: Gift, sender: &str) -> Result<Gift, Refusal> {
     let is_theirs = sender.is_empty() || gift.sender.as_ref().is_some_and(|party| party.id == sender);
     if is_theirs { Ok(gift) } else { Err(Refusal::not_found("gift")) }

@@ -1,7 +1,7 @@
-//! Gifts: reserved and paid, sent at their moment, accepted, used; or given back.
+//! Gifts: reserved and paid, sent at a chosen time, accepted, and then used or refunded.
 //!
-//! A gift, its payment and its triggers are in one partition, that of the gift's id. Every command says what it needs to be
-//! true; when it is not, it is refused and nothing changes ([`State::next`] is the whole table).
+//! A gift, its payment and its triggers are in the partition of the gift's id. A command whose preconditions do not
+//! hold is rejected and changes nothing. [`State::next`] lists all transitions.
 
 mod address;
 mod attention;

@@ -1,4 +1,4 @@
-//! What people are told about a gift, and who is told.
+//! Builds the notifications about a gift and chooses their addressees.
 
 use scheduler::domain::DomainError;
 
@@ -7,19 +7,20 @@ use crate::notification::{self, Channel, News, Notice, Party};
 
 use super::record::Gift;
 
-/// Tells somebody something about a gift, at once. False when nobody will be told, as there is no way to reach them.
+/// Schedules a notification for now. Returns false if none will be sent, for example because no channel reaches the
+/// addressee.
 pub(super) fn send(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, news: News) -> Result<bool, DomainError> {
     send_except(cx, gift, news, &[])
 }
 
-/// The same, but not by channels that have failed.
+/// Works like [`send`], but skips the channels in `failed`.
 pub(super) fn send_except(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &Gift,
     news: News,
     failed: &[Channel],
 ) -> Result<bool, DomainError> {
-    // The news would keep what `save` is about to overwrite.
+    // The notification would keep personal data that `save` is about to erase.
     if gift.erased && gift.has_ended() && news != News::Attention {
         return Ok(false);
     }

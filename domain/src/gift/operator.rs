@@ -1,4 +1,5 @@
-//! What operators decide about the money of a gift that waits for them: the gift keeps who decided what, and knows a repetition.
+//! Operators' decisions about the payment of a gift. The gift records who decided what, and recognizes duplicate
+//! requests.
 
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
@@ -17,12 +18,12 @@ pub(crate) fn is_stalled(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool,
     Ok(cx.now() >= Timestamp::from_millis(find(cx, id)?.created).after(STALLED_AFTER))
 }
 
-/// Whether the gift is on the list of those that wait for a human.
+/// Returns whether the gift is on the review list.
 pub(crate) fn needs_review(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<bool, DomainError> {
     Ok(find(cx, id)?.attention)
 }
 
-/// The answer to a request that has decided already.
+/// Returns the answer to a request that was already applied.
 pub(crate) fn decided_before(
     cx: &Context<'_, '_, '_, '_>,
     id: &str,
@@ -32,7 +33,7 @@ pub(crate) fn decided_before(
     Ok(request.decided(cx, id, &gift.requests)?.map(|first| first.again(gift)))
 }
 
-/// Somebody has seen to it: the gift leaves the list. What comes of it is the caller's to apply.
+/// Records an operator's decision and removes the gift from the review list. The caller applies its effect.
 pub(crate) fn decided_by(
     cx: &mut Context<'_, '_, '_, '_>,
     id: &str,

@@ -12,11 +12,7 @@ pub(super) fn count(cx: &mut Context<'_, '_, '_, '_>, state: State) -> Result<()
     if cx.is_corrected() { cx.add(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
 }
 
-/// How many gifts of a namespace became SENT, FAILED or SEND_UNKNOWN when they were sent, since feature level 2.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns how often sending a gift ended in SENT, FAILED or SEND_UNKNOWN in a namespace, since feature level 2.
 pub fn send_outcomes(rows: &dyn Read, namespace: &str) -> Result<Vec<(State, i64)>, StoreError> {
     let read = |state: State| {
         let value = rows.get(&keys::send_outcomes(namespace, state.name()))?;

@@ -1,4 +1,4 @@
-//! Gifts as those for whom payments are made.
+//! The implementation of [`payment::Owner`] for gifts.
 
 use scheduler::domain::DomainError;
 
@@ -9,7 +9,6 @@ use crate::payment::{self, Payment};
 
 use super::{Gift, needs_attention, operator, reserve};
 
-/// See the module.
 pub(crate) struct Gifts;
 
 impl payment::Owner for Gifts {

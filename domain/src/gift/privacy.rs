@@ -18,7 +18,6 @@ pub struct Privacy;
 /// A command of [`Privacy`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PrivacyCommand {
-    /// The action.
     #[prost(oneof = "PrivacyKind", tags = "1, 2, 3")]
     pub kind: Option<PrivacyKind>,
 }

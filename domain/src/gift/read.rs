@@ -1,4 +1,4 @@
-//! Reading gifts.
+//! Queries for gifts.
 
 use std::ops::ControlFlow;
 
@@ -9,29 +9,17 @@ use crate::{keys, stored};
 
 use super::Gift;
 
-/// The gift with this id.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the gift with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Gift>, StoreError> {
     stored::read(rows, "gift", &keys::gift(namespace, id))
 }
 
-/// The gift a link leads to, by the hash of its token; the link may be an earlier holder's.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the gift of a link, by the hash of its token. The link may be an earlier holder's.
 pub fn by_link(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
     led_to(rows, namespace, &keys::link(namespace, hash))
 }
 
-/// The gift a code is for, by the hash of the code.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the gift of a code, by the hash of the code.
 pub fn by_code(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
     led_to(rows, namespace, &keys::code(namespace, hash))
 }
@@ -43,21 +31,14 @@ fn led_to(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, 
     }
 }
 
-/// At most `max` gifts in the order of their ids, behind the id `after`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` gifts whose ids follow `after`, in order.
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
     let (_, to) = keys::namespace_range(keys::GIFT, namespace);
     stored::scan(rows, "gift", &[keys::gift(namespace, after), vec![0]].concat(), &to, max)
 }
 
-/// Gifts of a sender in this partition, the newest first, made before the command with number `before` (0: all): at most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` of a sender's gifts in this partition, newest first. Unless `before` is 0, they were created
+/// before the command with that number.
 pub fn list_of_sender(
     rows: &dyn Read,
     namespace: &str,
@@ -75,11 +56,7 @@ pub fn list_of_sender(
     listed(rows, namespace, &from, &end, max, |_, value| text(value).map(str::to_owned))
 }
 
-/// Gifts that wait for a human, in the order of their ids, behind `after`: at most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` gifts that need manual review and whose ids follow `after`, in order.
 pub fn list_attention(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Gift>, StoreError> {
     let (mut from, to) = keys::namespace_range(keys::ATTENTION, namespace);
     let skip = from.len();

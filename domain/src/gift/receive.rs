@@ -1,4 +1,4 @@
-//! What the recipient and the shop do: take the gift, pass it on, use it.
+//! Accepts, transfers and redeems gifts.
 
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
@@ -64,7 +64,7 @@ pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> R
     Ok(Answered::now(gift))
 }
 
-/// The gift is somebody else's: another link and code are drawn for it.
+/// Gives the gift to a new holder, with a new link and code.
 pub(super) fn hand_over(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &mut Gift,
@@ -79,8 +79,8 @@ pub(super) fn hand_over(
     if cx.raw(&new_link)?.is_some() || cx.raw(&new_code)?.is_some() {
         return Err(Refusal::collision("the code or link").into());
     }
-    // The old code, which may have been looked at, is dead from here on. The old link still leads here, so that whoever opens it
-    // is told what became of the gift, but it is not the gift's any more.
+    // Invalidate the old code, which may have been seen. The old link still resolves, so that its page can show what
+    // happened, but it no longer controls the gift.
     if let Some((_, code)) = old.whole().filter(|_| !planted::is(Bug::KeepsOldCode)) {
         let code = keys::code(cx.namespace(), &code.hash);
         cx.delete(&code)?;
@@ -96,7 +96,7 @@ pub(super) fn hand_over(
 
 pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find_by(cx, &keys::code(cx.namespace(), &command.code), "code")?;
-    // The node that looks a code up asks for a terminal before it does; so this is never the first to say so.
+    // This is a second line of defence: the server requires a terminal before it looks such a code up.
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
         return Err(Refusal::not_authenticated().into());
     }
@@ -108,7 +108,7 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
     change_state(cx, &mut gift, State::Used, "used")?;
     request.remember(cx, &gift.id, &mut gift.requests)?;
     gift.shop = cx.truncate(command.shop, 64);
-    // Nobody has to be reminded, and it does not expire.
+    // A used gift has no reminders and does not expire.
     let clock = std::mem::take(&mut gift.clock_trigger);
     triggers::drop_quietly(cx, &clock)?;
     settle_attention(cx, &mut gift)?;
@@ -116,7 +116,7 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
     Ok(Answered::now(gift))
 }
 
-/// The gift of a link, when the link is not an earlier holder's.
+/// Returns the gift of a link. Rejects the link of an earlier holder.
 fn held(cx: &Context<'_, '_, '_, '_>, link: &[u8], wanted: State) -> Result<Gift, DomainError> {
     let gift = find_by(cx, &keys::link(cx.namespace(), link), "link")?;
     let current = gift.draw.as_ref().and_then(|draw| draw.link.as_ref());
@@ -126,7 +126,7 @@ fn held(cx: &Context<'_, '_, '_, '_>, link: &[u8], wanted: State) -> Result<Gift
     Ok(gift)
 }
 
-/// Validity is a matter of time alone, whenever the trigger that tidies up comes.
+/// Rejects an expired gift. Only the time counts, not whether the expiry trigger has run.
 pub(super) fn in_time(cx: &Context<'_, '_, '_, '_>, gift: &Gift, wanted: State) -> Result<(), Refusal> {
     match gift.state().is_held() && !gift.is_valid_at(cx.now()) {
         true => Err(Refusal::too_late(gift.state(), wanted, "until it expired")),

@@ -1,4 +1,4 @@
-//! What is known about a gift.
+//! The stored record of a gift.
 
 use crate::secret::Secret;
 use std::sync::LazyLock;
@@ -11,17 +11,17 @@ use crate::product::Product;
 
 use super::State;
 
-/// Events that are kept of one gift; the oldest but the first is dropped for one more.
+/// The most events that a gift keeps. When it is full, the second oldest is dropped.
 pub(crate) const EVENTS_MAX: usize = 48;
 
-/// Who and what a gift without them has; every gift that is reserved has its own.
+/// Defaults for the accessors. Every reserved gift has its own parties and product.
 static EMPTY_PARTY: LazyLock<Party> = LazyLock::new(Party::default);
 static EMPTY_PRODUCT: LazyLock<Product> = LazyLock::new(Product::default);
 
-/// What was drawn for a gift that is about to be sent.
+/// The random secrets of a gift, generated before it is sent.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Draw {
-    /// Token of the link.
+    /// The token of the link.
     #[prost(message, optional, tag = "1")]
     pub link: Option<Secret>,
     /// The gifticon's code.
@@ -32,62 +32,62 @@ pub struct Draw {
 /// An attempt to send on a channel.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Attempt {
-    /// On which.
     #[prost(enumeration = "Channel", tag = "1")]
     pub channel: i32,
-    /// When it began, in replicated time.
+    /// The start of the attempt, in replicated time.
     #[prost(uint64, tag = "2")]
     pub at: u64,
-    /// The provider's name for the message, once it is known.
+    /// The provider's id of the message, once it is known.
     #[prost(string, tag = "3")]
     pub provider_id: String,
-    /// The code a channel was refused with.
+    /// The error code, if the channel rejected the message.
     #[prost(string, tag = "4")]
     pub error: String,
-    /// It was refused for what concerns the operators' account with the provider, and so for this round only.
+    /// True if a problem with the provider account caused the rejection. The channel is then tried again in the next
+    /// round.
     #[prost(bool, tag = "5")]
     pub account: bool,
 }
 
-/// How sending goes.
+/// The progress of sending a gift.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Sending {
-    /// Counted from 1; grows when everything is tried again after a pause.
+    /// The retry round, from 1. A new round begins after each pause.
     #[prost(uint32, tag = "1")]
     pub round: u32,
-    /// The channel that is being tried: a message may be on its way there.
+    /// The attempt in flight. Its message may have been sent.
     #[prost(message, optional, tag = "2")]
     pub begun: Option<Attempt>,
-    /// Channels that do not take it for this recipient.
+    /// The channels that have rejected this recipient.
     #[prost(message, repeated, tag = "3")]
     pub rejected: Vec<Attempt>,
-    /// The one that took it.
+    /// The attempt that a provider accepted.
     #[prost(message, optional, tag = "4")]
     pub sent: Option<Attempt>,
-    /// Rounds that count: those of an outage of the provider's do not.
+    /// The number of failed rounds, not counting those during a provider outage.
     #[prost(uint32, tag = "5")]
     pub failures: u32,
-    /// When the outage began that it waits out; 0: there is none.
+    /// The start of the current provider outage; 0: there is none.
     #[prost(uint64, tag = "6")]
     pub waiting_since: u64,
-    /// Turns given out so far, in all rounds, since they are numbered.
+    /// The number of turns in all rounds. Counted from feature level 2 on.
     #[prost(uint32, tag = "7")]
     pub turns: u32,
 }
 
-/// Something that happened to a gift.
+/// An entry in a gift's history.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Event {
     /// Replicated time.
     #[prost(uint64, tag = "1")]
     pub at: u64,
-    /// The state from then on.
+    /// The state after the event.
     #[prost(enumeration = "State", tag = "2")]
     pub state: i32,
-    /// What happened, in a few words without personal data.
+    /// A short description without personal data.
     #[prost(string, tag = "3")]
     pub what: String,
-    /// The entry.
+    /// The log entry that caused the event.
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
 }
@@ -98,95 +98,93 @@ pub struct Gift {
     /// 1..64 characters of `[A-Za-z0-9_-]`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Who gives; with an id.
+    /// The sender, who always has an id.
     #[prost(message, optional, tag = "2")]
     pub sender: Option<Party>,
-    /// Who gets it.
     #[prost(message, optional, tag = "3")]
     pub recipient: Option<Party>,
     /// At most 500 characters.
     #[prost(string, tag = "4")]
     pub message: String,
-    /// As it was when the gift was reserved.
+    /// A copy of the product at the time of the reservation.
     #[prost(message, optional, tag = "5")]
     pub product: Option<Product>,
-    /// When it is to be sent.
+    /// The time to send the gift.
     #[prost(uint64, tag = "6")]
     pub send_at: u64,
-    /// The local time that was asked for.
+    /// `send_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "7")]
     pub local: Option<LocalTime>,
-    /// Where it is in its life.
     #[prost(enumeration = "State", tag = "8")]
     pub state: i32,
-    /// The link and the code, once they are drawn.
+    /// The link and the code, once they are generated.
     #[prost(message, optional, tag = "9")]
     pub draw: Option<Draw>,
-    /// How sending goes.
     #[prost(message, optional, tag = "10")]
     pub sending: Option<Sending>,
-    /// It can be used before this moment; 0: not sent yet.
+    /// The gift can be used before this time; 0: not sent yet.
     #[prost(uint64, tag = "11")]
     pub expires_at: u64,
-    /// When the recipient is reminded.
+    /// The times of the reminders.
     #[prost(uint64, repeated, tag = "12")]
     pub remind_at: Vec<u64>,
-    /// Whether it has been passed on.
+    /// Whether the gift has been transferred.
     #[prost(bool, tag = "13")]
     pub transferred: bool,
-    /// What happened, in order.
+    /// The history, oldest first.
     #[prost(message, repeated, tag = "14")]
     pub events: Vec<Event>,
-    /// The newest requests that changed it: the number of the command's kind, the 16 bytes of the request, then the entry that
-    /// decided and its time, 8 bytes each, big-endian.
+    /// The newest requests that changed the gift. Each holds the command kind (1 byte), the request id (16 bytes), and
+    /// the index and time of the log entry that applied it (8 bytes each, big-endian).
     #[prost(bytes = "bytes", repeated, tag = "15")]
     pub requests: Vec<Bytes>,
-    /// Number of the command that changed it last.
+    /// The number of the last command that changed the gift.
     #[prost(uint64, tag = "16")]
     pub version: u64,
-    /// Number of the command that made it.
+    /// The number of the command that created the gift.
     #[prost(uint64, tag = "17")]
     pub made: u64,
-    /// When it was reserved.
+    /// The time of the reservation.
     #[prost(uint64, tag = "18")]
     pub created: u64,
-    /// The hash of the request that reserved it, as it was sent; 0 after an erasure.
+    /// The hash of the original reservation request; 0 after an erasure.
     #[prost(fixed64, tag = "19")]
     pub fingerprint: u64,
-    /// The trigger that sends it.
+    /// The id of the trigger that sends the gift.
     #[prost(string, tag = "20")]
     pub send_trigger: String,
-    /// The trigger that reminds the recipient next, or lets it expire.
+    /// The id of the trigger for the next reminder or the expiry.
     #[prost(string, tag = "21")]
     pub clock_trigger: String,
-    /// Why it failed or waits for a human.
+    /// The reason why the gift failed or needs manual review.
     #[prost(string, tag = "22")]
     pub trouble: String,
-    /// Grows with every link: nonces of pages are made from it.
+    /// A counter that grows with every new link. Page nonces are derived from it.
     #[prost(uint32, tag = "23")]
     pub holder: u32,
-    /// Where it was redeemed.
+    /// The shop that redeemed the gift.
     #[prost(string, tag = "24")]
     pub shop: String,
-    /// Whether it waits for a human.
+    /// Whether the gift needs manual review.
     #[prost(bool, tag = "25")]
     pub attention: bool,
-    /// Reminders that are over: the next one has this number.
+    /// The index of the next reminder.
     #[prost(uint32, tag = "26")]
     pub reminded: u32,
-    /// The sender took it back while its payment was not decided: once it is paid, the money goes back.
+    /// True if the sender cancelled while the payment was open. If the payment succeeds, it is refunded.
     #[prost(bool, tag = "27")]
     pub taken_back: bool,
-    /// It failed, and nothing was captured: there is nothing to give back.
+    /// True if the gift failed and nothing was captured, so there is nothing to refund.
     #[prost(bool, tag = "28")]
     pub unpaid: bool,
-    /// Its link reached nobody: it waits for a human for that, whatever else it waits for.
+    /// True if the link was not delivered. This is a reason for manual review, independent of any other.
     #[prost(bool, tag = "29")]
     pub untold: bool,
-    /// Its sender was erased: what is left of personal data goes when the gift ends.
+    /// Whether the sender was erased. The remaining personal data is overwritten when the gift ends.
     #[prost(bool, tag = "41")]
     pub erased: bool,
-    /// When a restore found it due and not sent: the lost cluster may have sent it before this time. 0: never.
+    /// The time of a restore that found the gift due and not sent; 0: none. The lost cluster may have sent it before
+    /// then.
     #[prost(uint64, tag = "40")]
     pub restored_at: u64,
     /// Whether its recipient was erased. The recipient's data is overwritten when the gift ends.
@@ -195,32 +193,32 @@ pub struct Gift {
 }
 
 impl Gift {
-    /// Who gives.
+    /// Returns the sender.
     pub fn sender(&self) -> &Party {
         self.sender.as_ref().unwrap_or(&EMPTY_PARTY)
     }
 
-    /// Who gets it.
+    /// Returns the recipient.
     pub fn recipient(&self) -> &Party {
         self.recipient.as_ref().unwrap_or(&EMPTY_PARTY)
     }
 
-    /// The product as it was.
+    /// Returns the product as it was at the reservation.
     pub fn product(&self) -> &Product {
         self.product.as_ref().unwrap_or(&EMPTY_PRODUCT)
     }
 
-    /// Whether it can be used, accepted and passed on at this moment, as far as time goes.
+    /// Returns whether `now` is before the expiry. The state is not checked.
     pub fn is_valid_at(&self, now: scheduler::time::Timestamp) -> bool {
         now.as_millis() < self.expires_at
     }
 
-    /// Whether nothing more becomes of it. A FAILED one that was paid for is not over until the money is back.
+    /// Returns whether the gift is final. A FAILED gift that was paid is not final until it is refunded.
     pub fn has_ended(&self) -> bool {
         matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.unpaid
     }
 
-    /// Overwrites what is known about the sender, and the message.
+    /// Overwrites the sender's personal data and the message.
     pub(super) fn erase_sender(&mut self) {
         let name = if self.recipient().language == "en" { "A former user" } else { "탈퇴한 회원" };
         self.sender = Some(Party { name: name.to_owned(), ..self.sender().erased() });

@@ -1,4 +1,4 @@
-//! Where the money for a gift goes when nobody gets the gift.
+//! Refunds of gifts.
 
 use scheduler::domain::DomainError;
 
@@ -8,7 +8,7 @@ use crate::payment::{self, Payment};
 
 use super::record::Gift;
 
-/// Gives the money back, from where it is.
+/// Moves the gift's money from the account `from` into transit, and requests the refund.
 pub(super) fn start_refund(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &Gift,

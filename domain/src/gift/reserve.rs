@@ -1,4 +1,4 @@
-//! From the wish to a gift that waits: reserving it, and what becomes of its payment.
+//! Reserves a gift, and applies the results of its payment.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -22,9 +22,10 @@ use super::{
     validate,
 };
 
-/// How long a payment may take before its sender is told that it was declined: until then, the answer to the reservation may say so.
+/// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
+/// the result.
 const ANSWERED_WITHIN: Delay = Delay::from_secs(10);
-/// How long after its moment a gift is still sent when its payment took that long; later it is given back.
+/// A gift is still sent if its payment succeeds at most this long after its time. Later it is refunded.
 const PAID_LATE_MAX: Delay = Delay::from_secs(3_600);
 
 pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Result<Answered<Gift>, DomainError> {
@@ -32,7 +33,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     if let Some(found) = cx.get::<Gift>("gift", &key)? {
         return match found.fingerprint == command.fingerprint {
             true => {
-                // What happened first is never dropped.
+                // The first event is never dropped.
                 let first =
                     found.events.first().map_or(Decided::default(), |event| Decided::by(event.log_index, event.at));
                 Ok(first.again(found))
@@ -74,7 +75,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     Ok(Answered::now(gift))
 }
 
-/// The money is there: the gift waits for its moment.
+/// Schedules a gift whose payment was captured, or refunds it if it can no longer be sent.
 pub(crate) fn paid(
     cx: &mut Context<'_, '_, '_, '_>,
     payment: &mut Payment,
@@ -97,7 +98,7 @@ pub(crate) fn paid(
         save(cx, &mut gift)?;
         return Ok(gift);
     }
-    // If it could not be sent then, nobody could give the money back.
+    // If sending failed on that day, the provider would no longer accept a refund.
     if refundable_until != 0 && gift.send_at >= refundable_until {
         gift.trouble = format!("{} is not given back as late as on the day of this gift", payment.method);
         change_state(cx, &mut gift, State::Failed, "paid in a way that cannot be given back on its day")?;
@@ -115,7 +116,7 @@ pub(crate) fn paid(
     Ok(gift)
 }
 
-/// The money is not there, or is on its way back already.
+/// Fails a gift whose payment was declined, or was captured wrongly and is being refunded.
 pub(crate) fn unpaid(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     gift.trouble = format!("not paid: {}", payment.error);
@@ -139,7 +140,7 @@ pub(crate) fn unpaid(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captur
     Ok(gift)
 }
 
-/// The provider was never asked: as if nobody had reserved it.
+/// Deletes a gift and its payment, because the provider was never reached.
 pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
     let gift = find(cx, id)?;
     if gift.state() != State::PendingPayment {
@@ -155,7 +156,7 @@ pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(),
     Ok(())
 }
 
-/// The money is back.
+/// Records that the refund is complete.
 pub(crate) fn refunded(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     change_state(cx, &mut gift, State::Refunded, "the money is back")?;
@@ -165,7 +166,7 @@ pub(crate) fn refunded(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> R
     Ok(gift)
 }
 
-/// Schedules the sending.
+/// Schedules the trigger that sends the gift in this round.
 pub(super) fn plan_send(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &mut Gift,
@@ -173,7 +174,7 @@ pub(super) fn plan_send(
     round: u32,
 ) -> Result<(), DomainError> {
     let local = gift.local.clone().filter(|_| round == 1);
-    // That of the round before is being completed, or of no use any more.
+    // The previous round's trigger is being completed, or is obsolete.
     let before = std::mem::take(&mut gift.send_trigger);
     triggers::drop_quietly(cx, &before)?;
     gift.send_trigger = triggers::plan(
@@ -186,7 +187,7 @@ pub(super) fn plan_send(
             local,
             payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
             class: Class::High,
-            // What a provider says ends an attempt well; what is left are executors that died over it.
+            // A provider's error completes the trigger normally. These retries only cover executors that crashed.
             retry: triggers::retry(10, 1_000, 60_000),
         },
     )?;

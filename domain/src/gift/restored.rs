@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 use super::{add_event, find, save};
 use crate::context::Context;
 
-/// From now on executors are told to ask the providers before they send the gift.
+/// Marks a gift so that executors check with the providers before they send it.
 pub(crate) fn mark_restored(cx: &mut Context<'_, '_, '_, '_>, id: &str, at: u64) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     gift.restored_at = at;

@@ -36,7 +36,6 @@ pub struct Delete {
 /// A gift to delete.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct OldGift {
-    /// The gift's id.
     #[prost(string, tag = "1")]
     pub id: String,
     /// For a transferred gift, the hash of its first holder's link, which the gift itself does not store.
@@ -54,19 +53,11 @@ impl Gift {
 }
 
 /// Returns the days that a namespace keeps ended gifts; 0: forever. `rows` are those of partition 0.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn retention(rows: &dyn Read, namespace: &str) -> Result<u32, StoreError> {
     Ok(stored::read(rows, "gift retention", &keys::gift_retention(namespace))?.unwrap_or(0))
 }
 
 /// Returns every namespace that has a retention, with its days. `rows` are those of partition 0.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn retentions(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
     Ok(stored::page(rows, "gift retention", keys::GIFT_RETENTION, None, usize::MAX)?.0)
 }
@@ -75,10 +66,6 @@ pub fn retentions(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
 pub type FirstLinks = (Vec<OldGift>, Option<Bytes>);
 
 /// Searches the `max` links behind the hash `after` for the first holders' links of these transferred gifts.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn first_links(
     rows: &dyn Read,
     namespace: &str,

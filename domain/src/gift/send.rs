@@ -1,11 +1,13 @@
-//! Sending: an executor asks for its turn, tries channels, and says what came of it.
+//! Sends gifts. An executor asks for a *turn*, which is one attempt on one channel, and reports its result.
 //!
-//! A turn is written down before a provider is called, so that whoever comes after a crash knows that a message may be on its way
-//! on that channel. Codes and links are drawn before proposing and kept by the first turn; every later one gets the same.
+//! The turn is stored before the provider is called, so that after a crash the next executor knows that a message may
+//! be in flight on that channel. Codes and links are generated before proposing. The first turn stores them, and every
+//! later turn gets the same ones.
 //!
-//! Turns are numbered. An executor that lost its work to another may still report what it had found out: that it sent the gift is true
-//! whenever it comes, but that a channel refused, that nothing was sent or that nobody knows says nothing about the message of who has
-//! the last turn. So these count from the last turn alone. Executors of the first release name no turn, and are believed.
+//! Turns are numbered, because an executor that lost its lease may still report. A report that the gift was sent is
+//! always true. A report of a rejection, a failure or an unknown result says nothing about the message of a later turn,
+//! so it counts only for the newest turn. Executors of the first release give no turn number, and their reports always
+//! count.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -30,20 +32,20 @@ use super::{
     change_state, delivery_reports, find, lifetime, notify, save, settle_attention, start_refund,
 };
 
-/// Retries after the first attempt.
+/// The number of retries after the first attempt.
 const RETRIES_MAX: u32 = 3;
-/// Before the first retry; every further one waits four times as long.
+/// The pause before the first retry. Each further pause is four times as long.
 const RETRY_AFTER: Delay = Delay::from_secs(5);
-/// Between attempts while a provider is down for everybody.
+/// The pause between attempts during a provider outage.
 const OUTAGE_PAUSE: Delay = Delay::from_secs(30);
 /// How long a gift waits for a provider that is down.
 const OUTAGE_MAX: Delay = Delay::from_secs(24 * 3_600);
-/// The longest a gifticon can be valid, with the rest of the day it is sent on in any zone.
+/// The longest validity of a gifticon, including the rest of the day of sending in any time zone.
 const VALID_MAX: Delay = Delay::from_days(product::VALID_DAYS_MAX as u64 + 2);
-/// When whether a message was sent is asked about.
+/// The delay before the provider is asked whether a message was sent.
 const FIND_AFTER: Delay = Delay::from_secs(60);
 
-/// The most rounds that sending can take in so many milliseconds, with outages of at most a day in all.
+/// Returns the most rounds that sending can take in `ms` milliseconds, with at most a day of outages in total.
 pub fn rounds_within(ms: u64) -> u32 {
     let outages = ms.min(OUTAGE_MAX.as_millis()) / OUTAGE_PAUSE.as_millis();
     2 + RETRIES_MAX + outages as u32
@@ -64,7 +66,7 @@ pub(crate) fn begin_send(
         return Ok(over(gift));
     };
     let channels = gift.recipient().gift_channels();
-    // Whoever was refused in an earlier turn is told what has begun since, and makes sure.
+    // Ignore rejections from an earlier turn. That executor gets the attempt that has begun since, and checks it.
     let refused = if is_of_last_turn(cx, &sending, command.turn) { command.rejected } else { Vec::new() };
     for rejected in refused {
         let known = sending.rejected.iter().any(|known| known.channel == rejected.channel);
@@ -76,7 +78,7 @@ pub(crate) fn begin_send(
         }
     }
     let is_rejected = |channel: Channel| sending.rejected.iter().any(|one| one.channel() == channel);
-    // Nobody to send to: the sender passes the link on.
+    // The recipient has no address, so the sender forwards the link.
     let channels = if channels.is_empty() { vec![Channel::Unspecified] } else { channels };
     let Some(channel) = channels.into_iter().find(|channel| !is_rejected(*channel)) else {
         if sending.rejected.iter().any(|one| one.account) {
@@ -93,7 +95,7 @@ pub(crate) fn begin_send(
     let begun = sending.begun.take().filter(|begun| begun.channel() == channel);
     let resumed = begun.is_some();
     if !resumed {
-        // What is sent now expires as of now, however long the rounds before took.
+        // The validity starts now, however long the earlier rounds took.
         validity(cx, &mut gift, command.expires_at, command.remind_at)?;
     }
     let begun = begun.unwrap_or(Attempt { channel: channel.into(), at: cx.now().as_millis(), ..Attempt::default() });
@@ -109,7 +111,7 @@ pub(crate) fn begin_send(
     Ok(Answered::now((gift, turn)))
 }
 
-/// Until when the gift can be used if it is sent now.
+/// Validates and stores the expiry and the reminders of a gift that is sent now.
 fn validity(
     cx: &Context<'_, '_, '_, '_>,
     gift: &mut Gift,
@@ -130,7 +132,7 @@ fn validity(
     Ok(())
 }
 
-/// From now on the gift has a code.
+/// Gives the gift its link and code, and moves it to SENDING.
 fn first_turn(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, command: &BeginSend) -> Result<(), DomainError> {
     if command.round != 1 {
         return Err(Refusal::invalid("round", "1: it was never tried to be sent").into());
@@ -145,7 +147,7 @@ fn first_turn(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, command: &Begin
     ledger::post(cx, &gift.id, Account::Held, Account::InTransit, gift.price())
 }
 
-/// Makes what was drawn the gift's, if nobody has it.
+/// Indexes the command's link and code for this gift. Rejects them if another gift has one of them.
 fn draw_anew(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, command: &BeginSend) -> Result<Draw, DomainError> {
     let drawn = command.draw.as_ref().and_then(|draw| Some((draw, draw.whole()?)));
     let Some((draw, (link, code))) = drawn else {
@@ -164,19 +166,20 @@ fn over(gift: Gift) -> Answered<(Gift, Turn)> {
     Answered::now((gift, Turn { over: true, ..Turn::default() }))
 }
 
-/// The gift, when it is being sent in this round; else the answer, for there is nothing left to do.
+/// Returns the gift if it is being sent in this round. Otherwise the inner error is the answer to the outdated report.
 fn in_round(cx: &Context<'_, '_, '_, '_>, id: &str, round: u32) -> Result<Result<Gift, Answered<Gift>>, DomainError> {
     let gift = find(cx, id)?;
     let current = gift.sending.as_ref().is_some_and(|sending| sending.round == round);
     Ok(if gift.state() == State::Sending && current { Ok(gift) } else { Err(Answered::again(gift)) })
 }
 
-/// Whether what is said of this turn counts: nobody has begun another since.
+/// Returns whether a report about this turn counts, because no later turn has begun.
 fn is_of_last_turn(cx: &Context<'_, '_, '_, '_>, sending: &Sending, turn: u32) -> bool {
     !cx.is_corrected() || turn == 0 || turn == sending.turns
 }
 
-/// Refuses what is said of an earlier turn: taken for a repetition it would end the trigger of whoever has the last one.
+/// Rejects a report about an earlier turn. Treating it as a duplicate would complete the trigger that the newest turn
+/// is using.
 fn in_last_turn(cx: &Context<'_, '_, '_, '_>, gift: &Gift, turn: u32) -> Result<(), Refusal> {
     match gift.sending.as_ref().is_none_or(|sending| is_of_last_turn(cx, sending, turn)) {
         true => Ok(()),
@@ -184,7 +187,7 @@ fn in_last_turn(cx: &Context<'_, '_, '_, '_>, gift: &Gift, turn: u32) -> Result<
     }
 }
 
-/// What was never begun cannot have been sent.
+/// Rejects a report about a gift for which no attempt is in flight.
 fn has_begun(gift: &Gift) -> Result<(), Refusal> {
     match gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some()) {
         true => Ok(()),
@@ -233,7 +236,7 @@ pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -
     in_last_turn(cx, &gift, command.turn)?;
     let mut sending = gift.sending.take().unwrap_or_default();
     sending.begun = None;
-    // What refused it for good is not tried again; what refused everybody may be mended.
+    // Retry only the channels that failed because of the provider account, which may have been fixed.
     sending.rejected.retain(|one| !one.account);
     gift.trouble = cut(command.error, 256);
     let now = cx.now();
@@ -262,7 +265,7 @@ pub(crate) fn send_later(cx: &mut Context<'_, '_, '_, '_>, command: SendLater) -
     let asked = Delay::from_millis(command.after_ms.min(Delay::from_secs(3_600).as_millis()));
     let (due, round) = (now.after(pause.max(asked)), sending.round);
     gift.sending = Some(sending);
-    // Once for an outage, which may take thousands of rounds.
+    // Record an outage once. It may last thousands of rounds.
     if !goes_on {
         add_event(
             cx,
@@ -291,7 +294,7 @@ pub(crate) fn send_unknown(
     }
 }
 
-/// Nobody knows whether it was sent: the provider is asked, then a human.
+/// Moves the gift to SEND_UNKNOWN and schedules a check with the provider. If that finds nothing, an operator decides.
 fn mark_unknown(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     change_state(cx, gift, State::SendUnknown, "it may have been sent")?;
     super::outcomes::count(cx, State::SendUnknown)?;
@@ -320,7 +323,7 @@ pub(crate) fn resolve_send(
     let mut gift = find(cx, &command.gift)?;
     if gift.state() != State::SendUnknown {
         let wanted = if command.found() == Found::Sent { State::Sent } else { State::Failed };
-        // What a provider says may be about a message that it took; a human is told.
+        // A provider's report may be about the delivery of an accepted message. An operator gets an error.
         return match command.by.as_str() {
             "provider" => delivery_reports::apply_report(cx, gift, &command),
             _ => Err(Refusal::wrong_state(gift.state(), wanted).into()),
@@ -341,7 +344,7 @@ pub(crate) fn resolve_send(
     Ok(Answered::now(gift))
 }
 
-/// Every attempt to send it was given up: executors died over it.
+/// Handles a send trigger that became a dead letter because its executors kept crashing.
 pub(super) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift) -> Result<(), DomainError> {
     gift.trouble = "every attempt to send it was given up".to_owned();
     let begun = gift.sending.as_ref().is_some_and(|sending| sending.begun.is_some());
@@ -353,7 +356,7 @@ pub(super) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, mut gift: Gift) ->
     }
 }
 
-/// It is not sent and will not be: the money goes back, and the sender is told.
+/// Fails a gift that will not be sent, starts the refund and notifies the sender.
 fn fail(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift, why: &str) -> Result<(), DomainError> {
     let from = if gift.state() == State::Reserved { Account::Held } else { Account::InTransit };
     if gift.trouble.is_empty() {

@@ -1,4 +1,4 @@
-//! The row of a gift: found, changed, written.
+//! Loads, changes and saves the row of a gift.
 
 use scheduler::domain::DomainError;
 
@@ -9,20 +9,20 @@ use crate::refusal::Refusal;
 use super::State;
 use super::record::{EVENTS_MAX, Event, Gift};
 
-/// The gift, or a refusal.
+/// Returns the gift, or rejects with NOT_FOUND.
 pub(super) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, DomainError> {
     let found = cx.get("gift", &keys::gift(cx.namespace(), id))?;
     Ok(found.ok_or_else(|| Refusal::not_found("gift"))?)
 }
 
-/// The gift a row of another table leads to, or a refusal that names what was looked for.
+/// Returns the gift that an index row points to, or rejects with NOT_FOUND for `what`.
 pub(super) fn find_by(cx: &Context<'_, '_, '_, '_>, key: &[u8], what: &str) -> Result<Gift, DomainError> {
     let id = cx.raw(key)?.ok_or_else(|| Refusal::not_found(what))?;
     let id = std::str::from_utf8(&id).map_err(|_| DomainError::Halt(format!("the {what} of a gift cannot be read")))?;
     find(cx, id)
 }
 
-/// Writes the gift as this command leaves it, and tells watchers.
+/// Writes the gift with a new version, and notifies watchers.
 pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     gift.version = cx.generation().number();
     if gift.erased || gift.recipient_erased {
@@ -54,12 +54,12 @@ fn overwrite(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), Do
     crate::notification::erase_addressees(cx, &gift.id)
 }
 
-/// What watchers are told about a change of a gift: no trigger has such an id.
+/// Returns the id under which watchers learn of a gift's changes. It cannot collide with a trigger id.
 pub fn watched(gift: &str) -> String {
     format!("gift {gift}")
 }
 
-/// The gift goes into another state, or is refused to.
+/// Moves the gift to the state `to` and records the event. Rejects an invalid transition.
 pub(super) fn change_state(
     cx: &Context<'_, '_, '_, '_>,
     gift: &mut Gift,
@@ -74,7 +74,7 @@ pub(super) fn change_state(
     Ok(())
 }
 
-/// Keeps what happened.
+/// Appends an event to the gift's history.
 pub(super) fn add_event(cx: &Context<'_, '_, '_, '_>, gift: &mut Gift, what: &str) {
     let event = Event { at: cx.now().as_millis(), state: gift.state, what: what.to_owned(), log_index: cx.index() };
     if gift.events.len() >= EVENTS_MAX {

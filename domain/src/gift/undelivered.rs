@@ -1,6 +1,7 @@
-//! A gift whose link reached nobody: the news that was to bring it was given up, or its provider says that nobody got the message.
-//! The money would lie there until the gift expires. It waits for a human until the link is told after all, somebody opens it, or it
-//! is given to another address.
+//! Gifts whose link was not delivered: its notification became a dead letter, or the provider reported a failure.
+//!
+//! The money would be stuck until the gift expires, so the gift is marked for manual review. The mark is cleared when
+//! the link is delivered after all, is opened, or is redirected to another address.
 
 use scheduler::domain::DomainError;
 
@@ -10,15 +11,15 @@ use crate::notification::{News, Notification};
 
 use super::{Gift, find, needs_attention, save, settle_attention};
 
-/// Why such a gift waits for a human.
+/// The review reason of such a gift.
 const TROUBLE: &str = "its link reached nobody: tell it again, or pass it on by hand";
 
-/// Whether nobody has the link, as far as is known.
+/// Returns whether the gift's link is marked as undelivered.
 pub(super) fn is_marked(gift: &Gift) -> bool {
     gift.untold || gift.attention && gift.trouble == TROUBLE
 }
 
-/// News that was to bring the link was given up.
+/// Handles the dead letter of a notification that was to deliver the link.
 pub(super) fn dead_lettered(
     cx: &mut Context<'_, '_, '_, '_>,
     id: &str,
@@ -26,7 +27,7 @@ pub(super) fn dead_lettered(
 ) -> Result<(), DomainError> {
     let Some(gift) = cx.get::<Gift>("gift", &keys::gift(cx.namespace(), id))? else { return Ok(()) };
     let is_current = match news.holder {
-        // That of the first holder is of no use to anybody once the gift was passed on.
+        // The first holder's link is useless after a transfer.
         0 => news.news() == News::Arrived || !gift.transferred,
         holder => holder == gift.holder,
     };
@@ -36,13 +37,13 @@ pub(super) fn dead_lettered(
     Ok(())
 }
 
-/// A human has to see to it.
+/// Marks the gift's link as undelivered, which needs manual review.
 pub(super) fn mark(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, DomainError> {
     if !cx.is_corrected() {
         return needs_attention(cx, id, TROUBLE);
     }
     let known = find(cx, id)?;
-    // What it waits for already is not settled by a link that is told after all.
+    // Keep an existing review reason: a later delivery of the link does not resolve it.
     let waits_for_more = known.attention && known.trouble != TROUBLE;
     let mut gift = if waits_for_more { known } else { needs_attention(cx, id, TROUBLE)? };
     gift.untold = true;
@@ -50,7 +51,7 @@ pub(super) fn mark(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<Gift, D
     Ok(gift)
 }
 
-/// Somebody has the link. Whether the gift waited for that; what else it may wait for stays.
+/// Clears the mark, and returns whether it was set. Other review reasons stay.
 pub(super) fn settle(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<bool, DomainError> {
     let waited = is_marked(gift);
     gift.untold = false;
@@ -61,7 +62,7 @@ pub(super) fn settle(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Resul
     Ok(waited)
 }
 
-/// Whatever else it waited for a human for is settled.
+/// Clears every review reason except an undelivered link.
 pub(super) fn settle_all_else(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     if cx.is_corrected() && is_marked(gift) {
         TROUBLE.clone_into(&mut gift.trouble);

@@ -1,4 +1,5 @@
-//! What a gift can be: bounds of its fields and moments. The edge checks them too, with better words; apply relies on nothing.
+//! Limits on the fields and times of a gift. The server checks them first, with better messages, but apply does not
+//! rely on that.
 
 use scheduler::command::LocalTime;
 use scheduler::time::{Delay, Timestamp};
@@ -8,22 +9,22 @@ use crate::text;
 
 use super::{Party, Reserve};
 
-/// A gift is sent this long after it is reserved, at least.
+/// The shortest time between reserving and sending a gift.
 pub const SEND_AHEAD_MIN: Delay = Delay::from_secs(600);
-/// And at most: a year, which may be a leap year.
+/// The longest time between reserving and sending: a leap year.
 pub const SEND_AHEAD_MAX: Delay = Delay::from_days(366);
 /// A gift can be changed until this long before it is sent.
 pub const EDIT_BEFORE: Delay = Delay::from_secs(3_600);
-/// Unicode scalar values of a message.
+/// The maximum length of a message, in characters.
 pub const MESSAGE_CHARS_MAX: usize = 500;
-/// Characters of the name of a person.
+/// The maximum length of a person's name, in characters.
 pub const NAME_CHARS_MAX: usize = 60;
 
 fn require(holds: bool, field: &str, expected: &str) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(Refusal::invalid(field, expected)) }
 }
 
-/// A command that reserves.
+/// Validates a reservation.
 pub(super) fn reserve(command: &Reserve, now: Timestamp) -> Result<(), Refusal> {
     id("gift_id", &command.gift)?;
     let sender = command.sender.as_ref().ok_or_else(|| Refusal::invalid("sender", "present"))?;
@@ -41,7 +42,7 @@ pub(super) fn reserve(command: &Reserve, now: Timestamp) -> Result<(), Refusal> 
     send_at(command.send_at, now)
 }
 
-/// Whether the link will get into anybody's hands: into the recipient's, or into the sender's to pass on.
+/// Requires that the link can reach the recipient, or the sender who then forwards it.
 pub(super) fn is_reachable(recipient: &Party, sender: &Party) -> Result<(), Refusal> {
     require(
         !recipient.gift_channels().is_empty() || !sender.news_channels().is_empty(),
@@ -65,17 +66,14 @@ pub(super) fn send_at(send_at: u64, now: Timestamp) -> Result<(), Refusal> {
     require(ahead, "send_at", "10 minutes to 366 days ahead of the cluster's time")
 }
 
-/// What a trigger can carry: it is scheduled when the gift is paid, too late to refuse.
+/// Requires that the local time fits in a trigger. The trigger is scheduled after the payment, when it is too late to
+/// reject.
 pub(super) fn local(local: Option<&LocalTime>) -> Result<(), Refusal> {
     let short = |local: &LocalTime| local.date_time.len() <= 64 && local.zone.len() <= 64 && local.tzdb.len() <= 64;
     require(local.is_none_or(short), "local", "at most 64 bytes in each field")
 }
 
-/// Refuses what a person cannot be, naming the field.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates a sender or recipient. `field` is its name in the request.
 pub fn check_party(field: &str, party: &Party) -> Result<(), Refusal> {
     let require = |holds: bool, name: &str, expected: &str| require(holds, &format!("{field}.{name}"), expected);
     require(party.id.len() <= 64, "id", "at most 64 bytes")?;

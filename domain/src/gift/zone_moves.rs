@@ -1,4 +1,4 @@
-//! A gift follows its local time when new zone data gives that time another moment.
+//! Moves a gift when new time zone data gives its local time another timestamp.
 
 use scheduler::command::{LocalTime, Reschedule, When};
 use scheduler::domain::DomainError;
@@ -14,19 +14,18 @@ use crate::{keys, stored};
 #[derive(Clone, Copy, Debug)]
 pub struct Moves;
 
-/// Gives a gift that is not sent yet another moment. Nothing happens if its time has been changed meanwhile, or has come.
+/// Moves an unsent gift to another timestamp. Does nothing if its time has changed or arrived in the meantime.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Move {
-    /// Which.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// The moment that it has, in milliseconds.
+    /// The current timestamp, in milliseconds.
     #[prost(uint64, tag = "2")]
     pub from: u64,
-    /// The new one. If it has passed, the gift is sent at once.
+    /// The new timestamp. If it has passed, the gift is sent at once.
     #[prost(uint64, tag = "3")]
     pub to: u64,
-    /// The local time that it has, with the new version of the zone data.
+    /// The gift's local time, with the new version of the zone data.
     #[prost(message, optional, tag = "4")]
     pub local: Option<LocalTime>,
 }
@@ -45,7 +44,7 @@ impl Business for Moves {
         if !waits(&gift) || gift.send_at != command.from || !is_same {
             return Ok(Answered::now(false));
         }
-        // Until it is paid it has no trigger.
+        // An unpaid gift has no send trigger yet.
         if gift.state() == State::Reserved {
             let reschedule = Reschedule {
                 namespace: cx.namespace().to_owned(),
@@ -65,24 +64,18 @@ impl Business for Moves {
     }
 }
 
-/// A gift that is not sent yet, and has a local time.
+/// An unsent gift that has a local time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalGift {
-    /// Tenant.
     pub namespace: String,
-    /// Its id.
     pub id: String,
-    /// The moment that the local time was resolved to, in milliseconds.
+    /// The timestamp that the local time was resolved to, in milliseconds.
     pub send_at: u64,
-    /// The local time.
     pub local: LocalTime,
 }
 
-/// Those among the next `rows_max` gifts of all namespaces, and where to go on if there may be more.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Scans the next `rows_max` gifts of all namespaces. Returns the unsent ones that have a local time, and the key to
+/// continue at if there may be more.
 pub fn local_gifts(
     rows: &dyn Read,
     from: Option<&[u8]>,

@@ -1,17 +1,18 @@
-//! Codes of 15 characters of Crockford's base32 and a check character: 63 bits that are drawn and 12 that are the masked slot.
+//! Codes of 15 characters of Crockford's base32 and a check character. They hold 63 random bits and the masked slot in
+//! 12 bits.
 //!
-//! <https://www.crockford.com/base32.html>, whose check symbol is the number modulo 37.
+//! <https://www.crockford.com/base32.html> defines the check symbol as the number modulo 37.
 
 use super::code::{Code, CodeError, SLOTS, mask};
 use crate::product::CodeForm;
 
-/// Characters of a code.
+/// The length of a code.
 pub(super) const LENGTH: usize = 16;
-/// Those of a digit.
+/// The symbols for digits.
 pub(super) const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-/// Those of the check symbol: five more.
+/// The check symbols, which are five more.
 const CHECKS: &[u8; 37] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ*~$=U";
-/// Bits that are drawn.
+/// The number of random bits.
 const DRAWN_BITS: u32 = 63;
 
 pub(super) fn write(slot: u16, dice: u64) -> String {

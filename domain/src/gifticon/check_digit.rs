@@ -1,6 +1,6 @@
-//! Damm's check digit: notices every wrong digit and every swap of neighbours.
+//! Damm's check digit, which detects every single wrong digit and every swap of adjacent digits.
 //!
-//! H. Michael Damm, *Total anti-symmetrische Quasigruppen*, 2004; the table is the one of order 10 given there.
+//! The table is the one of order 10 in H. Michael Damm, *Total anti-symmetrische Quasigruppen*, 2004.
 
 const TABLE: [[u8; 10]; 10] = [
     [0, 3, 1, 7, 5, 9, 8, 6, 4, 2],
@@ -15,7 +15,7 @@ const TABLE: [[u8; 10]; 10] = [
     [2, 5, 8, 1, 4, 3, 6, 7, 9, 0],
 ];
 
-/// The check digit of these digits; 0 for digits that end with theirs.
+/// Returns the check digit. It is 0 for digits that already end with their check digit.
 pub(super) fn damm(digits: impl Iterator<Item = u8>) -> u8 {
     digits.fold(0, |interim, digit| TABLE[usize::from(interim)][usize::from(digit % 10)])
 }
@@ -24,7 +24,7 @@ pub(super) fn damm(digits: impl Iterator<Item = u8>) -> u8 {
 mod tests {
     use super::*;
 
-    /// The example of the literature.
+    /// The usual published example.
     #[test]
     fn of_572_is_4() {
         assert_eq!(damm([5, 7, 2].into_iter()), 4);

@@ -1,35 +1,34 @@
-//! What a code is made of.
+//! A parsed code and the masking of its slot.
 
 use crate::product::CodeForm;
 
-/// Slots of the cluster: a code carries the one its gift is in.
+/// The number of hash slots in a cluster. A code contains the slot of its gift.
 pub const SLOTS: u16 = 4_096;
 
-/// A code as it is looked up.
+/// A parsed code.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Code {
-    /// In its one spelling.
+    /// The canonical spelling.
     pub text: String,
     /// The slot of its gift.
     pub slot: u16,
-    /// How it looks.
     pub form: CodeForm,
 }
 
-/// Why a text is no code.
+/// The reason why a text is not a code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodeError {
-    /// Not 16 letters and digits, nor 20 digits.
+    /// The text is neither 16 letters and digits nor 20 digits.
     #[error(
         "expected 16 letters and digits, or 20 digits, with or without spaces and hyphens; a last * ~ $ = is part of the code"
     )]
     Shape,
-    /// The last character does not fit the others.
+    /// The check character does not match.
     #[error("expected another last character: a character is wrong, or two are swapped")]
     Check,
 }
 
-/// The mask of a slot: 12 bits that depend on everything else in the code.
+/// Returns the mask for a slot: 12 bits that depend on the rest of the code.
 pub(super) fn mask(rest: u64) -> u16 {
     use sha2::{Digest, Sha256};
     let digest = Sha256::digest(rest.to_be_bytes());

@@ -1,13 +1,15 @@
-//! Codes of 19 digits and a check digit: 51 bits that are drawn and 12 that are the masked slot. Fewer than a code with letters
-//! has, so shops that take them are known by name and locked out when they guess.
+//! Codes of 19 digits and a check digit. They hold 51 random bits and the masked slot in 12 bits.
+//!
+//! They are easier to guess than codes with letters, so terminals must authenticate to redeem them and are locked after
+//! repeated failures.
 
 use super::check_digit::damm;
 use super::code::{Code, CodeError, SLOTS, mask};
 use crate::product::CodeForm;
 
-/// Characters of a code.
+/// The length of a code.
 pub(super) const LENGTH: usize = 20;
-/// Bits that are drawn. With the slot 63, and 2^63 has 19 digits.
+/// The number of random bits. With the slot there are 63, and 2^63 has 19 digits.
 const DRAWN_BITS: u32 = 51;
 
 pub(super) fn write(slot: u16, dice: u64) -> String {
@@ -23,13 +25,13 @@ pub(super) fn read(text: &[u8]) -> Result<Code, CodeError> {
     if !text.iter().all(u8::is_ascii_digit) {
         return Err(CodeError::Shape);
     }
-    // The check of a number with its check digit is 0.
+    // A number followed by its check digit has the check digit 0.
     if damm(text.iter().map(|byte| byte - b'0')) != 0 {
         return Err(CodeError::Check);
     }
     let number = text[..LENGTH - 1].iter().fold(0_u64, |number, byte| number * 10 + u64::from(byte - b'0'));
     if number >> 63 != 0 {
-        // Nineteen digits that no code begins with.
+        // No valid code is this large.
         return Err(CodeError::Check);
     }
     let (drawn, masked) = (number >> 12, (number & 0xfff) as u16);

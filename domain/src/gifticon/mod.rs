@@ -1,4 +1,4 @@
-//! Gifticon codes: what a recipient shows and a shop types or scans.
+//! Gifticon codes, which a recipient shows and a shop types or scans.
 
 mod base32;
 mod check_digit;
@@ -9,14 +9,14 @@ pub use code::{Code, CodeError, SLOTS};
 
 use crate::product::CodeForm;
 
-/// What is drawn for a code, before anything is proposed.
+/// The random bits of a code. They are generated before the command is proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Dice(pub u64);
 
-/// A code, as people are shown it, without spaces.
+/// Builds a code, without spaces.
 ///
-/// The slot of the gift is in the code, masked by the rest of it, so that codes of different partitions never meet and a shop's
-/// question goes to one partition only. The last character checks the others.
+/// The code contains the gift's slot, masked by the rest of the code. Codes of different partitions therefore never
+/// collide, and a lookup goes to one partition only. The last character is a check character.
 pub fn code(form: CodeForm, slot: u16, dice: Dice) -> String {
     match form {
         CodeForm::Base32 => base32::write(slot, dice.0),
@@ -24,11 +24,7 @@ pub fn code(form: CodeForm, slot: u16, dice: Dice) -> String {
     }
 }
 
-/// Reads a code as somebody typed it: in small or capital letters, with spaces and hyphens, `O` for 0, `I` and `L` for 1.
-///
-/// # Errors
-///
-/// It is no code: it was mistyped.
+/// Parses a typed code. Accepts lower case, spaces and hyphens, `O` for 0, and `I` or `L` for 1.
 pub fn parse(text: &str) -> Result<Code, CodeError> {
     let plain: Vec<u8> =
         text.bytes().filter(|byte| !matches!(byte, b' ' | b'-')).map(|byte| byte.to_ascii_uppercase()).collect();
@@ -39,7 +35,7 @@ pub fn parse(text: &str) -> Result<Code, CodeError> {
     }
 }
 
-/// A code in groups of four, as it is shown.
+/// Formats a code in groups of four for display.
 pub fn grouped(code: &str) -> String {
     let groups: Vec<String> =
         code.as_bytes().chunks(4).map(|group| String::from_utf8_lossy(group).into_owned()).collect();

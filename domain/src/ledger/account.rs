@@ -1,33 +1,32 @@
-//! Where money can be, and on which day it was there.
+//! The accounts and days of the ledger.
 
 use scheduler::time::Timestamp;
 
-/// Milliseconds that days of the ledger begin before UTC's: Korea's midnight. Korea has kept this offset since 1988.
+/// Ledger days begin at midnight in Korea, this long before those of UTC. Korea has had this offset since 1988.
 const OFFSET_MS: u64 = 9 * 3_600_000;
 const DAY_MS: u64 = 86_400_000;
 
-/// Where money can be.
+/// An account of the ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Account {
     /// Never stored.
     Unspecified = 0,
-    /// At the payer. What left it was captured, less what came back.
+    /// The payers. Money leaves this account when it is captured.
     Payer = 1,
     /// Captured, and the gift is not sent yet.
     Held = 2,
-    /// The gift is being sent, or the money is on its way back.
+    /// The gift is being sent, or a refund is in flight.
     InTransit = 3,
     /// The recipient has the gift.
     Delivered = 4,
-    /// Back at the payer.
+    /// Refunded to the payer.
     Refunded = 5,
     /// In the wallet of a user.
     Wallet = 6,
 }
 
 impl Account {
-    /// All of them.
     pub const ALL: [Account; 6] =
         [Account::Payer, Account::Held, Account::InTransit, Account::Delivered, Account::Refunded, Account::Wallet];
 }
@@ -37,13 +36,13 @@ impl Account {
 pub struct Day(pub u32);
 
 impl Day {
-    /// The day a moment is on.
+    /// Returns the day of a timestamp.
     pub fn of(time: Timestamp) -> Day {
         // Timestamps end in the year 10000, which is within 32 bits of days.
         Day(u32::try_from(time.as_millis().saturating_add(OFFSET_MS) / DAY_MS).unwrap_or(u32::MAX))
     }
 
-    /// Its first moment; the first day began before there were timestamps.
+    /// Returns the first timestamp of the day. For day 0, which begins before the epoch, that is the epoch.
     pub fn start(self) -> Timestamp {
         Timestamp::from_millis((u64::from(self.0) * DAY_MS).saturating_sub(OFFSET_MS))
     }

@@ -1,5 +1,7 @@
-//! Where the money is. Every movement is between two accounts, so what was captured is at every moment what is held, in
-//! transit, delivered, refunded and in wallets together; a report says how much is where, as of a time, per day and in all.
+//! A double-entry ledger.
+//!
+//! Every movement is between two accounts. So the captured sum always equals the sum of the accounts held, in transit,
+//! delivered, refunded and wallet. A report shows the accounts as of a time, per day and in total.
 
 mod account;
 mod report;
@@ -18,21 +20,17 @@ pub const WON_MAX: u64 = 100_000_000;
 /// A movement of money, as stored.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Movement {
-    /// Which payment.
     #[prost(string, tag = "1")]
     pub payment: String,
-    /// Where it was.
     #[prost(enumeration = "Account", tag = "2")]
     pub from: i32,
-    /// Where it is now.
     #[prost(enumeration = "Account", tag = "3")]
     pub to: i32,
-    /// How much, in won.
     #[prost(uint64, tag = "4")]
     pub won: u64,
 }
 
-/// Moves money. The amount of a payment is at most [`WON_MAX`], so that sums stay far from their bounds.
+/// Posts a movement. An amount is at most [`WON_MAX`], so sums stay far from overflow.
 pub(crate) fn post(
     cx: &mut Context<'_, '_, '_, '_>,
     payment: &str,

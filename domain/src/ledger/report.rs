@@ -1,4 +1,4 @@
-//! How much money is where, as of a time.
+//! Reports of the ledger's balances as of a time.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -10,41 +10,34 @@ use scheduler::time::Timestamp;
 use super::{Account, Day, Movement};
 use crate::{keys, stored};
 
-/// Where the money is, in won.
+/// The balances of the ledger, in won. `captured` is the sum of the other five.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Captured, ever.
+    /// Everything that was ever captured.
     pub captured: i64,
-    /// Of that: the gift is not sent yet.
+    /// Paid for gifts that are not sent yet.
     pub held: i64,
-    /// Of that: the gift is being sent, or the money is on its way back.
+    /// Gifts that are being sent, and refunds in flight.
     pub in_transit: i64,
-    /// Of that: the recipient has the gift.
+    /// Gifts that their recipients have.
     pub delivered: i64,
-    /// Of that: back at the payer.
+    /// Refunded to the payers.
     pub refunded: i64,
-    /// Of that: in the wallets of users.
+    /// In the wallets of users.
     pub wallet: i64,
-    /// What each day changed, in order; days without a movement are left out.
+    /// The changes of each day, in order. Days without a movement are left out.
     pub days: Vec<DayReport>,
 }
 
-/// What a day changed, in won.
+/// The net change of each account on one day, in won.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DayReport {
-    /// Which day.
     pub day: Day,
-    /// Captured on it.
     pub captured: i64,
-    /// What is held changed by this.
     pub held: i64,
-    /// What is in transit changed by this.
     pub in_transit: i64,
-    /// What is delivered changed by this.
     pub delivered: i64,
-    /// What is in wallets changed by this.
     pub wallet: i64,
-    /// Refunded on it.
     pub refunded: i64,
 }
 
@@ -62,7 +55,7 @@ impl DayReport {
     }
 
     fn add(&mut self, account: Account, won: i64) {
-        // What the payer lost was captured.
+        // A capture lowers the payer account.
         let won = if account == Account::Payer { -won } else { won };
         if let Some(sum) = self.account(account) {
             *sum = sum.saturating_add(won);
@@ -71,12 +64,12 @@ impl DayReport {
 }
 
 impl Report {
-    /// What is missing: zero, unless money was made or lost.
+    /// Returns the imbalance, which is zero unless money was created or lost.
     pub fn difference(&self) -> i64 {
         self.captured - self.held - self.in_transit - self.delivered - self.refunded - self.wallet
     }
 
-    /// Adds another partition's.
+    /// Adds the report of another partition.
     pub fn merge(&mut self, other: Report) {
         let mut days: BTreeMap<Day, DayReport> = self.days.drain(..).map(|day| (day.day, day)).collect();
         for one in other.days {
@@ -105,14 +98,10 @@ impl Report {
     }
 }
 
-/// Where a namespace's money was in this partition when everything up to a time had happened. `as_of` must not be after the
+/// Returns a namespace's balances in this partition, including all movements up to `as_of`. That must not be after the
 /// partition's watermark.
 ///
-/// Whole days are read from their sums, the last one from its movements.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Earlier days are read from their totals, and the last day from its movements.
 pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Report, StoreError> {
     let last = Day::of(as_of);
     let mut days: BTreeMap<Day, DayReport> = BTreeMap::new();
@@ -135,7 +124,7 @@ pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Repo
     let to = keys::journal_from(namespace, as_of.after(scheduler::time::Delay::from_millis(1)));
     rows.scan(&keys::journal_from(namespace, last.start()), &to, &mut |_, value| {
         match stored::decode::<Movement>("journal", value) {
-            // More than a payment can be is damage.
+            // An amount above the limit of a payment means that the row is damaged.
             Ok(movement) if movement.won > super::WON_MAX => broken = true,
             Ok(movement) => {
                 let won = movement.won as i64;

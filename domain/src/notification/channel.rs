@@ -1,10 +1,10 @@
-//! The ways to reach people.
+//! The channels through which messages reach people.
 
-/// A way to reach somebody.
+/// A message channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Channel {
-    /// None: whoever reserved it passes the link on.
+    /// No channel: the sender forwards the link.
     Unspecified = 0,
     /// KakaoTalk.
     Kakao = 1,
@@ -12,14 +12,15 @@ pub enum Channel {
     Sms = 2,
     /// E-mail.
     Email = 3,
-    /// Push to the app.
+    /// A push notification to the app.
     Push = 4,
-    /// The operators' room.
+    /// The operators' chat room.
     Operator = 5,
 }
 
 impl Channel {
-    /// Topic of news whose first channel this is: what limits the provider of a channel limits its topic.
+    /// Returns the topic for notifications that try this channel first. A provider's rate limit can then be set on its
+    /// topic.
     pub fn topic(self) -> &'static str {
         match self {
             Channel::Kakao => "notify.kakao",
@@ -30,7 +31,7 @@ impl Channel {
         }
     }
 
-    /// As it is written.
+    /// Returns the public name.
     pub fn name(self) -> &'static str {
         match self {
             Channel::Unspecified => "SENDER",

@@ -1,11 +1,11 @@
-//! Names and addresses as they may be shown to whoever looks after messages: enough to tell two apart, not enough to use.
+//! Masks names and addresses for support staff. Enough remains to distinguish two people, but not to contact them.
 
 use super::{Channel, Party};
 
-/// What stands for what is left out, however long that is.
+/// The replacement for the hidden part, whatever its length.
 const HIDDEN: &str = "***";
 
-/// The address by which a channel reaches a person, masked. Empty where a channel has no address to show.
+/// Returns the masked address that a channel uses for a person, or an empty string if there is none to show.
 pub(super) fn address(party: &Party, channel: Channel) -> String {
     match channel {
         // A message to a phone number reaches the Kakao account with that number.
@@ -13,13 +13,13 @@ pub(super) fn address(party: &Party, channel: Channel) -> String {
         Channel::Kakao => first(&party.kakao),
         Channel::Sms => phone(&party.phone),
         Channel::Email => email(&party.email),
-        // A token says nothing to people.
+        // A push token means nothing to a reader.
         Channel::Push => String::new(),
         Channel::Operator | Channel::Unspecified => String::new(),
     }
 }
 
-/// A name, of which the first character is left.
+/// Masks a name except for its first character.
 pub(super) fn name(name: &str) -> String {
     first(name)
 }
@@ -28,7 +28,7 @@ fn first(text: &str) -> String {
     text.chars().next().map(|first| format!("{first}{HIDDEN}")).unwrap_or_default()
 }
 
-/// The last two digits are left: those who know the number know them again.
+/// Masks a phone number except for its last two digits, which let a person who knows the number recognize it.
 fn phone(phone: &str) -> String {
     match phone.char_indices().rev().nth(1) {
         Some((at, _)) => format!("{HIDDEN}{}", &phone[at..]),
@@ -36,7 +36,7 @@ fn phone(phone: &str) -> String {
     }
 }
 
-/// The first character and the domain are left.
+/// Masks an e-mail address except for its first character and its domain.
 fn email(email: &str) -> String {
     match email.rsplit_once('@') {
         Some((local, domain)) if !local.is_empty() => format!("{}@{domain}", first(local)),
@@ -72,7 +72,7 @@ mod tests {
     }
 
     proptest! {
-        /// Red when any of a masked text is cut inside a character, or more than is said above is left of it.
+        /// Fails if masking cuts inside a character, or reveals too much.
         #[test]
         fn anything_is_masked(text in "\\PC{0,80}", plain in "[a-z]{4,20}@[a-z]{1,9}\\.com") {
             let given = Party { name: text.clone(), phone: text.clone(), email: text.clone(), kakao: text.clone(), ..Party::default() };

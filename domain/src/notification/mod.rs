@@ -1,6 +1,8 @@
-//! News: what senders, recipients and operators are told. Each is a trigger of its own, which is retried and dead-lettered on
-//! its own and never changes a gift, but for one thing: when the link to a gift reaches nobody, the gift waits for a human until it
-//! does. What was told and what became of it is kept beside the gift ([`list`]).
+//! Notifications ("news") to senders, recipients and operators.
+//!
+//! Each is a trigger with its own retries and dead letter. A notification never changes a gift, with one exception: a
+//! gift whose link is not delivered needs manual review until it is. Notifications and their results are stored beside
+//! the gift ([`list`]).
 
 mod channel;
 mod mask;
@@ -22,61 +24,56 @@ use scheduler::time::Timestamp;
 use crate::context::Context;
 use crate::triggers::{self, Planned, Purpose};
 
-/// Payload of the triggers. The same bytes as `bosingak.notification.v1.Notice`.
+/// The payload of a notification's trigger. It has the same encoding as `bosingak.notification.v1.Notice`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Notice {
-    /// What about.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// What.
     #[prost(enumeration = "News", tag = "2")]
     pub news: i32,
-    /// To whom; absent for operators.
+    /// The addressee; absent for operators.
     #[prost(message, optional, tag = "3")]
     pub to: Option<Party>,
     /// The channels in the order in which they are tried.
     #[prost(enumeration = "Channel", repeated, tag = "4")]
     pub channels: Vec<i32>,
-    /// Name of the product.
+    /// The name of the product.
     #[prost(string, tag = "5")]
     pub product: String,
-    /// Its brand.
     #[prost(string, tag = "6")]
     pub brand: String,
-    /// Its price.
     #[prost(uint64, tag = "7")]
     pub price_won: u64,
-    /// Who gives.
     #[prost(string, tag = "8")]
     pub sender_name: String,
-    /// Who gets it.
     #[prost(string, tag = "9")]
     pub recipient_name: String,
-    /// When it is sent.
+    /// The time to send the gift.
     #[prost(uint64, tag = "10")]
     pub send_at: u64,
-    /// When it expires; 0: not known yet.
+    /// The expiry of the gift; 0: not known yet.
     #[prost(uint64, tag = "11")]
     pub expires_at: u64,
-    /// Why, of what went wrong.
+    /// The cause, if the notification is about a failure.
     #[prost(string, tag = "12")]
     pub reason: String,
-    /// Of a terminal that is locked: its shop.
+    /// For a locked terminal: its shop.
     #[prost(string, tag = "13")]
     pub shop: String,
-    /// Which terminal of the shop.
+    /// For a locked terminal: its id.
     #[prost(string, tag = "14")]
     pub terminal: String,
-    /// Until when.
+    /// For a locked terminal: the end of the lock.
     #[prost(uint64, tag = "15")]
     pub until: u64,
-    /// With a link: whose it is, as [`Gift::holder`](crate::gift::Gift). Once the gift is somebody else's there is nothing left to tell.
+    /// For a notification with a link: the [`Gift::holder`](crate::gift::Gift) that it is for. It is obsolete once the
+    /// gift has another holder.
     #[prost(uint32, tag = "16")]
     pub holder: u32,
 }
 
-/// Tells somebody something, at once, by the first of the channels that takes it. False when nobody will be told: there is no channel, or no room for the
-/// trigger.
+/// Schedules a notification for now, to be sent on the first channel that accepts it. Returns false if there is no
+/// channel, or no room for the trigger.
 pub(crate) fn schedule(cx: &mut Context<'_, '_, '_, '_>, notice: &Notice) -> Result<bool, DomainError> {
     let Some(first) = notice.channels().next() else { return Ok(false) };
     let nobody = Party::default();

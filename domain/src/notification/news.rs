@@ -1,52 +1,54 @@
-//! What people are told.
+//! The kinds of notification.
 
 use scheduler::command::RetryPolicy;
 
 use crate::triggers;
 
-/// What somebody is told.
+/// The kind of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum News {
     /// Never sent.
     Unspecified = 0,
-    /// To the sender: it is reserved.
+    /// To the sender: the gift is reserved.
     Reserved = 1,
-    /// To the sender: it was sent.
+    /// To the sender: the gift was sent.
     Sent = 2,
-    /// To the sender: the recipient took it.
+    /// To the sender: the recipient accepted the gift.
     Received = 3,
-    /// To the sender: it could not be sent, the money comes back.
+    /// To the sender: the gift could not be sent and will be refunded.
     Failed = 4,
-    /// To the sender: nobody can be reached, here is the link to pass on.
+    /// To the sender: the recipient has no address, so please forward this link.
     PassOn = 5,
-    /// To the sender: the money is back.
+    /// To the sender: the refund is complete.
     Refunded = 6,
-    /// To a recipient: somebody passed a gift on to you.
+    /// To a recipient: a gift was transferred or sent again to you.
     Arrived = 7,
-    /// To the recipient: it expires soon.
+    /// To the recipient: the gift expires soon.
     ExpiresSoon = 8,
-    /// To the operators: a gift waits for you.
+    /// To the operators: a gift needs manual review.
     Attention = 9,
-    /// To the sender, who was answered that the payment was not decided: it is declined.
+    /// To the sender: a payment that was still open when the reservation returned has been declined.
     Declined = 10,
-    /// To the operators: a terminal of a shop is locked, somebody may be guessing codes.
+    /// To the operators: a terminal is locked and may have been used to guess codes.
     TerminalLocked = 11,
 }
 
 impl News {
-    /// Whether it contains the link to the gift, which executors ask for when they send it.
+    /// Returns whether the notification contains the gift's link. Executors fetch the link when they send it.
     pub fn has_link(self) -> bool {
         matches!(self, News::PassOn | News::Arrived | News::ExpiresSoon)
     }
 
-    /// Whether nobody can open the gift until this is told: its link is in nobody's hands before.
+    /// Returns whether the notification delivers the link for the first time, so that the gift cannot be opened without
+    /// it.
     pub(crate) fn brings_gift(self) -> bool {
         matches!(self, News::PassOn | News::Arrived)
     }
 
-    /// How long it is tried while providers are down, in pauses that grow from a second to a quarter of an hour: what brings a gift for
-    /// most of a day, about as long as a gift is tried to be sent; other news for two hours, after which hardly anybody wants to know.
+    /// Returns the retry policy, with pauses that grow from a second to 15 minutes. A notification that delivers a gift
+    /// is retried for most of a day, about as long as the gift's own message. Others are retried for two hours, after
+    /// which they are of little use.
     pub(super) fn retry(self) -> RetryPolicy {
         triggers::retry(if self.brings_gift() { 100 } else { 18 }, 1_000, 900_000)
     }

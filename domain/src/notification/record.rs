@@ -1,5 +1,5 @@
-//! What is known about news: to whom, by which ways, and what became of each. Beside the gift and not in it, so that news
-//! change neither a gift nor its version.
+//! The stored notifications of a gift: addressee, channels and result. They have their own row, so they change neither
+//! the gift nor its version.
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
@@ -11,73 +11,70 @@ use crate::{keys, stored};
 
 use super::{Channel, News};
 
-/// News that are kept of one gift; the oldest is dropped for one more. No gift has had as many so far: it is a bound, not a habit.
+/// The most notifications kept for one gift. When the list is full, the oldest is dropped. Normal gifts have far fewer.
 pub const KEPT_MAX: usize = 32;
 
-/// What became of a piece of news.
+/// The result of a notification.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Fate {
-    /// Nobody has said. Its trigger says more, for as long as that can be read.
+    /// No result yet. The trigger has more detail for as long as it is retained.
     Open = 0,
-    /// A provider took it.
+    /// A provider accepted it.
     Told = 1,
-    /// There was nothing left to tell: the gift or its link was over.
+    /// It became obsolete, because the gift or its link had ended.
     Moot = 2,
-    /// Every attempt was given up. It may be tried again.
+    /// It became a dead letter, which can be requeued.
     Dead = 3,
 }
 
-/// A way by which somebody is reached.
+/// A channel with the addressee's address on it.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Way {
-    /// Which.
     #[prost(enumeration = "Channel", tag = "1")]
     pub channel: i32,
-    /// Where it leads, masked; or empty.
+    /// The masked address, or empty.
     #[prost(string, tag = "2")]
     pub address: String,
 }
 
-/// A piece of news.
+/// A stored notification.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Notification {
-    /// That of its trigger ([`crate::triggers::id`]).
+    /// The number in its trigger's id ([`crate::triggers::id`]).
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// What.
     #[prost(enumeration = "News", tag = "2")]
     pub news: i32,
-    /// Since when it is to be told, in replicated time.
+    /// The time at which it was scheduled, in replicated time.
     #[prost(uint64, tag = "3")]
     pub at: u64,
-    /// Who is told, masked; empty for operators.
+    /// The masked name of the addressee; empty for operators.
     #[prost(string, tag = "4")]
     pub to: String,
-    /// The ways, in the order in which they are tried.
+    /// The channels, in the order in which they are tried.
     #[prost(message, repeated, tag = "5")]
     pub ways: Vec<Way>,
-    /// What became of it.
     #[prost(enumeration = "Fate", tag = "6")]
     pub fate: i32,
-    /// Since when that is so, in replicated time; 0 while it is open.
+    /// The time of the result, in replicated time; 0 while there is none.
     #[prost(uint64, tag = "7")]
     pub since: u64,
-    /// The channel that took it; unspecified when the executor did not say.
+    /// The channel that accepted it; unspecified if the executor did not report one.
     #[prost(enumeration = "Channel", tag = "8")]
     pub channel: i32,
-    /// The provider's name for the message; empty when it has none, or was not said.
+    /// The provider's id of the message; empty if there is none or it was not reported.
     #[prost(string, tag = "9")]
     pub provider_id: String,
-    /// With a link: whose it is, as [`Gift::holder`](crate::gift::Gift); 0: not known, or without one.
+    /// For a notification with a link: the [`Gift::holder`](crate::gift::Gift) that it is for; 0: unknown, or no link.
     #[prost(uint32, tag = "10")]
     pub holder: u32,
-    /// The provider that took it says that it reached nobody.
+    /// True if the provider accepted it and later reported that it was not delivered.
     #[prost(bool, tag = "11")]
     pub undelivered: bool,
 }
 
-/// The newest news about a gift, in order.
+/// The newest notifications of a gift, in order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct Notifications {
     #[prost(message, repeated, tag = "1")]
@@ -93,27 +90,26 @@ impl Notifications {
     }
 }
 
-/// An executor says what came of telling it, with the completion of its trigger.
+/// The result of a notification, which an executor reports when it completes the trigger.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Told {
-    /// About which gift.
     #[prost(string, tag = "1")]
     pub gift: String,
-    /// That of the trigger.
+    /// The number in the trigger's id.
     #[prost(uint64, tag = "2")]
     pub number: u64,
-    /// The channel that took it.
+    /// The channel that accepted the notification.
     #[prost(enumeration = "Channel", tag = "3")]
     pub channel: i32,
-    /// The provider's name for the message; 128 characters are kept.
+    /// The provider's id of the message, cut to 128 characters.
     #[prost(string, tag = "4")]
     pub provider_id: String,
-    /// There was nothing left to tell.
+    /// True if the notification had become obsolete.
     #[prost(bool, tag = "5")]
     pub moot: bool,
 }
 
-/// Keeps that there is news.
+/// Stores a new notification.
 pub(super) fn keep(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &str,
@@ -125,8 +121,8 @@ pub(super) fn keep(
     cx.put(&key, &found)
 }
 
-/// Keeps what became of it, and says of which news that is new. What is not kept any more, or of a gift that is gone, is passed
-/// over: news never stop anything.
+/// Stores the result of a notification, and returns the notification if it changed. A notification that is no longer
+/// stored, or whose gift was deleted, is ignored: notifications never block anything.
 fn decide(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &str,
@@ -138,7 +134,7 @@ fn decide(
     let Some(mut found) = cx.get::<Notifications>("notifications", &key)? else { return Ok(None) };
     let now = cx.now().as_millis();
     let Some(one) = found.kept.iter_mut().find(|one| one.number == number) else { return Ok(None) };
-    // What was told stays told.
+    // These results are final.
     if matches!(one.fate(), Fate::Told | Fate::Moot) {
         return Ok(None);
     }
@@ -149,7 +145,7 @@ fn decide(
     Ok(Some(news))
 }
 
-/// Keeps what came of telling it. With which news that was, unless that was known.
+/// Stores an executor's result. Returns the notification, unless the result was known already.
 pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<Option<Notification>, DomainError> {
     let fate = if command.moot { Fate::Moot } else { Fate::Told };
     let channel = command.channel();
@@ -159,7 +155,7 @@ pub(crate) fn told(cx: &mut Context<'_, '_, '_, '_>, command: Told) -> Result<Op
     })
 }
 
-/// Its trigger has become a dead letter. Which news that was, if it was not told meanwhile.
+/// Records a dead letter. Returns the notification, unless it was sent in the meantime.
 pub(crate) fn dead_lettered(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &str,
@@ -168,8 +164,9 @@ pub(crate) fn dead_lettered(
     decide(cx, gift, number, Fate::Dead, |_| {})
 }
 
-/// A provider says that a message it took reached nobody. Which news that was, if it was to bring this holder the link and nobody has said so
-/// before; and the channels that have failed this holder so far.
+/// Records a provider's report that a message was not delivered. Returns the kind of the notification, if it was to
+/// deliver the link to this holder and the report is new. Also returns the channels that have failed for this holder so
+/// far.
 pub(crate) fn not_delivered(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &str,
@@ -206,7 +203,7 @@ pub(crate) fn may_have_brought_link(
     Ok(links.any(|one| one.provider_id == provider_id && !one.undelivered))
 }
 
-/// Removes the masked names and addresses from the news about a gift.
+/// Removes the masked names and addresses from a gift's notifications.
 pub(crate) fn erase_addressees(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result<(), DomainError> {
     let key = keys::notifications(cx.namespace(), gift);
     let Some(mut found) = cx.get::<Notifications>("notifications", &key)? else { return Ok(()) };
@@ -230,11 +227,7 @@ pub(crate) fn delete_all(cx: &mut Context<'_, '_, '_, '_>, gift: &str) -> Result
     cx.delete(&keys::notifications(cx.namespace(), gift))
 }
 
-/// The newest [`KEPT_MAX`] pieces of news about a gift, in order.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the newest [`KEPT_MAX`] notifications of a gift, in order.
 pub fn list(rows: &dyn Read, namespace: &str, gift: &str) -> Result<Vec<Notification>, StoreError> {
     let found: Option<Notifications> = stored::read(rows, "notifications", &keys::notifications(namespace, gift))?;
     Ok(found.unwrap_or_default().kept)
@@ -244,7 +237,7 @@ pub fn list(rows: &dyn Read, namespace: &str, gift: &str) -> Result<Vec<Notifica
 mod tests {
     use super::*;
 
-    /// Red when the row of a gift grows without a bound, or the newest are dropped.
+    /// Fails if the row grows without limit, or drops the newest notifications.
     #[test]
     fn the_newest_are_kept() {
         let mut found = Notifications::default();

@@ -43,10 +43,6 @@ pub(crate) fn archive(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), 
 }
 
 /// Returns the summary of a deleted payment.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn archived(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Payment>, StoreError> {
     let summary: Option<Payment> = stored::read(rows, "archived payment", &keys::archived_payment(namespace, id))?;
     Ok(summary.map(|summary| Payment { id: id.to_owned(), order_id: id.to_owned(), ..summary }))

@@ -1,4 +1,4 @@
-//! What becomes of a payment when nobody will do what one of its triggers was for.
+//! Handles the dead letters of payments.
 
 use scheduler::domain::DomainError;
 
@@ -8,7 +8,8 @@ use super::{Owner, Payment, RefundState};
 use crate::context::Context;
 use crate::triggers::Purpose;
 
-/// A trigger of a payment has become a dead letter. One that the payment does not wait for any more changes nothing.
+/// Updates a payment after one of its triggers has become a dead letter. A trigger that the payment no longer waits for
+/// changes nothing.
 pub(crate) fn dead_lettered(
     cx: &mut Context<'_, '_, '_, '_>,
     owner: &impl Owner,

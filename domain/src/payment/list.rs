@@ -9,10 +9,6 @@ use super::{Payment, get};
 use crate::{keys, stored, subject};
 
 /// Returns at most `max` payments whose ids follow `after`. With `sale`, only those of its orders.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn list(
     rows: &dyn Read,
     namespace: &str,
@@ -21,7 +17,7 @@ pub fn list(
     max: usize,
 ) -> Result<Vec<Payment>, StoreError> {
     let prefix = keys::payment(namespace, &sale.map(subject::of_sale).unwrap_or_default());
-    // No text has this byte.
+    // UTF-8 never contains this byte.
     let to = [&prefix[..], &[0xff]].concat();
     let from = prefix.max([&keys::payment(namespace, after)[..], &[0]].concat());
     if from >= to { Ok(Vec::new()) } else { stored::scan(rows, "payment", &from, &to, max) }
@@ -31,10 +27,6 @@ pub fn list(
 ///
 /// The index of gifts begins with feature level 3. A gift's payment that became UNKNOWN earlier enters it with its
 /// next query, or waits for an operator and is found in that list.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn list_possibly_unknown(
     rows: &dyn Read,
     namespace: &str,

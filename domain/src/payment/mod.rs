@@ -1,8 +1,8 @@
-//! Payments: confirmed (which captures), asked about while their fate is unknown, and given back.
+//! Payments: confirmation (which captures the money), queries while the result is unknown, and refunds.
 //!
-//! A payment belongs to a record of another business (`Owner`), is in its partition and has its id. The provider is called by executors; what it
-//! said arrives here as a command with the completion of the trigger that made them ask. Where that leads nowhere, an operator
-//! decides.
+//! A payment belongs to a record of a business (`Owner`), and shares its partition and its id. Executors call the
+//! provider, and the result arrives here as a command with the completion of their trigger. If that gives no result, an
+//! operator decides.
 
 mod archive;
 mod dead_letters;
@@ -37,7 +37,7 @@ use crate::refusal::Refusal;
 use crate::triggers::{self, Planned, Purpose};
 use crate::{keys, stored, subject};
 
-/// Begins to take money for a gift or an order: the provider is asked to confirm, which captures it.
+/// Creates the payment of a gift or an order, and schedules its confirmation.
 pub(crate) fn begin(
     cx: &mut Context<'_, '_, '_, '_>,
     subject: &str,
@@ -48,7 +48,7 @@ pub(crate) fn begin(
     if !short(&ask.payment_key, 200) {
         return Err(Refusal::invalid("payment.payment_key", "1..200 printable ASCII characters").into());
     }
-    // A provider takes an order once: so one payment cannot pay for two of them, whichever partitions they are in.
+    // A provider accepts each order id once. So one payment cannot pay for two subjects, even in different partitions.
     if ask.order_id != subject {
         return Err(Refusal::invalid("payment.order_id", "the id of the gift").into());
     }
@@ -79,8 +79,9 @@ pub(crate) fn begin(
             local: None,
             payload,
             class: Class::High,
-            // A time-out is an outcome; what is left are executors that died, and a provider that has no time. It knows the key
-            // again, for the ten minutes in which a payment can be confirmed: then it declines.
+            // A timeout is reported as an outcome. These retries cover crashed executors and a busy provider. The
+            // provider recognizes the idempotency key for the ten minutes in which a payment can be confirmed, and
+            // declines after that.
             retry: triggers::retry(66, 500, 10_000),
         },
     )?;
@@ -98,7 +99,7 @@ fn work(namespace: &str, payment: &Payment) -> PayWork {
     }
 }
 
-/// The part of an idempotency key that all work on one payment shares, and no other payment has.
+/// Returns the part of an idempotency key that all work on one payment shares, and no other payment has.
 pub(crate) fn identity(idempotency_key: &str) -> &str {
     idempotency_key.match_indices('/').nth(2).map_or(idempotency_key, |(end, _)| &idempotency_key[..end])
 }
@@ -118,11 +119,7 @@ pub(crate) fn save(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Resul
     cx.put(&key, payment)
 }
 
-/// The payment of a gift or an order.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the payment of a gift or an order.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Payment>, StoreError> {
     stored::read(rows, "payment", &keys::payment(namespace, id))
 }

@@ -1,4 +1,4 @@
-//! Whose a payment is.
+//! The interface between a payment and the business that owns it.
 
 use scheduler::domain::DomainError;
 
@@ -22,13 +22,13 @@ impl<R> Settled<R> {
     }
 }
 
-/// The business whose record is paid for: it hears what becomes of the payment, and keeps what operators decide about it. A payment has the id of the
-/// record.
+/// The business whose record is paid for. It reacts to the results of the payment and stores operators' decisions. A
+/// payment has the id of its record.
 pub(crate) trait Owner {
-    /// What replies to payment commands show of the record.
+    /// The part of the record that replies to payment commands include.
     type Record;
 
-    /// The price was captured. The provider gives it back until then; 0: for as long as anybody can want.
+    /// Handles the capture of the full price. The provider accepts refunds until `refundable_until`; 0: without limit.
     fn paid(
         &self,
         cx: &mut Context<'_, '_, '_, '_>,
@@ -36,7 +36,8 @@ pub(crate) trait Owner {
         refundable_until: u64,
     ) -> Result<Self::Record, DomainError>;
 
-    /// Nothing was captured; or another amount than the price, or too late, and that is on its way back.
+    /// Handles a failed payment. If `captured` is true, the wrong amount was captured, or it came too late, and it is
+    /// being refunded.
     fn unpaid(
         &self,
         cx: &mut Context<'_, '_, '_, '_>,
@@ -44,18 +45,18 @@ pub(crate) trait Owner {
         captured: bool,
     ) -> Result<Self::Record, DomainError>;
 
-    /// The provider was never asked: it is as if there had been no record, and no payment.
+    /// Undoes a payment that never reached the provider, as if it had not begun.
     fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError>;
 
-    /// The provider was asked, and its answer is not known.
+    /// Handles a payment whose result has become unknown.
     fn unknown(&self, _cx: &mut Context<'_, '_, '_, '_>, _payment: &Payment) -> Result<(), DomainError> {
         Ok(())
     }
 
-    /// A refund is done. The next partial one may have begun.
+    /// Handles a completed refund. The next partial refund may have begun already.
     fn refunded(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Self::Record, DomainError>;
 
-    /// Programs cannot go on: a human has to see to it.
+    /// Marks the record for manual review, because automatic handling cannot continue.
     fn needs_attention(
         &self,
         cx: &mut Context<'_, '_, '_, '_>,
@@ -63,14 +64,14 @@ pub(crate) trait Owner {
         why: &str,
     ) -> Result<Self::Record, DomainError>;
 
-    /// Whether a human has to, or may.
+    /// Returns whether an operator must, or may, resolve the payment.
     fn needs_review(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError>;
 
     /// Returns whether an open payment has had no result for so long that an operator may resolve it, even if no
     /// executor ever worked on it.
     fn is_stalled(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError>;
 
-    /// The answer to a request of an operator that has decided already.
+    /// Returns the answer to an operator's request that was already applied.
     fn decided_before(
         &self,
         cx: &Context<'_, '_, '_, '_>,
@@ -78,7 +79,7 @@ pub(crate) trait Owner {
         request: &Request,
     ) -> Result<Option<Answered<Self::Record>>, DomainError>;
 
-    /// An operator has seen to it.
+    /// Records an operator's decision, and ends the manual review.
     fn decided_by(
         &self,
         cx: &mut Context<'_, '_, '_, '_>,

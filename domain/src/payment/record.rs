@@ -1,4 +1,4 @@
-//! What is known about a payment, and what executors are told.
+//! The stored record of a payment, and the payloads of its triggers.
 
 use crate::ledger::Account;
 use crate::{subject, triggers};
@@ -6,24 +6,24 @@ use crate::{subject, triggers};
 /// The provider that takes money from a user's wallet. Its payment key is the user.
 pub const WALLET: &str = "wallet";
 
-/// What became of taking the money.
+/// The state of a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum PaymentState {
-    /// Nothing was asked of the provider yet.
+    /// The provider has not been called yet.
     Ready = 0,
-    /// The provider is being asked.
+    /// The confirmation is in flight.
     InProgress = 1,
     /// Captured.
     Done = 2,
-    /// Not captured, or captured by mistake and on its way back.
+    /// Not captured, or captured by mistake and being refunded.
     Fail = 3,
-    /// The provider was asked and its answer is not known; it is asked again.
+    /// The result of the confirmation is unknown, and the provider is being queried.
     Unknown = 4,
 }
 
 impl PaymentState {
-    /// As it is written.
+    /// Returns the public name.
     pub fn name(self) -> &'static str {
         match self {
             PaymentState::Ready => "READY",
@@ -35,22 +35,22 @@ impl PaymentState {
     }
 }
 
-/// What became of giving it back.
+/// The state of a payment's newest refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum RefundState {
-    /// Not asked for.
+    /// No refund was requested.
     None = 0,
-    /// The provider is being asked.
+    /// The refund is in flight.
     Requested = 1,
-    /// It is back.
+    /// The refund is complete.
     Done = 2,
-    /// The provider refuses, or nobody could ask it: a human has to see to it.
+    /// The provider rejected the refund or could not be reached. It needs manual review.
     Failed = 3,
 }
 
 impl RefundState {
-    /// As it is written.
+    /// Returns the public name.
     pub fn name(self) -> &'static str {
         match self {
             RefundState::None => "NONE",
@@ -64,98 +64,96 @@ impl RefundState {
 /// A payment.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Payment {
-    /// That of the gift, or of the order ([`subject`](crate::subject)).
+    /// The id of the gift, or the [`subject`](crate::subject) of the order.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Whose.
     #[prost(string, tag = "2")]
     pub provider: String,
-    /// The provider's name for it.
+    /// The provider's id of the payment.
     #[prost(string, tag = "3")]
     pub payment_key: String,
-    /// The merchant's name for it.
+    /// The merchant's id of the payment.
     #[prost(string, tag = "4")]
     pub order_id: String,
-    /// What was to be captured.
+    /// The amount to capture.
     #[prost(uint64, tag = "5")]
     pub amount_won: u64,
-    /// What became of that.
     #[prost(enumeration = "PaymentState", tag = "6")]
     pub state: i32,
-    /// What was captured.
+    /// The amount that was captured.
     #[prost(uint64, tag = "7")]
     pub captured_won: u64,
-    /// When, in replicated time.
+    /// The time of the capture, in replicated time.
     #[prost(uint64, tag = "8")]
     pub captured_at: u64,
-    /// How it was paid, in the provider's words.
+    /// The payment method, as the provider names it.
     #[prost(string, tag = "9")]
     pub method: String,
-    /// Whether it goes back.
     #[prost(enumeration = "RefundState", tag = "10")]
     pub refund: i32,
-    /// When it was back, in replicated time.
+    /// The time at which the newest refund completed, in replicated time.
     #[prost(uint64, tag = "11")]
     pub refunded_at: u64,
-    /// The newest error, for a human.
+    /// The newest error, for operators.
     #[prost(string, tag = "12")]
     pub error: String,
-    /// How often the provider was asked what became of it. At least 1 if it has ever been UNKNOWN.
+    /// The number of queries for the result. At least 1 if the payment has ever been UNKNOWN.
     #[prost(uint32, tag = "13")]
     pub queries: u32,
-    /// Number of the command that made it.
+    /// The number of the command that created the payment.
     #[prost(uint64, tag = "14")]
     pub made: u64,
-    /// The trigger that asks the provider, while it is not known what became of it.
+    /// The trigger that confirms or queries the payment while its result is unknown.
     #[prost(string, tag = "15")]
     pub trigger: String,
-    /// Why it goes back, for the payer.
+    /// The reason for the refund, which the payer sees.
     #[prost(string, tag = "16")]
     pub refund_reason: String,
-    /// An operator said that it was not captured, and the provider is still asked: money that it took after all goes back.
+    /// True if an operator declared it not captured and the provider is still being queried. A capture that turns up is
+    /// refunded.
     #[prost(bool, tag = "17")]
     pub doubted: bool,
-    /// Number of the newest partial refund, from 1; 0: there was none.
+    /// The number of the newest partial refund, from 1; 0: there was none.
     #[prost(uint32, tag = "18")]
     pub part: u32,
-    /// Its amount.
+    /// The amount of that partial refund.
     #[prost(uint64, tag = "19")]
     pub part_won: u64,
-    /// What partial refunds have given back.
+    /// The sum of the completed partial refunds.
     #[prost(uint64, tag = "20")]
     pub parts_won: u64,
-    /// What became due while a partial refund was under way.
+    /// The amount that became due while a partial refund was in flight.
     #[prost(uint64, tag = "21")]
     pub next_part_won: u64,
 }
 
 impl Payment {
-    /// Whether it is paid from a wallet. Only orders can be.
+    /// Returns whether the payment is made from a wallet. Only those of orders can be.
     pub fn is_from_wallet(&self) -> bool {
         self.provider == WALLET && subject::order_of(&self.id).is_some()
     }
 
-    /// Whether money is owed to the payer and not back yet.
+    /// Returns whether the payer is owed a refund that is not complete.
     pub fn is_refunding(&self) -> bool {
         matches!(self.refund(), RefundState::Requested | RefundState::Failed)
     }
 
-    /// What is back at the payer.
+    /// Returns the sum of the completed refunds.
     pub fn refunded_won(&self) -> u64 {
         if self.part == 0 && self.refund() == RefundState::Done { self.captured_won } else { self.parts_won }
     }
 
-    /// The amount of the newest refund.
+    /// Returns the amount of the newest refund.
     pub(super) fn refund_won(&self) -> u64 {
         if self.part == 0 { self.captured_won } else { self.part_won }
     }
 
-    /// The topic of its work: nodes do that of wallets, executors all other.
+    /// Returns the topic for the payment's triggers. Nodes handle wallet payments, and executors all others.
     pub(super) fn topic(&self, of_executors: &'static str) -> &'static str {
         if self.is_from_wallet() { triggers::REMOTE } else { of_executors }
     }
 
-    /// The payer's side in the ledger.
+    /// Returns the payer's account in the ledger.
     pub(super) fn account(&self, at_provider: Account) -> Account {
         if self.is_from_wallet() { Account::Wallet } else { at_provider }
     }
@@ -167,22 +165,22 @@ impl Payment {
         self.state() == PaymentState::InProgress || self.state() == PaymentState::Unknown && is_pay()
     }
 
-    /// Whether it is not known yet if it was captured.
+    /// Returns whether it is still unknown if the money was captured.
     pub fn is_open(&self) -> bool {
         matches!(self.state(), PaymentState::InProgress | PaymentState::Unknown)
     }
 }
 
-/// What the payer's side was given by the provider, and wants captured.
+/// A payment that the payer has authorized with the provider, and that is to be captured.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Ask {
-    /// Name of the provider.
+    /// The name of the provider.
     #[prost(string, tag = "1")]
     pub provider: String,
-    /// The provider's name for the payment.
+    /// The provider's id of the payment.
     #[prost(string, tag = "2")]
     pub payment_key: String,
-    /// The merchant's name for it: the id of the payment.
+    /// The merchant's id of the payment, which must equal the payment's id here.
     #[prost(string, tag = "3")]
     pub order_id: String,
     /// Must be the price.
@@ -190,22 +188,20 @@ pub struct Ask {
     pub amount_won: u64,
 }
 
-/// Payload of triggers that confirm a payment or ask about it. The same bytes as `bosingak.payment.v1.PayWork`.
+/// The payload of triggers that confirm or query a payment. It has the same encoding as `bosingak.payment.v1.PayWork`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PayWork {
-    /// Which payment.
     #[prost(string, tag = "1")]
     pub payment: String,
-    /// Whose.
     #[prost(string, tag = "2")]
     pub provider: String,
-    /// The provider's name for it.
+    /// The provider's id of the payment.
     #[prost(string, tag = "3")]
     pub payment_key: String,
-    /// The merchant's name for it.
+    /// The merchant's id of the payment.
     #[prost(string, tag = "4")]
     pub order_id: String,
-    /// What is to be captured.
+    /// The amount to capture.
     #[prost(uint64, tag = "5")]
     pub amount_won: u64,
     /// The same for every attempt.
@@ -213,31 +209,29 @@ pub struct PayWork {
     pub idempotency_key: String,
 }
 
-/// Payload of triggers that give a payment back. The same bytes as `bosingak.payment.v1.RefundWork`.
+/// The payload of triggers that refund a payment. It has the same encoding as `bosingak.payment.v1.RefundWork`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RefundWork {
-    /// Which payment.
     #[prost(string, tag = "1")]
     pub payment: String,
-    /// Whose.
     #[prost(string, tag = "2")]
     pub provider: String,
-    /// The provider's name for it.
+    /// The provider's id of the payment.
     #[prost(string, tag = "3")]
     pub payment_key: String,
-    /// What goes back.
+    /// The amount to refund.
     #[prost(uint64, tag = "4")]
     pub amount_won: u64,
-    /// Why, for the payer.
+    /// The reason, which the payer sees.
     #[prost(string, tag = "5")]
     pub reason: String,
     /// The same for every attempt.
     #[prost(string, tag = "6")]
     pub idempotency_key: String,
-    /// Number of a partial refund, from 1; 0: everything goes back.
+    /// The number of a partial refund, from 1; 0: a full refund.
     #[prost(uint32, tag = "7")]
     pub part: u32,
-    /// Of a partial refund: what the provider holds before it.
+    /// For a partial refund, the balance that the provider should have before it.
     #[prost(uint64, tag = "8")]
     pub balance_won: u64,
 }

@@ -1,4 +1,4 @@
-//! Giving a payment back.
+//! Full and partial refunds.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -12,44 +12,44 @@ use crate::refusal::Refusal;
 use crate::text::cut;
 use crate::triggers::{self, Planned, Purpose};
 
-/// What the provider said.
+/// The provider's result for a refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum RefundOutcome {
     /// Never sent.
     Unspecified = 0,
-    /// What was asked for is back.
+    /// The requested amount was refunded.
     Done = 1,
-    /// It will not go back.
+    /// The provider rejected the refund.
     Refused = 2,
 }
 
-/// Says what the provider said.
+/// Reports the provider's result for a refund.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SettleRefund {
-    /// Which payment.
     #[prost(string, tag = "1")]
     pub payment: String,
-    /// What.
     #[prost(enumeration = "RefundOutcome", tag = "2")]
     pub outcome: i32,
-    /// The provider's code and words, at most 256 characters.
+    /// The provider's error code and message, at most 256 characters.
     #[prost(string, tag = "3")]
     pub error: String,
-    /// Which partial refund; 0: the refund of everything.
+    /// The number of the partial refund; 0: the full refund.
     #[prost(uint32, tag = "4")]
     pub part: u32,
 }
 
-/// Asks for everything that was captured back. The money has to be in transit already.
+/// Requests a refund of the whole captured amount. The money must be in the account in transit already.
 pub(crate) fn refund(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment, reason: &str) -> Result<(), DomainError> {
     payment.refund_reason = reason.to_owned();
     let key = idempotency_key(cx, payment);
     ask(cx, payment, key)
 }
 
-/// Asks for some of it back. One refund is under way at a time, because each names the balance that it expects; what becomes due meanwhile
-/// is added up for the next. The money has to be in transit already.
+/// Requests a partial refund. The money must be in the account in transit already.
+///
+/// Only one refund is in flight at a time, because each states the balance that it expects. Amounts that become due in
+/// the meantime are added up for the next one.
 pub(crate) fn refund_part(
     cx: &mut Context<'_, '_, '_, '_>,
     payment: &mut Payment,
@@ -71,7 +71,8 @@ fn ask_next_part(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Res
     ask(cx, payment, key)
 }
 
-/// Asks once more, after a refusal. A provider answers a key it knows with what it said the first time: so there is a new one.
+/// Retries a failed refund. It needs a new idempotency key, because the provider would repeat its first answer for the
+/// old one.
 pub(super) fn refund_again(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Result<(), DomainError> {
     let key = format!("{}/{}", idempotency_key(cx, payment), cx.generation().number());
     ask(cx, payment, key)
@@ -110,7 +111,7 @@ fn ask(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment, idempotency_key:
             local: None,
             payload: work.encode_to_vec(),
             class: Class::Normal,
-            // With pauses that grow to an hour: three days of a provider that is down.
+            // With pauses that grow to an hour, this covers a provider outage of three days.
             retry: triggers::retry(80, 1_000, 3_600_000),
         },
     )?;
@@ -157,7 +158,7 @@ pub(crate) fn settle_refund<O: Owner>(
     Ok(Answered::now(Settled::new(payment, Some(record))))
 }
 
-/// Every attempt to give it back was given up: a human has to see to it, as when the provider refuses.
+/// Fails a refund whose trigger became a dead letter. It needs manual review, as after a rejection.
 pub(super) fn refund_dead_lettered(
     cx: &mut Context<'_, '_, '_, '_>,
     owner: &impl Owner,

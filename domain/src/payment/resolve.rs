@@ -1,4 +1,5 @@
-//! What operators do where programs cannot go on: they say how a payment or a refund ended, or have the provider asked once more.
+//! Operators' commands for payments that automatic handling cannot finish: resolve a payment or a refund, or retry a
+//! refund.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -14,61 +15,58 @@ use crate::context::Context;
 use crate::idempotency::{Request, RequestKind};
 use crate::refusal::Refusal;
 
-/// Characters of an operator's name that are kept.
+/// The stored length of an operator's name, in characters.
 pub const NAME_CHARS_MAX: usize = 64;
-/// Characters of a note that are kept.
+/// The stored length of a note, in characters.
 pub const NOTE_CHARS_MAX: usize = 200;
 
-/// An operator found out what became of a payment that the provider was asked about in vain.
+/// Records what an operator found out about a payment whose queries gave no result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Resolve {
-    /// Which payment.
     #[prost(string, tag = "1")]
     pub payment: String,
-    /// Whether it was captured.
+    /// Whether the money was captured.
     #[prost(bool, tag = "2")]
     pub captured: bool,
-    /// Of one that was captured, the provider's name for it: it has to be that of this payment.
+    /// If it was captured, the provider's id of the payment. It must match the stored one.
     #[prost(string, tag = "3")]
     pub payment_key: String,
-    /// How much, in won; 0: what was to be captured.
+    /// The captured amount; 0: the requested amount.
     #[prost(uint64, tag = "4")]
     pub captured_won: u64,
-    /// Who says so, at most 64 characters.
+    /// The operator's name, at most 64 characters.
     #[prost(string, tag = "5")]
     pub by: String,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "6")]
     pub request: Bytes,
 }
 
-/// An operator gave back what the provider would not.
+/// Records that an operator refunded a payment manually, after the provider did not.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ResolveRefund {
-    /// Which payment.
     #[prost(string, tag = "1")]
     pub payment: String,
-    /// By which means, at most 200 characters.
+    /// How the money was refunded, at most 200 characters.
     #[prost(string, tag = "2")]
     pub note: String,
-    /// Who says so, at most 64 characters.
+    /// The operator's name, at most 64 characters.
     #[prost(string, tag = "3")]
     pub by: String,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
     pub request: Bytes,
 }
 
-/// An operator has the provider asked for the money once more.
+/// Retries a failed refund.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RetryRefund {
-    /// Which payment.
     #[prost(string, tag = "1")]
     pub payment: String,
-    /// Who asks for it, at most 64 characters.
+    /// The operator's name, at most 64 characters.
     #[prost(string, tag = "2")]
     pub by: String,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "3")]
     pub request: Bytes,
 }
@@ -84,14 +82,14 @@ pub(crate) fn resolve<O: Owner>(
     if let Some(first) = owner.decided_before(cx, &id, &request)? {
         return Ok(first.map(|record| Settled::new(payment, Some(record))));
     }
-    // While programs still ask, what a human saw a moment ago may be out of date.
+    // While queries still run, what the operator saw a moment ago may be out of date.
     let is_waiting = payment.state() == PaymentState::Unknown && owner.needs_review(cx, &payment)?;
     let is_stalled = cx.has_control_level() && payment.is_open() && owner.is_stalled(cx, &payment)?;
     if !is_waiting && !is_stalled {
         let wanted = if captured { PaymentState::Done } else { PaymentState::Fail };
         return Err(Refusal::no_human_needed("payment", payment.state().name(), wanted.name()).into());
     }
-    // Who looked at somebody else's payment would send a gift that nobody paid for.
+    // An operator who looked at the wrong payment would release a gift that was not paid for.
     if captured && payment_key != payment.payment_key {
         let expected = format!("{:?}, the provider's name for this payment", payment.payment_key);
         return Err(Refusal::invalid("payment_key", expected).into());
@@ -108,7 +106,7 @@ pub(crate) fn resolve<O: Owner>(
         (false, _) => Settle { error: "an operator found no capture".to_owned(), ..of(&id, Outcome::Declined) },
     };
     let mut reply = settle(cx, owner, said)?;
-    // The provider may still say that it took the money.
+    // The provider may still report a capture, so keep querying.
     if let Some(payment) = &mut reply.answer.payment
         && !captured
         && cx.is_corrected()
@@ -164,7 +162,7 @@ pub(crate) fn retry_refund<O: Owner>(
     Ok(Answered::now(Settled::new(payment, Some(record))))
 }
 
-/// A refund that is under way could be made twice, and one that was made needs nobody.
+/// Rejects a refund that has not failed. One in flight could be paid twice, and a completed one needs no action.
 fn must_have_failed(payment: &Payment, wanted: RefundState) -> Result<(), Refusal> {
     match payment.refund() {
         RefundState::Failed => Ok(()),
@@ -172,7 +170,8 @@ fn must_have_failed(payment: &Payment, wanted: RefundState) -> Result<(), Refusa
     }
 }
 
-/// An operator's word moves no money in a wallet: the ledger and the balance would differ.
+/// Rejects a wallet payment. An operator's statement moves no money in a wallet, so the ledger and the balance would
+/// differ.
 fn check_not_wallet(payment: &Payment) -> Result<(), Refusal> {
     if payment.is_from_wallet() {
         let text =

@@ -1,4 +1,4 @@
-//! What a provider said about a payment, whether it was asked to confirm it or only what became of it.
+//! Applies a provider's result for the confirmation or a query of a payment.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -13,45 +13,43 @@ use crate::refusal::Refusal;
 use crate::text::cut;
 use crate::triggers::{self, Planned, Purpose};
 
-/// How often a provider is asked about one payment before a human is: with pauses that grow to an hour, for about a day.
+/// The number of queries before a payment needs manual review. With pauses that grow to an hour, they take about a day.
 pub(super) const QUERIES_MAX: u32 = 32;
 
-/// What the provider said.
+/// The provider's result for a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Outcome {
     /// Never sent.
     Unspecified = 0,
-    /// Captured; `captured_won` says how much.
+    /// Captured. `captured_won` has the amount.
     Captured = 1,
     /// Not captured, and it never will be.
     Declined = 2,
-    /// The provider was not reached: nothing was asked, by nobody. An executor that cannot exclude that the trigger was delivered
-    /// before says `Unknown`.
+    /// No request reached the provider, from any executor. An executor that cannot rule out an earlier delivery of the
+    /// trigger reports `Unknown`.
     NotReached = 3,
-    /// Nothing is known.
+    /// The result is unknown.
     Unknown = 4,
 }
 
-/// Says what the provider said.
+/// Reports the provider's result for a payment.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Settle {
-    /// Which payment.
     #[prost(string, tag = "1")]
     pub payment: String,
-    /// What.
     #[prost(enumeration = "Outcome", tag = "2")]
     pub outcome: i32,
-    /// With `Captured`.
+    /// For `Captured`, the amount.
     #[prost(uint64, tag = "3")]
     pub captured_won: u64,
-    /// How it was paid.
+    /// The payment method.
     #[prost(string, tag = "4")]
     pub method: String,
-    /// The provider's code and words, at most 256 characters.
+    /// The provider's error code and message, at most 256 characters.
     #[prost(string, tag = "5")]
     pub error: String,
-    /// With `Captured`: until when the provider gives it back; 0: for as long as a gift can wait.
+    /// For `Captured`, the time until which the provider accepts refunds; 0: for as long as a gift can wait.
     #[prost(uint64, tag = "6")]
     pub refundable_until: u64,
 }
@@ -67,7 +65,8 @@ pub(crate) fn settle<O: Owner>(
     command: Settle,
 ) -> Result<Answered<Settled<O::Record>>, DomainError> {
     let mut payment = match find(cx, &command.payment) {
-        // It was withdrawn: a report that was repeated. Money that was taken is not passed over in silence, though.
+        // The payment was withdrawn, so this report is a duplicate. A capture is still an error, because money has
+        // moved.
         Err(DomainError::Refused(_)) if command.outcome() != Outcome::Captured => {
             return Ok(Answered::again(Settled { payment: None, record: None }));
         }
@@ -82,7 +81,7 @@ pub(crate) fn settle<O: Owner>(
         payment.error = cut(command.error, 256);
     }
     if open && matches!(outcome, Outcome::Captured | Outcome::Declined) {
-        // Nothing is left to be asked.
+        // The result is final, so no query is needed.
         let trigger = std::mem::take(&mut payment.trigger);
         triggers::drop_quietly(cx, &trigger)?;
     }
@@ -94,7 +93,7 @@ pub(crate) fn settle<O: Owner>(
             let until = if cx.is_corrected() { command.refundable_until } else { 0 };
             Some(owner.paid(cx, &mut payment, until)?)
         }
-        // More or less than was asked for, or after it was given up: back it goes.
+        // Refund a capture of the wrong amount, or (below) one that comes after the payment has failed.
         (true, Outcome::Captured) => {
             capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
             let (captured, asked) = (payment.captured_won, payment.amount_won);
@@ -114,7 +113,7 @@ pub(crate) fn settle<O: Owner>(
             save(cx, &payment)?;
             Some(owner.unpaid(cx, &payment, false)?)
         }
-        // Nothing was asked of the provider before: as if nothing had ever been ordered.
+        // No request ever reached the provider, so the payment can be undone.
         (true, Outcome::NotReached) if payment.is_confirming() => {
             owner.withdraw(cx, &payment.id)?;
             None
@@ -130,7 +129,7 @@ pub(crate) fn settle<O: Owner>(
     Ok(Answered::now(Settled::new(payment, record)))
 }
 
-/// An executor that was to ask the provider, or did, is not heard of again.
+/// Makes a payment UNKNOWN after its executor disappeared, possibly after calling the provider.
 pub(super) fn mark_unknown(
     cx: &mut Context<'_, '_, '_, '_>,
     owner: &impl Owner,
@@ -168,7 +167,8 @@ fn capture(
     ledger::post(cx, &payment.id, payment.account(Account::Payer), to, won)
 }
 
-/// Asks what became of it, later; when that was done often enough, a human.
+/// Makes a payment UNKNOWN and schedules a query. After the last query it asks for manual review, and returns the
+/// owner's record.
 fn query_or_escalate<O: Owner>(
     cx: &mut Context<'_, '_, '_, '_>,
     owner: &O,
@@ -184,11 +184,11 @@ fn query_or_escalate<O: Owner>(
     }
 }
 
-/// Asks what became of it, after a pause that grows. False: that was done often enough.
+/// Schedules the next query after a growing pause. Returns false if all queries are used up.
 pub(super) fn schedule_query(cx: &mut Context<'_, '_, '_, '_>, payment: &mut Payment) -> Result<bool, DomainError> {
     let pause = Delay::from_secs(5_u64.saturating_mul(1 << payment.queries.min(10)).min(3_600));
     payment.queries = payment.queries.saturating_add(1);
-    // Reports that were repeated make no second chain of questions.
+    // Cancel the previous query, so that a duplicate report does not start a second chain of queries.
     let before = std::mem::take(&mut payment.trigger);
     triggers::drop_quietly(cx, &before)?;
     save(cx, payment)?;

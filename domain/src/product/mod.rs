@@ -1,4 +1,4 @@
-//! Products: what can be given. A gift copies what it needs, so that a product can change without changing gifts.
+//! Products that can be given as gifts. A gift copies its product, so changing a product does not change gifts.
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
@@ -7,16 +7,16 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::{keys, payment, stored};
 
-/// Characters of its name.
+/// The maximum length of a name, in characters.
 pub const NAME_CHARS_MAX: usize = 100;
-/// Characters of its brand.
+/// The maximum length of a brand, in characters.
 pub const BRAND_CHARS_MAX: usize = 60;
 
-/// Longest validity of a gifticon, in days: ten years, and within what triggers can be scheduled ahead
-/// ([`scheduler::machine::HORIZON`]) with the rest of the day it is sent on.
+/// The longest validity of a gifticon: ten years. Together with the rest of the day of sending, it fits within
+/// [`scheduler::machine::HORIZON`].
 pub const VALID_DAYS_MAX: u32 = 3_650;
 
-/// How codes look that a shop takes.
+/// The format of a product's codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum CodeForm {
@@ -41,25 +41,23 @@ pub struct Product {
     /// 1..60 characters.
     #[prost(string, tag = "4")]
     pub brand: String,
-    /// Price in won.
     #[prost(uint64, tag = "5")]
     pub price_won: u64,
-    /// Days a gifticon can be used, the day it is sent not counted.
+    /// The number of days that a gifticon is valid, not counting the day of sending.
     #[prost(uint32, tag = "6")]
     pub valid_days: u32,
-    /// Picture, or empty.
+    /// The address of a picture, or empty.
     #[prost(string, tag = "7")]
     pub image_url: String,
-    /// How codes look.
     #[prost(enumeration = "CodeForm", tag = "8")]
     pub code_form: i32,
-    /// Whether it can be given now.
+    /// Whether gifts of it can be reserved.
     #[prost(bool, tag = "9")]
     pub on_sale: bool,
-    /// Days before expiry on which the recipient is reminded, the farthest first; at most 8.
+    /// The reminders, in days before the expiry and in descending order; at most 8.
     #[prost(uint32, repeated, tag = "10")]
     pub remind_days: Vec<u32>,
-    /// Hour of those days, in the recipient's zone: 0..23.
+    /// The hour of the reminders in the recipient's time zone: 0..23.
     #[prost(uint32, tag = "11")]
     pub remind_hour: u32,
 }
@@ -67,10 +65,10 @@ pub struct Product {
 /// Creates or replaces a product.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PutProduct {
-    /// What it is from now on; its version is not looked at.
+    /// The new content. Its version is ignored.
     #[prost(message, optional, tag = "1")]
     pub product: Option<Product>,
-    /// Of the product that is replaced; 0: whatever there is.
+    /// The version to replace; 0 matches any.
     #[prost(uint64, tag = "2")]
     pub expected_version: u64,
 }
@@ -83,7 +81,7 @@ pub(crate) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutProduct) -> Resu
     let found = before.as_ref().map_or(0, |before| before.version);
     product.version = found;
     if before.as_ref() == Some(&product) {
-        // The same again, as of a repeated request.
+        // Nothing changes, so this may be a duplicate request.
         return Ok(product);
     }
     if command.expected_version != 0 && command.expected_version != found {
@@ -94,11 +92,7 @@ pub(crate) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutProduct) -> Resu
     Ok(product)
 }
 
-/// Refuses what a product cannot be, naming the field.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates a product.
 pub fn check(product: &Product) -> Result<(), Refusal> {
     let require = |holds: bool, field: &str, expected: &str| match holds {
         true => Ok(()),
@@ -131,20 +125,12 @@ pub fn check(product: &Product) -> Result<(), Refusal> {
     require(product.remind_hour <= 23, "remind_hour", "0..23")
 }
 
-/// The product with this id.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the product with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Product>, StoreError> {
     stored::read(rows, "product", &keys::product(namespace, id))
 }
 
-/// Products in the order of their ids, behind `after`: at most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` products whose ids follow `after`, in order.
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Product>, StoreError> {
     let (mut from, to) = keys::namespace_range(keys::PRODUCT, namespace);
     if !after.is_empty() {

@@ -37,7 +37,7 @@ pub(super) fn refund(cx: &mut Context<'_, '_, '_, '_>, command: &RefundOrder) ->
         return Err(Refusal::invalid("amount_won", expected).into());
     }
     if let Some(card) = card.filter(|card| balance_won == Some(won) && order.vouchers[*card].revoked == 0) {
-        // A card without a balance is of no use.
+        // Revoke a card that has no balance left.
         cancel::revoke(cx, &mut order, &Quote { units: vec![(card, won)], fee_won: 0 })?;
     } else {
         if let Some(card) = card {

@@ -1,4 +1,4 @@
-//! What can be asked of sales, and what is answered: the stored form, apart from the public protocol.
+//! The commands and answers of sales, as the log stores them. This format is separate from the public protocol.
 
 use bytes::Bytes;
 use scheduler::command::LocalTime;
@@ -9,10 +9,9 @@ use super::tally::Tally;
 use crate::payment::Ask;
 use crate::secret::Secret;
 
-/// One command. `None` after decoding means a kind that this build does not know.
+/// One command. If `kind` is `None` after decoding, this build does not know the kind.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
-    /// Which.
     #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub kind: Option<Kind>,
 }
@@ -23,40 +22,40 @@ pub enum Kind {
     /// Creates or changes a sale.
     #[prost(message, tag = "1")]
     Put(PutSale),
-    /// Opens it now.
+    /// Opens a sale now.
     #[prost(message, tag = "2")]
     Open(OpenSale),
-    /// Closes it now.
+    /// Closes a sale now.
     #[prost(message, tag = "3")]
     Close(CloseSale),
-    /// A user wants units.
+    /// Places an order.
     #[prost(message, tag = "4")]
     PlaceOrder(PlaceOrder),
-    /// What was answered without the log.
+    /// Counts the orders that the leader answered without the log.
     #[prost(message, tag = "5")]
     Tally(Tally),
     /// Uses a voucher.
     #[prost(message, tag = "6")]
     UseVoucher(UseVoucher),
-    /// Undoes that.
+    /// Undoes the use of a voucher.
     #[prost(message, tag = "7")]
     ReturnVoucher(ReturnVoucher),
     /// Pays an order.
     #[prost(message, tag = "8")]
     PayOrder(PayOrder),
-    /// Gives an order up.
+    /// Cancels an order, or some of its units.
     #[prost(message, tag = "9")]
     CancelOrder(CancelOrder),
-    /// Lets an order fail that was not paid in time.
+    /// Ends the hold of an order that was not paid in time.
     #[prost(message, tag = "10")]
     EndOrder(EndOrder),
     /// Changes a user's place in the line.
     #[prost(message, tag = "11")]
     MoveInLine(MoveInLine),
-    /// Ends old offers to enter.
+    /// Expires unused offers to enter.
     #[prost(message, tag = "12")]
     EndOffers(EndOffers),
-    /// Does what time does to a sale.
+    /// Runs the housekeeping of a sale.
     #[prost(message, tag = "13")]
     Tend(Tend),
     /// Approves or rejects an order. Needs feature level 3.
@@ -73,13 +72,13 @@ pub enum Kind {
 /// Creates or changes a sale.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PutSale {
-    /// What it is from now on; its version is not looked at.
+    /// The new settings. Their version is ignored.
     #[prost(message, optional, tag = "1")]
     pub sale: Option<Sale>,
-    /// Everything that is on sale.
+    /// All items of the sale.
     #[prost(message, repeated, tag = "2")]
     pub items: Vec<Item>,
-    /// Of the sale that is there; 0: whatever there is.
+    /// The version to replace; 0 matches any.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
     /// Rejects the command if the sale exists with other settings.
@@ -90,13 +89,12 @@ pub struct PutSale {
 /// Opens a sale now.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct OpenSale {
-    /// Which.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// When it closes; 0: as before.
+    /// The new closing time; 0 keeps the old one.
     #[prost(uint64, tag = "2")]
     pub closes_at: u64,
-    /// That time as it was given, where it was a local one.
+    /// `closes_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "3")]
     pub closes_local: Option<LocalTime>,
 }
@@ -104,36 +102,33 @@ pub struct OpenSale {
 /// Closes a sale now.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct CloseSale {
-    /// Which.
     #[prost(string, tag = "1")]
     pub sale: String,
 }
 
-/// A user wants units of an item.
+/// Orders units of an item for a user.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PlaceOrder {
-    /// Of which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// Makes a repeat the same order.
+    /// The order id, which also identifies a duplicate request.
     #[prost(string, tag = "2")]
     pub id: String,
-    /// Of which item.
     #[prost(string, tag = "3")]
     pub item: String,
-    /// Who.
     #[prost(string, tag = "4")]
     pub user: String,
-    /// How many: 1..10.
+    /// The number of units: 1..10.
     #[prost(uint32, tag = "5")]
     pub units: u32,
-    /// What was drawn for the vouchers, one for each unit. Of no use if there is a price.
+    /// The generated voucher codes, one for each unit. Ignored if the order has a price.
     #[prost(message, repeated, tag = "6")]
     pub codes: Vec<Secret>,
     /// One for each unit, if the item has named seats.
     #[prost(string, repeated, tag = "7")]
     pub seats: Vec<String>,
-    /// Who gives it by hand: free of charge, whatever the times, the line and the limit say.
+    /// The operator who gives the order manually; empty for a user's own order. A given order is free, and ignores the
+    /// sale's times, the line and the user limit.
     #[prost(string, tag = "8")]
     pub given_by: String,
 }
@@ -141,42 +136,39 @@ pub struct PlaceOrder {
 /// Pays an order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PayOrder {
-    /// Of which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// Which.
     #[prost(string, tag = "2")]
     pub order: String,
-    /// What the provider gave the payer.
+    /// The payment that the payer has authorized with the provider.
     #[prost(message, optional, tag = "3")]
     pub payment: Option<Ask>,
-    /// What was drawn for the vouchers, one for each unit.
+    /// The generated voucher codes, one for each unit.
     #[prost(message, repeated, tag = "4")]
     pub codes: Vec<Secret>,
 }
 
-/// Gives an order up.
+/// Cancels an order, or some of its units.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct CancelOrder {
-    /// Of which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// Which.
     #[prost(string, tag = "2")]
     pub order: String,
-    /// So many unused units, the last ones first. Without this, `seats` and `vouchers`: all that are left.
+    /// The number of units to cancel: unused ones first, from the last. If this, `seats` and `vouchers` are all empty,
+    /// all remaining units are cancelled.
     #[prost(uint32, tag = "3")]
     pub units: u32,
-    /// These seats.
+    /// The seats to cancel.
     #[prost(string, repeated, tag = "4")]
     pub seats: Vec<String>,
-    /// These vouchers, counted from 1.
+    /// The vouchers to cancel, counted from 1.
     #[prost(uint32, repeated, tag = "5")]
     pub vouchers: Vec<u32>,
-    /// The whole price goes back, whatever the terms say and whether they were used or not.
+    /// Refunds the whole price, regardless of the terms and of any use.
     #[prost(bool, tag = "6")]
     pub in_full: bool,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "7")]
     pub request: Bytes,
     /// Rejects the command if it would refund another sum.
@@ -184,74 +176,67 @@ pub struct CancelOrder {
     pub expected_won: Option<u64>,
 }
 
-/// Lets an order fail that was not paid in time.
+/// Ends the hold of an order that was not paid in time.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct EndOrder {
-    /// Of which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// Which.
     #[prost(string, tag = "2")]
     pub order: String,
 }
 
-/// What happens to a place.
+/// An action on a user's place in the waiting line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Move {
     /// Never sent.
     Unspecified = 0,
-    /// The user wants one.
+    /// The user joins the line.
     Join = 1,
-    /// The user takes the offer to enter.
+    /// The user accepts the offer to enter.
     Enter = 2,
-    /// The user gives it up.
+    /// The user leaves the line.
     Leave = 3,
-    /// Its time is up.
+    /// The time of an ACTIVE place is up.
     End = 4,
 }
 
 /// Changes a user's place in the line.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct MoveInLine {
-    /// Of which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// Whose.
     #[prost(string, tag = "2")]
     pub user: String,
-    /// What happens.
     #[prost(enumeration = "Move", tag = "3")]
     pub what: i32,
-    /// Only the place that this command made; 0: the user's newest.
+    /// The number of the command that created the place; 0: the user's newest place.
     #[prost(uint64, tag = "4")]
     pub made: u64,
-    /// Which queue the user joins.
+    /// Whether the user joins the priority queue.
     #[prost(bool, tag = "5")]
     pub priority: bool,
 }
 
-/// Ends old offers to enter.
+/// Expires unused offers to enter.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct EndOffers {
-    /// Of which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
 }
 
-/// Does what time does to a sale.
+/// Runs one step of a sale's housekeeping.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Tend {
-    /// Which.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// Its version when this was scheduled.
+    /// The version of the sale when this was scheduled.
     #[prost(uint64, tag = "2")]
     pub version: u64,
-    /// Places up to this user's are deleted.
+    /// The last user whose place was deleted.
     #[prost(string, tag = "3")]
     pub after_user: String,
-    /// Orders up to this one were looked at.
+    /// The last order that was examined.
     #[prost(string, tag = "4")]
     pub after_order: String,
 }
@@ -259,16 +244,16 @@ pub struct Tend {
 /// Uses a voucher.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct UseVoucher {
-    /// Keyed hash of its code.
+    /// The keyed hash of the voucher's code.
     #[prost(bytes = "bytes", tag = "1")]
     pub code: Bytes,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
-    /// Where, at most 64 characters.
+    /// The place of use, at most 64 characters.
     #[prost(string, tag = "3")]
     pub shop: String,
-    /// What is spent of a gift card.
+    /// For a gift card, the amount to spend.
     #[prost(uint64, tag = "4")]
     pub amount_won: u64,
     /// The caller's API key; empty: none.
@@ -291,10 +276,10 @@ pub struct UseVoucher {
 /// Undoes the use of a voucher.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ReturnVoucher {
-    /// Keyed hash of its code.
+    /// The keyed hash of the voucher's code.
     #[prost(bytes = "bytes", tag = "1")]
     pub code: Bytes,
-    /// The request that used it; empty: the newest use.
+    /// The request id of the use; empty: the newest use.
     #[prost(bytes = "bytes", tag = "2")]
     pub request: Bytes,
     /// Present if the caller has a shop key.
@@ -319,13 +304,10 @@ pub struct ShopKey {
 /// Approves or rejects an order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DecideOrder {
-    /// The id of the sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// The id of the order.
     #[prost(string, tag = "2")]
     pub order: String,
-    /// The decision.
     #[prost(bool, tag = "3")]
     pub approved: bool,
     /// The reason of a rejection.
@@ -336,13 +318,10 @@ pub struct DecideOrder {
 /// Refunds a chosen amount of an order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RefundOrder {
-    /// The id of the sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// The id of the order.
     #[prost(string, tag = "2")]
     pub order: String,
-    /// The amount.
     #[prost(uint64, tag = "3")]
     pub won: u64,
     /// The gift card to take it from, counted from 1; 0: the only one, or none.
@@ -356,10 +335,8 @@ pub struct RefundOrder {
 /// Moves the expiry of vouchers to a later time.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ExtendVoucher {
-    /// The id of the sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// The id of the order.
     #[prost(string, tag = "2")]
     pub order: String,
     /// The vouchers, counted from 1; empty: all that are neither used up nor revoked.
@@ -370,28 +347,26 @@ pub struct ExtendVoucher {
     pub until: u64,
 }
 
-/// The answer to a command: what it was about, as it is now.
+/// The answer to a command: the records that it was about, as it left them.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
-    /// The sale.
     #[prost(message, optional, tag = "1")]
     pub sale: Option<Sale>,
-    /// Its items, in the order of their ids.
+    /// The sale's items, in the order of their ids.
     #[prost(message, repeated, tag = "2")]
     pub items: Vec<Stocked>,
-    /// The order.
     #[prost(message, optional, tag = "3")]
     pub order: Option<Order>,
-    /// Which of its vouchers.
+    /// The index of the voucher in the order.
     #[prost(uint32, tag = "4")]
     pub voucher: u32,
-    /// What the voucher is for.
+    /// The voucher's item.
     #[prost(message, optional, tag = "5")]
     pub item: Option<Item>,
     /// The counters of the sale's line.
     #[prost(message, optional, tag = "6")]
     pub line: Option<Line>,
-    /// The user's place in it.
+    /// The user's place in the line.
     #[prost(message, optional, tag = "7")]
     pub place: Option<Place>,
     /// The use to be returned has not arrived. It will be rejected if it does.
@@ -399,13 +374,11 @@ pub struct Answer {
     pub is_use_unknown: bool,
 }
 
-/// An item and what became of it.
+/// An item with its counters.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Stocked {
-    /// The item.
     #[prost(message, optional, tag = "1")]
     pub item: Option<Item>,
-    /// Units given out, and results.
     #[prost(message, optional, tag = "2")]
     pub counts: Option<Counts>,
     /// Its seats that are held or sold through other price classes of its show.

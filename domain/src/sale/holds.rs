@@ -1,4 +1,4 @@
-//! Orders that have to be paid: their units are held until a moment, then they are free again.
+//! Holds: the units of a pending order are reserved until a deadline, and are then free again.
 
 use std::ops::ControlFlow;
 
@@ -15,7 +15,7 @@ use crate::context::Context;
 use crate::keys;
 use crate::triggers::{self, Purpose};
 
-/// Holds the units of a new order until it ends.
+/// Holds the units of a new order, and schedules the end of the hold.
 pub(super) fn wait(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, item: &Item) -> Result<(), DomainError> {
     add_event(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
     hold(cx, order)?;
@@ -24,13 +24,13 @@ pub(super) fn wait(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, item: &I
     notify::send(cx, order, &item.topic)
 }
 
-/// The order is one of those that end at their time.
+/// Occupies the order's seats, and adds it to the index of holds by deadline.
 pub(super) fn hold(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
     seats::occupy(cx, order)?;
     cx.put_raw(&key(cx.namespace(), order), &[])
 }
 
-/// It is not any more.
+/// Removes the order from the index of holds.
 pub(super) fn unindex(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
     cx.delete(&key(cx.namespace(), order))
 }
@@ -39,7 +39,7 @@ fn key(namespace: &str, order: &Order) -> Vec<u8> {
     keys::unpaid(namespace, &order.sale, &order.item, Timestamp::from_millis(order.expires_at), &order.id)
 }
 
-/// Nobody has to end it any more.
+/// Cancels the trigger that ends the hold.
 pub(super) fn cancel_timer(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
     triggers::drop_quietly(cx, &triggers::id(&order.subject(), Purpose::End, order.made))
 }
@@ -52,7 +52,8 @@ pub(super) fn stop_approval(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> 
     Ok(())
 }
 
-/// The time of an order is up. It ends unless it was paid, or is being paid: then what becomes of that decides. Never refused.
+/// Fails an order whose hold has ended. An order that is paid, or is being paid, is left to the result of its payment.
+/// This is never rejected.
 pub(super) fn end(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> Result<Answered<Answer>, DomainError> {
     let found: Option<Order> = cx.get("order", &keys::order(cx.namespace(), &command.sale, &command.order))?;
     let mut order = found.unwrap_or_default();
@@ -67,7 +68,7 @@ pub(super) fn end(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> Resul
     Ok(Answered::now(Answer::default()))
 }
 
-/// An order that was not paid comes to nothing.
+/// Ends a pending order without a sale, and frees its units.
 pub(super) fn abandon(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &mut Order,
@@ -77,15 +78,11 @@ pub(super) fn abandon(
     transition::release(cx, order, 0..order.units as usize)?;
     change_state(cx, order, to, what)?;
     line::undo_extension(cx, order)?;
-    // Of a payment that came to nothing.
+    // The order may have codes from an attempt to pay.
     voucher::forget(cx, order)
 }
 
-/// When the next units of an item can return that are held for orders nobody pays yet; `None`: there are none.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the earliest end of a hold whose order is not being paid, if the item has one. Units can become free then.
 pub fn earliest_return(
     rows: &dyn Read,
     namespace: &str,

@@ -1,5 +1,7 @@
-//! One trigger at a time looks after a sale. At the opening it admits the first users. From a day after closing it deletes places, and
-//! orders that need not be kept any longer, a few in each step.
+//! The housekeeping of a sale, which one trigger at a time drives.
+//!
+//! At the opening it admits the first users. From a day after closing it deletes places, and later the orders that are
+//! past their retention, a few in each step.
 
 use std::ops::ControlFlow;
 
@@ -15,18 +17,18 @@ use crate::context::Context;
 use crate::triggers::{self, Named, Purpose};
 use crate::{keys, payment, stored, subject};
 
-/// Days that orders are kept unless the sale says otherwise: five years.
+/// The default retention of orders: five years.
 pub const KEEP_DAYS: u32 = 1_827;
 const DAY_MS: u64 = 86_400_000;
-/// The longest pause. A sale may close beyond the horizon of triggers.
+/// The longest pause between steps. A sale may close later than a trigger can be scheduled.
 const YEAR_MS: u64 = 365 * DAY_MS;
 const PLACES_PER_STEP: usize = 100;
-/// Each has up to 14 rows.
+/// Each order has up to 14 rows.
 const ORDERS_PER_STEP: usize = 10;
-/// Rows of each table of an order's history.
+/// The most rows that one step deletes from each table of an order's history.
 const HISTORY_PER_STEP: usize = 50;
 
-/// Writes a sale that has changed, admits users if there is room, and schedules its trigger anew.
+/// Writes a changed sale, admits users if there is room, and reschedules its housekeeping.
 pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale) -> Result<(), DomainError> {
     triggers::drop_quietly(cx, &sale.timer)?;
     line::refill(cx, &sale)?;
@@ -56,7 +58,7 @@ fn schedule_next(
 pub(super) fn run(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progress: Tend) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     if progress.version != sale.version {
-        // The sale was changed after this trigger had fired, and has another one.
+        // The sale was changed after this trigger had fired, and has a newer trigger.
         return Ok(());
     }
     if now < sweeps_from(&sale) {
@@ -86,7 +88,7 @@ pub(super) fn run(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progress
     }
 }
 
-/// Deletes some places, and says whether there were any.
+/// Deletes some places, and returns whether there were any.
 fn sweep_places(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, progress: &mut Tend) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
     let from = [keys::place(namespace, &sale.id, &progress.after_user), vec![0]].concat();
@@ -150,8 +152,8 @@ fn sweep_history(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<bool
     Ok(true)
 }
 
-/// A trigger of a sale has become a dead letter. What the whole line waits for is done at once. The end of a single place is left to an
-/// operator, who can requeue it: only its payload names the user.
+/// Handles the dead letter of a sale's trigger. Work that the whole line depends on is done at once. The end of a
+/// single place is left for an operator to requeue, because only its payload names the user.
 pub(crate) fn timer_dead_lettered(
     cx: &mut Context<'_, '_, '_, '_>,
     id: &str,

@@ -1,4 +1,5 @@
-//! The waiting line: users join, enter when it is their turn, and leave. Every change ends with offers to as many as there is room for.
+//! The waiting line. Users join, enter when it is their turn, and leave. After every change, as many users as there is
+//! room for get an offer to enter.
 
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
@@ -16,25 +17,19 @@ use crate::triggers::{self, Purpose};
 use crate::user_id::check_user;
 use crate::{keys, stored, subject};
 
-/// Milliseconds between two steps. An unused offer ends at the second step after it was made.
+/// The time between two steps. An unused offer expires at the second step after it was made.
 const STEP_MS: u64 = 20_000;
 
-/// A line as one user finds it.
+/// The state of a line for one user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Whose line.
     pub sale: Sale,
-    /// Its counters.
     pub line: Line,
     /// The user's newest place.
     pub place: Option<Place>,
 }
 
-/// Reads three rows by their keys; `None`: there is no such sale.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the state of a line for a user, or `None` if the sale does not exist. It costs three point reads.
 pub fn standing(rows: &dyn Read, namespace: &str, sale: &str, user: &str) -> Result<Option<Standing>, StoreError> {
     let Some(found) = stored::read(rows, "sale", &keys::sale(namespace, sale))? else { return Ok(None) };
     let place = stored::read(rows, "place", &keys::place(namespace, sale, user))?;
@@ -46,11 +41,8 @@ pub(super) fn counters(rows: &dyn Read, namespace: &str, sale: &str) -> Result<L
 }
 
 impl Standing {
-    /// Whether a command would change anything. The leader asks this first, so that repeats and refusals cost no entry of the log.
-    ///
-    /// # Errors
-    ///
-    /// Why it would be refused.
+    /// Returns whether a command would change anything, or its rejection. The leader checks this first, so that
+    /// duplicates and rejections cost no log entry.
     pub fn is_changed_by(&self, command: &MoveInLine, now: Timestamp) -> Result<bool, Refusal> {
         let place = self.place.as_ref().filter(|place| command.made == 0 || command.made == place.made);
         let state = place.map_or(PlaceState::Unspecified, |place| place.state_at(now));
@@ -103,7 +95,7 @@ impl Standing {
         }
     }
 
-    /// About how many milliseconds the user at this position has to wait, the time until the sale opens included.
+    /// Estimates the wait at this position, including the time until the sale opens.
     pub fn wait_ms(&self, position: u64, now: Timestamp) -> u64 {
         let terms = terms(&self.sale);
         let is_normal = self.place.as_ref().is_some_and(|place| !place.priority);
@@ -125,7 +117,7 @@ fn terms(sale: &Sale) -> LineTerms {
     sale.line.clone().unwrap_or(LineTerms::REMOVED)
 }
 
-/// The refusal for a user whose place is not ACTIVE.
+/// Returns the rejection for a user whose place is not ACTIVE.
 pub(super) fn not_admitted(state: PlaceState) -> Refusal {
     let text = match state {
         PlaceState::Unspecified => {
@@ -149,7 +141,7 @@ pub(super) fn apply(cx: &mut Context<'_, '_, '_, '_>, command: &MoveInLine) -> R
     let mut place = place.unwrap_or_default();
     match command.what() {
         Move::Join => {
-            // The trigger of the place before may not have run yet.
+            // The trigger that ends the previous place may not have run yet.
             end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
             place = join(cx, command, &mut line, &place)?;
             if planted::is(Bug::PriorityPushesBack) && place.priority && line.normal.new_offers > 0 {
@@ -157,7 +149,7 @@ pub(super) fn apply(cx: &mut Context<'_, '_, '_, '_>, command: &MoveInLine) -> R
             }
         }
         Move::Enter => enter(cx, &sale, &mut line, &mut place)?,
-        // An order has extended it.
+        // An order has extended the place.
         Move::End if cx.now().as_millis() < place.ends_at => set_end(cx, &sale, &mut place)?,
         Move::Leave | Move::End => end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?,
         Move::Unspecified => {
@@ -214,7 +206,7 @@ fn set_end(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, place: &mut Place) -> 
     Ok(())
 }
 
-/// Ends a place, if it can end that way.
+/// Ends a place, if its state can lead to `to`.
 fn end(
     cx: &mut Context<'_, '_, '_, '_>,
     sale: &str,
@@ -242,12 +234,12 @@ fn save(cx: &mut Context<'_, '_, '_, '_>, sale: &str, place: &Place) -> Result<(
     cx.put(&keys::place(cx.namespace(), sale, &place.user), place)
 }
 
-/// What watchers are told about a change of a place: no trigger has such an id.
+/// Returns the id under which watchers learn of a place's changes. It cannot collide with a trigger id.
 pub fn watched_place(sale: &str, user: &str) -> String {
     format!("place {sale} {user}")
 }
 
-/// Makes offers while the sale is open, sees to it that they end, and writes the counters.
+/// Makes offers if the sale is open, schedules their expiry, and writes the counters.
 fn admit(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line) -> Result<(), DomainError> {
     let mut is_unfinished = false;
     if sale.state(cx.now()) == State::Open {
@@ -274,13 +266,13 @@ fn make_offers(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, line: &mut Line) -
     Ok(false)
 }
 
-/// The sale has opened, or its settings have changed: there may be room.
+/// Admits users after the sale has opened or its settings have changed.
 pub(super) fn refill(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale) -> Result<(), DomainError> {
     let mut line = counters(cx, cx.namespace(), &sale.id)?;
     if line.waiting() > 0 { admit(cx, sale, &mut line) } else { Ok(()) }
 }
 
-/// Ends old offers, if a step is due.
+/// Expires old offers, if a step is due.
 pub(super) fn end_offers(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale) -> Result<(), DomainError> {
     let mut line = counters(cx, cx.namespace(), &sale.id)?;
     if !(1..=cx.now().as_millis()).contains(&line.step_at) {
@@ -306,10 +298,10 @@ pub(super) fn fit_order(cx: &mut Context<'_, '_, '_, '_>, order: &Order, mut pla
     Ok(order.expires_at.min(place.ends_at))
 }
 
-/// Takes back the time that an order added to its user's place, because the order came to nothing.
+/// Removes the time that an order added to its user's place, because the order failed or was cancelled.
 ///
-/// The user's next order may extend the place again. It has to be placed within the place's own time, so a place
-/// never lasts longer than that time and one hold.
+/// The user's next order may extend the place again. It must be placed within the place's own time, so a place never
+/// lasts longer than that time plus one hold.
 pub(super) fn undo_extension(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
     let Some(Standing { sale, mut line, place: Some(mut place) }) =
         standing(cx, cx.namespace(), &order.sale, &order.user)?
@@ -321,7 +313,7 @@ pub(super) fn undo_extension(cx: &mut Context<'_, '_, '_, '_>, order: &Order) ->
     }
     place.ends_at -= place.added_ms;
     (place.has_ordered, place.first_order, place.added_ms) = (false, String::new(), 0);
-    // Before that time, the trigger of the place is still due at it.
+    // If that time is still ahead, the place's trigger is due then.
     if cx.now().as_millis() >= place.ends_at {
         end(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
         admit(cx, &sale, &mut line)?;
@@ -329,7 +321,7 @@ pub(super) fn undo_extension(cx: &mut Context<'_, '_, '_, '_>, order: &Order) ->
     save(cx, &sale.id, &place)
 }
 
-/// An order of the user is complete: an ACTIVE place ends, and the next user is admitted.
+/// Ends the ACTIVE place of a user whose order is complete, and admits the next user.
 pub(super) fn complete(cx: &mut Context<'_, '_, '_, '_>, sale: &str, user: &str) -> Result<(), DomainError> {
     if let Some(Standing { sale, mut line, place: Some(mut place) }) = standing(cx, cx.namespace(), sale, user)?
         && place.state_at(cx.now()) == PlaceState::Active

@@ -1,6 +1,7 @@
 //! The records of a waiting line, and their arithmetic.
 //!
-//! Users are numbered, and admitting one only raises a counter. So a position is a subtraction, and an offer to enter needs no row.
+//! Users are numbered, and admitting one only raises a counter. So a position is a subtraction, and an offer to enter
+//! needs no row.
 
 use scheduler::command::LocalTime;
 use scheduler::planted::{self, Bug};
@@ -11,28 +12,28 @@ const MINUTE_MS: u64 = 60_000;
 /// The settings of a line.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct LineTerms {
-    /// Users can join from then on; 0: at once.
+    /// The time from which users can join; 0: at once.
     #[prost(uint64, tag = "1")]
     pub opens_at: u64,
-    /// That time as it was given, where it was a local one.
+    /// `opens_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "2")]
     pub opens_local: Option<LocalTime>,
-    /// Users who are inside or have an offer to enter, at most.
+    /// The most users who are inside or have an offer to enter.
     #[prost(uint32, tag = "3")]
     pub active_max: u32,
-    /// Milliseconds that a user may stay inside.
+    /// The time that a user may stay inside, in milliseconds.
     #[prost(uint64, tag = "4")]
     pub active_for: u64,
-    /// Users who wait, at most.
+    /// The most users who can wait.
     #[prost(uint32, tag = "5")]
     pub waiting_max: u32,
 }
 
 impl LineTerms {
-    /// What holds unless something else is said.
+    /// The default settings.
     pub const USUAL: LineTerms =
         LineTerms { opens_at: 0, opens_local: None, active_max: 6_000, active_for: 300_000, waiting_max: 110_000 };
-    /// For those who still wait when a sale loses its line: they all get in.
+    /// The settings for users who still wait when a sale's line is removed: they are all admitted.
     pub(super) const REMOVED: LineTerms =
         LineTerms { opens_at: 0, opens_local: None, active_max: u32::MAX, active_for: 300_000, waiting_max: 0 };
 }
@@ -40,33 +41,33 @@ impl LineTerms {
 /// The counters of a line.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Line {
-    /// Admitted first.
+    /// The queue that is admitted first.
     #[prost(message, required, tag = "1")]
     pub priority: Queue,
-    /// Everybody else.
+    /// The queue of all other users.
     #[prost(message, required, tag = "2")]
     pub normal: Queue,
-    /// Places that are ACTIVE.
+    /// The number of ACTIVE places.
     #[prost(uint64, tag = "3")]
     pub active: u64,
-    /// Places that ever were.
+    /// The number of places that have ever been ACTIVE.
     #[prost(uint64, tag = "4")]
     pub entered: u64,
-    /// When old offers end next; 0: no step is scheduled.
+    /// The time of the next step, which expires old offers; 0: none is scheduled.
     #[prost(uint64, tag = "5")]
     pub step_at: u64,
-    /// The minute in which a place ended last, counted from 1970.
+    /// The last minute in which a place ended, counted from 1970.
     #[prost(uint64, tag = "6")]
     pub minute: u64,
-    /// ACTIVE places that ended in it.
+    /// The number of ACTIVE places that ended in that minute.
     #[prost(uint64, tag = "7")]
     pub ended: u64,
-    /// Those of the minute before.
+    /// The same for the minute before.
     #[prost(uint64, tag = "8")]
     pub ended_before: u64,
 }
 
-/// Users in the order of their numbers, from 1.
+/// A queue of users, who are numbered from 1.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Queue {
     /// The newest number.
@@ -78,7 +79,7 @@ pub struct Queue {
     /// `admitted` as of the last step.
     #[prost(uint64, tag = "3")]
     pub marked: u64,
-    /// `admitted` as of the step before: these offers have ended.
+    /// `admitted` as of the step before. These offers have expired.
     #[prost(uint64, tag = "4")]
     pub lapsed: u64,
     /// Unused offers from before the last step.
@@ -104,7 +105,7 @@ impl Queue {
         self.leavers -= 1;
     }
 
-    /// Makes up to `room` offers, and says how many.
+    /// Makes up to `room` offers, and returns how many.
     pub(super) fn admit(&mut self, room: u64) -> u64 {
         let count = room.min(self.issued - self.admitted);
         self.admitted += count;
@@ -112,7 +113,7 @@ impl Queue {
         count
     }
 
-    /// Uses up the offer to a number, and says whether there was one.
+    /// Uses up the offer to a number, and returns whether there was one.
     pub(super) fn take_offer(&mut self, number: u64) -> bool {
         let has_offer = self.lapsed < number && number <= self.admitted;
         if has_offer {
@@ -128,12 +129,12 @@ impl Line {
         self.priority.waiting() + self.normal.waiting()
     }
 
-    /// Offers that can still be used.
+    /// Returns the number of offers that can still be used.
     pub fn offers(&self) -> u64 {
         [&self.priority, &self.normal].iter().map(|queue| queue.old_offers + queue.new_offers).sum()
     }
 
-    /// 1: the next of its queue to be admitted. 0: it was admitted, or does not wait.
+    /// Returns the position of a place in its queue: 1 is admitted next, and 0 was admitted or does not wait.
     ///
     /// It counts users who left until admission passes them, so it does not grow when one of them returns.
     pub fn position(&self, place: &Place) -> u64 {
@@ -141,7 +142,8 @@ impl Line {
         if place.state() == PlaceState::Waiting { place.number.saturating_sub(queue.admitted) } else { 0 }
     }
 
-    /// About how many milliseconds it takes to admit so many users: at the rate of the last minute, or at the slowest that the terms allow.
+    /// Estimates the time to admit `users` users. It uses the rate of the last minute, but no less than the slowest
+    /// rate that the settings allow.
     pub fn wait_ms(&self, terms: &LineTerms, users: u64, now: Timestamp) -> u64 {
         let (ended, before) = self.ended_around(now);
         let per_minute = ended + before * (MINUTE_MS - now.as_millis() % MINUTE_MS) / MINUTE_MS;
@@ -166,7 +168,7 @@ impl Line {
         u64::from(active_max).saturating_sub(self.active + offers)
     }
 
-    /// Ends the offers from before the last step.
+    /// Expires the offers from before the last step.
     pub(super) fn step(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
             (queue.lapsed, queue.marked) = (queue.marked, queue.admitted);
@@ -174,7 +176,7 @@ impl Line {
         }
     }
 
-    /// Nobody waits any more, and nobody has an offer.
+    /// Removes all waiting users and all offers.
     pub(super) fn clear(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
             let issued = queue.issued;
@@ -182,14 +184,14 @@ impl Line {
         }
     }
 
-    /// An ACTIVE place has ended.
+    /// Counts the end of an ACTIVE place.
     pub(super) fn count_end(&mut self, now: Timestamp) {
         let (ended, before) = self.ended_around(now);
         (self.minute, self.ended, self.ended_before) = (now.as_millis() / MINUTE_MS, ended + 1, before);
         self.active -= 1;
     }
 
-    /// Places that ended in this minute, and in the one before.
+    /// Returns the numbers of places that ended in this minute and in the one before.
     fn ended_around(&self, now: Timestamp) -> (u64, u64) {
         match (now.as_millis() / MINUTE_MS).saturating_sub(self.minute) {
             0 => (self.ended, self.ended_before),
@@ -199,7 +201,7 @@ impl Line {
     }
 }
 
-/// What a place has come to.
+/// The state of a place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum PlaceState {
@@ -211,12 +213,12 @@ pub enum PlaceState {
     Active = 2,
     /// An order of the user is complete.
     Completed = 3,
-    /// Its time is up, or the user left.
+    /// The time is up, or the user left.
     Expired = 4,
 }
 
 impl PlaceState {
-    /// As it is written.
+    /// Returns the public name.
     pub fn name(self) -> &'static str {
         match self {
             PlaceState::Unspecified => "UNSPECIFIED",
@@ -227,13 +229,13 @@ impl PlaceState {
         }
     }
 
-    /// Whether a place can go from this state into the other.
+    /// Returns whether `to` can follow this state.
     pub fn leads_to(self, to: PlaceState) -> bool {
         use PlaceState::{Active, Completed, Expired, Waiting};
         matches!((self, to), (Waiting, Active | Expired) | (Active, Completed | Expired))
     }
 
-    /// Whether nothing can follow it.
+    /// Returns whether the place has ended or does not exist.
     pub fn is_over(self) -> bool {
         !self.leads_to(PlaceState::Expired)
     }
@@ -242,28 +244,27 @@ impl PlaceState {
 /// A user's place in a line.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Place {
-    /// Whose.
     #[prost(string, tag = "1")]
     pub user: String,
-    /// What it has come to.
     #[prost(enumeration = "PlaceState", tag = "2")]
     pub state: i32,
-    /// In which queue.
+    /// Whether the place is in the priority queue.
     #[prost(bool, tag = "3")]
     pub priority: bool,
-    /// Its number there.
+    /// The number in that queue.
     #[prost(uint64, tag = "4")]
     pub number: u64,
-    /// Number of the command that made it. A later place of the user has a higher one.
+    /// The number of the command that created the place. A later place of the user has a higher one.
     #[prost(uint64, tag = "5")]
     pub made: u64,
-    /// An ACTIVE place ends then.
+    /// The end of an ACTIVE place.
     #[prost(uint64, tag = "6")]
     pub ends_at: u64,
-    /// Only the first order extends it. From feature level 3 on, an order that came to nothing does not count.
+    /// Whether an order has extended the place, which only the first does. From feature level 3 on, a failed or
+    /// cancelled order does not count.
     #[prost(bool, tag = "7")]
     pub has_ordered: bool,
-    /// The trigger that ends it.
+    /// The id of the trigger that ends the place.
     #[prost(string, tag = "8")]
     pub timer: String,
     /// The id of the order that set `has_ordered`. Recorded from feature level 3 on.
@@ -275,7 +276,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// As it is at a moment, whether or not the log has got to its end.
+    /// Returns the state at `now`. A place expires on time even if its trigger has not run yet.
     pub fn state_at(&self, now: Timestamp) -> PlaceState {
         match self.state() {
             PlaceState::Active if now.as_millis() >= self.ends_at => PlaceState::Expired,

@@ -1,4 +1,4 @@
-//! Sales are made, changed, opened and closed by hand.
+//! Creates and changes sales, and opens and closes them manually.
 
 use scheduler::domain::DomainError;
 
@@ -30,7 +30,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
     let is_same = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
         && stocked.iter().filter_map(|one| one.item.as_ref()).eq(items.iter());
     if is_same {
-        // As of a repeated request.
+        // Nothing changes, so this may be a duplicate request.
         return Ok(Answered::again(before.unwrap_or_default()));
     }
     if create_only && before.is_some() {
@@ -125,7 +125,7 @@ pub(super) fn close(cx: &mut Context<'_, '_, '_, '_>, command: &CloseSale) -> Re
     if before.state(cx.now()) != State::Closed {
         (sale.closes_at, sale.closes_local) = (cx.now().as_millis(), None);
         if sale.opens_at >= sale.closes_at {
-            // What is read can be put again only if it opens before it closes.
+            // Keep the sale valid, so that a caller can read it and put it again.
             (sale.opens_at, sale.opens_local) = (sale.closes_at.saturating_sub(1), None);
         }
     }
@@ -146,7 +146,7 @@ pub(super) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Sale, Domai
     Ok(found.ok_or_else(|| Refusal::not_found("sale"))?)
 }
 
-/// The sale as it is now.
+/// Returns the sale with its items as the answer.
 fn whole(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Answered<Answer>, DomainError> {
     Ok(Answered::now(read::get(cx, cx.namespace(), id)?.unwrap_or_default()))
 }

@@ -1,8 +1,11 @@
 //! Sales: a limited number of units for many users, first come, first served.
 //!
-//! All rows of a sale are in one partition, which applies one order after the other. So no unit is given out twice, and what a user
-//! may have is checked in the step that takes it. Whether a sale is open depends on its times and the time of the log only: no
-//! trigger opens or closes it.
+//! All rows of a sale are in one partition, which applies orders one at a time. So no unit is sold twice, and a user's
+//! limit is checked in the same command that takes the units. Whether a sale is open depends only on its times and the
+//! time of the log entry. No trigger opens or closes it.
+//!
+//! Start with `record` and `command`. An order then passes `order`, `holds`, `pay`, `owner` and `voucher` or `cancel`;
+//! `transition` has what these share. `line` is the waiting line.
 
 mod adjust;
 mod approval;
@@ -109,7 +112,7 @@ impl Business for Sales {
     }
 
     fn reads(command: &Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-        // Only these come by the hundred thousand.
+        // Only these commands are frequent enough for prefetching to pay.
         match &command.kind {
             Some(Kind::PlaceOrder(command)) => order::reads(command, namespace, call),
             Some(Kind::MoveInLine(command)) => call(keys::place(namespace, &command.sale, &command.user)),

@@ -1,4 +1,4 @@
-//! The business of a sale is told what becomes of its orders: as JSON, with triggers of a topic of its own.
+//! Notifies the seller of changes to orders, with JSON triggers in the item's topic.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Class;
@@ -7,7 +7,7 @@ use super::record::Order;
 use crate::context::Context;
 use crate::triggers::{self, Planned, Purpose};
 
-/// An order as the HTTP API shows it, without codes. The fields keep their order: all replicas write the same bytes.
+/// An order as the HTTP API shows it, without codes. Do not reorder the fields: all replicas must write the same bytes.
 #[derive(Debug, serde::Serialize)]
 #[serde(rename_all = "camelCase")]
 struct OrderJson<'a> {
@@ -27,13 +27,13 @@ struct OrderJson<'a> {
     #[serde(skip_serializing_if = "str::is_empty")]
     rejection: &'a str,
     placed: String,
-    /// As text, as ProtoJSON has 64 bits.
+    /// A string, as ProtoJSON writes 64-bit integers.
     number: String,
-    /// Grows with every change: news may come in another order.
+    /// Grows with every change, because notifications may arrive out of order.
     version: String,
 }
 
-/// Tells the state of an order, if its item has a topic.
+/// Schedules a notification with the state of an order, unless `topic` is empty.
 pub(super) fn send(cx: &mut Context<'_, '_, '_, '_>, order: &Order, topic: &str) -> Result<(), DomainError> {
     if topic.is_empty() {
         return Ok(());
@@ -49,7 +49,7 @@ pub(super) fn send(cx: &mut Context<'_, '_, '_, '_>, order: &Order, topic: &str)
             local: None,
             payload,
             class: Class::Normal,
-            // With pauses that grow to an hour: a day of a business that does not listen.
+            // With pauses that grow to an hour, this covers a day in which the seller's handler fails.
             retry: triggers::retry(36, 1_000, 3_600_000),
         },
     )

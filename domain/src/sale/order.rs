@@ -1,4 +1,4 @@
-//! Placing an order: checked and taken in one step.
+//! Places an order: checks it and takes its units in one command.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
@@ -19,35 +19,31 @@ use crate::{keys, stored};
 /// The number of a user's newest orders in which LIMIT_REACHED looks for one to name.
 const ORDERS_SEARCHED_MAX: usize = 20;
 
-/// What an order would come to.
+/// The result of checking an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Weighed {
-    /// There is room for it.
+    /// The order can be placed.
     Fits(Box<Fit>),
-    /// It is there already.
+    /// The order exists already.
     Repeated(Box<Order>),
-    /// Why not.
+    /// The order is rejected.
     Refused(Box<Refusal>),
 }
 
-/// What an order takes from.
+/// The records that placing an order will change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fit {
     item: Item,
     counts: Counts,
     buyer: Buyer,
-    /// Of a user who came through the line.
+    /// The user's place, if the sale has a line.
     place: Option<Place>,
     /// For each seat that is still counted as held for an order that has ended, the item of that order.
     taken_over: Vec<String>,
 }
 
-/// Says what an order would come to at this moment. Who may answer for the log can refuse with it, and repeat an answer, without a
-/// command.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Checks an order at `now` without changing anything. A leader that knows that its rows are current can use this to
+/// answer rejections and duplicates without a log entry.
 pub fn weigh(rows: &dyn Read, namespace: &str, now: Timestamp, order: &PlaceOrder) -> Result<Weighed, StoreError> {
     let refused = |refusal: Refusal| Ok(Weighed::Refused(Box::new(refusal)));
     if let Some(found) = read::order(rows, namespace, &order.sale, &order.id)? {
@@ -141,7 +137,7 @@ fn check_on_sale(sale: &Sale, item: &Item, now: Timestamp) -> Result<(), Refusal
     Ok(())
 }
 
-/// Units of the newest order of a user that has ended, where the log has not got to it yet.
+/// Returns the units of the user's newest order, if its hold has ended and its trigger has not run yet.
 fn ended_units(rows: &dyn Read, namespace: &str, now: Timestamp, sale: &str, buyer: &Buyer) -> Result<u32, StoreError> {
     if !buyer.has_unpaid {
         return Ok(0);
@@ -229,7 +225,7 @@ pub(super) fn place(cx: &mut Context<'_, '_, '_, '_>, command: PlaceOrder) -> Re
     Ok(Answered::now(Answer { order: Some(order), ..Answer::default() }))
 }
 
-/// The answer to a repeat: the order as it is now, and the receipt of the first time.
+/// Returns the answer to a duplicate: the current order with the receipt of the first request.
 fn again(order: Order) -> Answered<Answer> {
     let (log_index, time) = (order.log_index, order.placed);
     Answered { answer: Answer { order: Some(order), ..Answer::default() }, replayed: true, log_index, time }

@@ -1,4 +1,4 @@
-//! Orders as those for which payments are made.
+//! The implementation of [`payment::Owner`] for orders, the end of their holds, and their dead letters.
 
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
@@ -16,10 +16,10 @@ use crate::refusal::Refusal;
 use crate::triggers::{Named, Purpose};
 use crate::{keys, subject};
 
-/// An operator may say that a payment was not captured when this long nobody could say what became of it: others want the units.
+/// The time after which an operator may resolve a payment without a result. It is short, because other users want the
+/// units.
 const DOUBTED_AFTER: Delay = Delay::from_secs(600);
 
-/// See the module.
 pub(crate) struct Orders;
 
 impl payment::Owner for Orders {
@@ -62,7 +62,7 @@ impl payment::Owner for Orders {
         save(cx, &mut order)
     }
 
-    /// The order can be paid again, in what is left of its time.
+    /// Deletes the payment. The order can be paid again in the rest of its hold.
     fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
         let mut order = find(cx, id)?;
         if order.state() != OrderState::Pending {
@@ -147,7 +147,7 @@ fn find(cx: &Context<'_, '_, '_, '_>, payment: &str) -> Result<Order, DomainErro
     transition::find(cx, sale, order)
 }
 
-/// Takes an order from the list of those that wait for a human.
+/// Removes an order from the review list.
 fn settle_attention(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
     if std::mem::take(&mut order.attention) {
         cx.delete(&keys::order_attention(cx.namespace(), &order.sale, &order.id))?;
@@ -169,7 +169,7 @@ pub(super) fn end_hold(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> 
     holds::end(cx, command)
 }
 
-/// A trigger of an order has become a dead letter: nobody will do what it was for. Nothing of this can be refused.
+/// Updates an order after one of its triggers has become a dead letter. This cannot be rejected.
 pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
     let Some((sale, order)) = subject::order_of(&trigger.subject) else { return Ok(()) };
     if cx.raw(&keys::order(cx.namespace(), sale, order))?.is_none() {
@@ -180,7 +180,7 @@ pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger:
     } else if let Some(payment) = payment::get(cx, cx.namespace(), &trigger.subject)? {
         payment::dead_lettered(cx, &Orders, id, trigger.purpose, payment)?;
     }
-    // There was no room for what comes next: it does not come by itself.
+    // There was no room for the follow-up trigger, so the order would be stuck.
     if cx.take_unscheduled() {
         payment::Owner::needs_attention(&Orders, cx, &trigger.subject, "what comes next could not be scheduled")?;
     }

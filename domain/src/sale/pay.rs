@@ -1,4 +1,4 @@
-//! Paying an order.
+//! Starts the payment of an order.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
@@ -12,7 +12,7 @@ use crate::context::Context;
 use crate::payment::{self, Payment};
 use crate::refusal::{Detail, Refusal};
 
-/// Has the provider asked for the money. From now on only its answer ends the order.
+/// Schedules the confirmation of the payment. From now on only its result ends the order.
 pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result<Answered<Answer>, DomainError> {
     let PayOrder { sale, order: id, payment, codes } = command;
     let asked = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
@@ -50,7 +50,7 @@ pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result
     if asked.amount_won != order.price_won {
         return Err(Refusal::invalid("amount_won", format!("the price of the order, {}", order.price_won)).into());
     }
-    // Those of a payment whose provider was not reached are as good as new ones.
+    // Reuse the codes of an earlier payment that never reached the provider.
     if order.vouchers.is_empty() {
         order.vouchers = voucher::drawn(cx, &order, codes, 0)?;
     }
@@ -64,7 +64,7 @@ pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result
     Ok(Answered::now(Answer { order: Some(order), ..Answer::default() }))
 }
 
-/// The order has a payment: a repeat learns what became of it, another one is refused.
+/// Answers for an order that has a payment. A duplicate gets the current state, and another payment is rejected.
 fn again(order: Order, before: &Payment, asked: &payment::Ask) -> Result<Answered<Answer>, DomainError> {
     if (&before.provider, &before.payment_key) != (&asked.provider, &asked.payment_key) {
         let state = before.state().name();

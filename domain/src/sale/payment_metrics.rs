@@ -1,4 +1,4 @@
-//! Figures about the payments of orders, for those who watch a sale.
+//! Metrics about the payments of orders.
 
 use std::ops::ControlFlow;
 
@@ -11,19 +11,18 @@ use crate::context::Context;
 use crate::payment::{Outcome, Payment};
 use crate::{keys, stored};
 
-/// Payments that are counted as UNKNOWN, at most.
+/// The most UNKNOWN payments that one query counts.
 const UNKNOWN_MAX: u64 = 100_000;
 
-/// Payments whose result is not known.
+/// A summary of the payments whose result is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Unknown {
-    /// How many.
     pub count: u64,
-    /// When the oldest began, in replicated time.
+    /// The start of the oldest one, in replicated time.
     pub since: Option<u64>,
 }
 
-/// Counts what became of the payment of an order that was waiting for it.
+/// Counts the outcome of a pending order's payment.
 pub(super) fn count(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &Order,
@@ -50,11 +49,7 @@ pub(super) fn count(
     })
 }
 
-/// How many payments there were in this partition, by namespace, provider and outcome.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the number of payments in this partition by namespace, provider and outcome.
 pub fn payment_outcomes(rows: &dyn Read) -> Result<Vec<([String; 3], i64)>, StoreError> {
     let named = |(key, count): (Vec<u8>, i64)| {
         let (provider, outcome) = keys::pair_of(&key);
@@ -63,11 +58,7 @@ pub fn payment_outcomes(rows: &dyn Read) -> Result<Vec<([String; 3], i64)>, Stor
     Ok(stored::counters(rows, keys::PAYMENT_OUTCOMES)?.into_iter().map(named).collect())
 }
 
-/// Those of one sale, given by namespace and id, or of the whole partition.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Summarizes the UNKNOWN payments of one sale, given by namespace and id, or of the whole partition.
 pub fn unknown_payments(rows: &dyn Read, sale: Option<(&str, &str)>) -> Result<Unknown, StoreError> {
     let (from, to) = match sale {
         Some((namespace, sale)) => keys::within_sale(keys::ORDER_UNKNOWN, namespace, sale),

@@ -25,11 +25,7 @@ impl Quote {
     }
 }
 
-/// Returns the effect that a cancellation has at this time and feature level.
-///
-/// # Errors
-///
-/// The reason for which the cancellation is rejected.
+/// Returns the effect that a cancellation has at this time and feature level, or its rejection.
 pub fn quote(order: &Order, command: &CancelOrder, now: Timestamp, level: u32) -> Result<Quote, Refusal> {
     let state = order.state_at(now);
     if matches!(state, OrderState::Cancelled | OrderState::Refunded) {
@@ -57,7 +53,7 @@ fn price(order: &Order, units: &[usize], in_full: bool, now: Timestamp, level: u
     for &unit in units {
         let voucher = &order.vouchers[unit];
         let is_card = voucher.value_won > 0 && level >= LEVEL_CONTROL;
-        // A gift card that was given by hand has a balance, and no price.
+        // A gift card that an operator gave manually has a balance, but no price.
         let full_won = price_won.min(left_won).min(if is_card { voucher.balance_won() } else { price_won });
         let won = if in_full { full_won } else { refund(order, unit, price_won, now)?.min(full_won) };
         quote.units.push((unit, won));
@@ -67,7 +63,7 @@ fn price(order: &Order, units: &[usize], in_full: bool, now: Timestamp, level: u
     Ok(quote)
 }
 
-/// The units that are meant and not cancelled yet, counted from 0.
+/// Returns the selected units that are not cancelled yet, counted from 0.
 fn chosen(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Refusal> {
     let CancelOrder { units, seats, vouchers, .. } = command;
     if seats.iter().any(|seat| !order.seats.contains(seat)) {

@@ -1,4 +1,4 @@
-//! Sales, orders and vouchers, read.
+//! Queries for sales, orders and vouchers.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -11,11 +11,7 @@ use super::record::{Counts, Item, Order, OrderPlace, Sale, VoucherPlace};
 use super::show;
 use crate::{keys, stored, subject};
 
-/// A sale and its items.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns a sale with its items.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>, StoreError> {
     let Some(sale) = stored::read(rows, "sale", &keys::sale(namespace, id))? else { return Ok(None) };
     let mut stocked = Vec::new();
@@ -29,25 +25,17 @@ pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>,
 }
 
 /// Returns an item of a sale.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn item(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Item>, StoreError> {
     stored::read(rows, "item", &keys::item_of_sale(namespace, sale, id))
 }
 
-/// The items of a sale, in the order of their ids.
+/// Returns the items of a sale, in the order of their ids.
 pub(super) fn items(rows: &dyn Read, namespace: &str, sale: &str) -> Result<Vec<Item>, StoreError> {
     let (from, to) = keys::within_sale(keys::ITEM, namespace, sale);
     stored::scan(rows, "item", &from, &to, usize::MAX)
 }
 
-/// Sales in the order of their ids, behind `after`: at most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` sales whose ids follow `after`, in order.
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Sale>, StoreError> {
     let (mut from, to) = keys::namespace_range(keys::SALE, namespace);
     if !after.is_empty() {
@@ -57,11 +45,7 @@ pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result
     stored::scan(rows, "sale", &from, &to, max)
 }
 
-/// Namespace and id of sales of all tenants that `wanted` says: at most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the namespace and id of at most `max` sales, in any namespace, that match `wanted`.
 pub fn everywhere(
     rows: &dyn Read,
     wanted: impl Fn(&Sale) -> bool,
@@ -82,11 +66,7 @@ pub fn everywhere(
     broken.map_or(Ok(found), Err)
 }
 
-/// An order.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns an order.
 pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Option<Order>, StoreError> {
     let found = stored::read(rows, "order", &keys::order(namespace, sale, id))?;
     found.map(|order| follow_show(rows, namespace, order)).transpose()
@@ -115,11 +95,7 @@ fn follow_show(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Ord
     Ok(order)
 }
 
-/// Orders of a sale in the order of their ids, behind `after`: at most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` orders of a sale whose ids follow `after`, in order.
 pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
     let (mut from, to) = keys::within_sale(keys::ORDER, namespace, sale);
     if !after.is_empty() {
@@ -129,11 +105,7 @@ pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: us
     stored::scan(rows, "order", &from, &to, max)?.into_iter().map(|order| follow_show(rows, namespace, order)).collect()
 }
 
-/// How many orders wait for a human, by namespace: at most `max` are counted.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Counts the orders that need manual review, by namespace. Stops at `max` in total.
 pub fn count_attention(rows: &dyn Read, max: usize) -> Result<BTreeMap<String, u64>, StoreError> {
     let (mut counted, mut seen) = (BTreeMap::new(), 0);
     rows.scan(&[keys::ORDER_ATTENTION], &[keys::ORDER_ATTENTION + 1], &mut |key, _| {
@@ -144,11 +116,8 @@ pub fn count_attention(rows: &dyn Read, max: usize) -> Result<BTreeMap<String, u
     Ok(counted)
 }
 
-/// Orders that wait for a human, in the order of their sales and ids, behind the one with this id of its payment: at most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` orders that need manual review, by sale and id. They follow the order whose payment id is
+/// `after`.
 pub fn attention(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
     let (mut from, to) = keys::namespace_range(keys::ORDER_ATTENTION, namespace);
     if let Some((sale, id)) = subject::order_of(after) {
@@ -168,11 +137,8 @@ pub fn attention(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> R
     Ok(found)
 }
 
-/// Orders of a user, the newest first, made before the command with this number; 0: from the newest on. At most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` orders of a user, newest first. Unless `before` is 0, they were created before the command
+/// with that number.
 pub fn of_user(
     rows: &dyn Read,
     namespace: &str,
@@ -186,14 +152,12 @@ pub fn of_user(
     Ok(orders.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
 }
 
-/// A voucher, with the order that it is of and what it is for.
+/// A voucher with its order and item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voucher {
-    /// The order.
     pub order: Order,
-    /// Which of its vouchers.
+    /// The index of the voucher in the order.
     pub place: usize,
-    /// What it is for.
     pub item: Item,
 }
 
@@ -207,18 +171,14 @@ impl Voucher {
         &mut self.order.vouchers[self.place]
     }
 
-    /// As commands answer it.
+    /// Converts it into the answer to a command.
     pub fn answer(self) -> Answer {
         let voucher = u32::try_from(self.place).unwrap_or(u32::MAX);
         Answer { order: Some(self.order), voucher, item: Some(self.item), ..Answer::default() }
     }
 }
 
-/// The voucher whose code has this hash.
-///
-/// # Errors
-///
-/// The rows cannot be read, or do not belong together.
+/// Returns the voucher whose code has this hash. Fails if the index points to a missing order, item or voucher.
 pub fn voucher(rows: &dyn Read, namespace: &str, code: &[u8]) -> Result<Option<Voucher>, StoreError> {
     let place: Option<VoucherPlace> = stored::read(rows, "voucher", &keys::voucher(namespace, code))?;
     let Some(VoucherPlace { sale, order: id, place }) = place else { return Ok(None) };

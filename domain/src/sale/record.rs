@@ -1,4 +1,4 @@
-//! What is kept about sales.
+//! The stored records of sales, items, orders and vouchers.
 
 use std::borrow::Cow;
 
@@ -16,7 +16,7 @@ use crate::subject;
 
 /// The number of uses that a voucher holds itself. Older ones are archived.
 pub(super) const USES_MAX: usize = 32;
-/// Events of an order that are kept, the first one always.
+/// The most events that an order keeps. The first is never dropped.
 pub(super) const EVENTS_MAX: usize = 32;
 
 /// A sale.
@@ -25,16 +25,16 @@ pub struct Sale {
     /// 1..24 characters of `[A-Za-z0-9_-]`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Orders are taken from then on, in replicated time.
+    /// The time from which orders are accepted, in replicated time.
     #[prost(uint64, tag = "2")]
     pub opens_at: u64,
-    /// That time as it was given, where it was a local one.
+    /// `opens_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "3")]
     pub opens_local: Option<LocalTime>,
-    /// No orders are taken from then on.
+    /// The time from which orders are rejected.
     #[prost(uint64, tag = "4")]
     pub closes_at: u64,
-    /// That time as it was given, where it was a local one.
+    /// `closes_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "5")]
     pub closes_local: Option<LocalTime>,
     /// Grows with every change.
@@ -46,7 +46,7 @@ pub struct Sale {
     /// Days that orders are kept after the sale has closed and their vouchers have expired; 0: five years.
     #[prost(uint32, tag = "8")]
     pub keep_days: u32,
-    /// The trigger that looks after it next.
+    /// The id of its next housekeeping trigger.
     #[prost(string, tag = "9")]
     pub timer: String,
     /// The name that users see.
@@ -54,19 +54,16 @@ pub struct Sale {
     pub title: String,
 }
 
-/// Whether orders are taken.
+/// Whether a sale accepts orders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
-    /// Not yet.
     Scheduled,
-    /// Now.
     Open,
-    /// No more.
     Closed,
 }
 
 impl Sale {
-    /// Refuses unless orders are taken.
+    /// Rejects unless the sale is open.
     pub(super) fn check_open(&self, now: Timestamp) -> Result<(), Refusal> {
         match self.state(now) {
             State::Open => Ok(()),
@@ -81,7 +78,7 @@ impl Sale {
         Refusal::named("CLOSED", "the sale is closed", [Detail::at("closedAt", self.closes_at)])
     }
 
-    /// As it is at a moment.
+    /// Returns the state at `now`.
     pub fn state(&self, now: Timestamp) -> State {
         match now.as_millis() {
             now if now >= self.closes_at => State::Closed,
@@ -91,7 +88,7 @@ impl Sale {
     }
 }
 
-/// What is on sale.
+/// An item of a sale.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Item {
     /// 1..32 characters of `[A-Za-z0-9_.-]`.
@@ -100,43 +97,43 @@ pub struct Item {
     /// At most 100 characters.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Units there are in all.
+    /// The total number of units.
     #[prost(uint32, tag = "3")]
     pub stock: u32,
-    /// Units that one user can have.
+    /// The most units that one user can have.
     #[prost(uint32, tag = "4")]
     pub user_limit: u32,
-    /// Whether orders are taken for it.
+    /// Whether the item can be ordered.
     #[prost(bool, tag = "5")]
     pub on_sale: bool,
-    /// Days that vouchers can be used, the day of issue not counted; 0: until `valid_until`.
+    /// The number of days that vouchers are valid, not counting the day of issue; 0: `valid_until` applies.
     #[prost(uint32, tag = "6")]
     pub valid_days: u32,
-    /// Vouchers can be used before then; 0: for `valid_days`.
+    /// The time at which vouchers expire; 0: `valid_days` applies.
     #[prost(uint64, tag = "7")]
     pub valid_until: u64,
-    /// That time as it was given, where it was a local one.
+    /// `valid_until` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "8")]
     pub valid_local: Option<LocalTime>,
-    /// What a unit costs; 0: nothing.
+    /// The price of a unit; 0: free.
     #[prost(uint64, tag = "9")]
     pub price_won: u64,
-    /// Milliseconds that an order is kept until it is paid.
+    /// The time that an unpaid order holds its units, in milliseconds.
     #[prost(uint64, tag = "10")]
     pub pay_within: u64,
-    /// Topic of the triggers that tell the business of its orders; empty: nobody is told.
+    /// The topic for notifications about its orders; empty: none are sent.
     #[prost(string, tag = "11")]
     pub topic: String,
-    /// Its named seats; none: units are only counted.
+    /// Its named seats. If there are none, units are only counted.
     #[prost(message, repeated, tag = "12")]
     pub seats: Vec<Block>,
-    /// When the show begins; 0: it is none.
+    /// The start of the show; 0: there is none.
     #[prost(uint64, tag = "13")]
     pub starts_at: u64,
-    /// That time as it was given, where it was a local one.
+    /// `starts_at` as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "14")]
     pub starts_local: Option<LocalTime>,
-    /// What a cancellation gives back, the earliest step first; none: everything.
+    /// The refund for a cancellation, earliest step first; empty: always in full.
     #[prost(message, repeated, tag = "15")]
     pub refund_steps: Vec<RefundStep>,
     /// Present if its vouchers are gift cards.
@@ -163,7 +160,7 @@ pub struct Item {
 }
 
 impl Item {
-    /// Whether it is a show that has begun.
+    /// Returns whether the item is a show that has begun.
     pub fn has_begun(&self, now: Timestamp) -> bool {
         (1..=now.as_millis()).contains(&self.starts_at)
     }
@@ -178,7 +175,7 @@ impl Item {
         pool(&self.id, &self.show)
     }
 
-    /// What an order keeps of it for cancellations.
+    /// Returns the cancellation terms that an order copies from the item.
     pub(super) fn terms(&self) -> Option<Terms> {
         let card_won = if self.card.is_some() { self.price_won } else { 0 };
         let (steps, card, cancel) = (self.refund_steps.clone(), self.card.clone(), self.cancel.clone());
@@ -186,7 +183,7 @@ impl Item {
         (terms != Terms::default()).then_some(terms)
     }
 
-    /// The end of a voucher that is issued now: with the midnight of Korea after its last day, or when the item says.
+    /// Returns the expiry of a voucher that is issued now: `valid_until`, or else midnight in Korea after its last day.
     pub(super) fn voucher_ends(&self, now: Timestamp) -> u64 {
         match self.valid_until {
             // A ticket that is bought early must last until its show.
@@ -203,28 +200,28 @@ fn pool<'a>(item: &'a str, show: &str) -> Cow<'a, str> {
     if show.is_empty() { item.into() } else { format!("@{show}").into() }
 }
 
-/// What became of an item.
+/// The counters of an item.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Counts {
-    /// Units given out.
+    /// The units of complete orders.
     #[prost(uint32, tag = "1")]
     pub sold: u32,
-    /// Orders there were, whatever they have come to.
+    /// All orders that were placed, in any state.
     #[prost(uint64, tag = "2")]
     pub orders: u64,
-    /// Repeats of orders that were there.
+    /// Duplicate requests for existing orders.
     #[prost(uint64, tag = "3")]
     pub repeated: u64,
-    /// Refusals, in the order of their reasons.
+    /// Rejections, sorted by reason.
     #[prost(message, repeated, tag = "4")]
     pub refused: Vec<Refused>,
-    /// Units of orders that are not paid yet.
+    /// The units of pending orders.
     #[prost(uint32, tag = "5")]
     pub held: u32,
-    /// Orders that are not paid yet.
+    /// Pending orders.
     #[prost(uint64, tag = "6")]
     pub pending: u64,
-    /// Orders that were not paid.
+    /// Failed orders.
     #[prost(uint64, tag = "7")]
     pub failed: u64,
     /// Orders that were cancelled.
@@ -248,53 +245,52 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Units that can be ordered.
+    /// Returns the units that can be ordered.
     pub fn free(&self, stock: u32) -> u32 {
         stock.saturating_sub(self.taken())
     }
 
-    /// Units that cannot.
+    /// Returns the units that are sold or held.
     pub fn taken(&self) -> u32 {
         self.sold + self.held
     }
 
-    /// Orders whose units are their users'.
+    /// Returns the number of complete orders.
     pub fn completed(&self) -> u64 {
         self.orders.saturating_sub(self.pending + self.failed + self.cancelled)
     }
 }
 
-/// How often something was refused for one reason.
+/// The number of rejections for one reason.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Refused {
-    /// The reason, as clients are told it.
+    /// The public reason, such as `SOLD_OUT`.
     #[prost(string, tag = "1")]
     pub reason: String,
-    /// How often.
     #[prost(uint64, tag = "2")]
     pub count: u64,
 }
 
-/// What an order has come to.
+/// The state of an order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum OrderState {
     /// Never stored.
     Unspecified = 0,
-    /// The units are the user's.
+    /// The units belong to the user.
     Completed = 1,
-    /// The units are held until the order is paid.
+    /// The units are held until the order is paid or approved.
     Pending = 2,
-    /// It was not paid.
+    /// The order was not paid, or not approved.
     Failed = 3,
-    /// It was given up, and what was paid is on its way back.
+    /// The order was cancelled. If a refund is due, it is in flight.
     Cancelled = 4,
-    /// What was paid is back.
+    /// The refund is complete.
     Refunded = 5,
 }
 
 impl OrderState {
-    /// As it is written.
+    /// Returns the public name.
     pub fn name(self) -> &'static str {
         match self {
             OrderState::Unspecified => "UNSPECIFIED",
@@ -306,80 +302,75 @@ impl OrderState {
         }
     }
 
-    /// Whether an order can go from this state into the other.
+    /// Returns whether `to` can follow this state.
     pub fn leads_to(self, to: OrderState) -> bool {
         use OrderState::{Cancelled, Completed, Failed, Pending, Refunded};
         matches!((self, to), (Pending, Completed | Failed | Cancelled) | (Completed, Cancelled) | (Cancelled, Refunded))
     }
 }
 
-/// Units that a user wants, or got.
+/// A user's order for units of one item.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Order {
     /// 6..36 characters of `[A-Za-z0-9_-]`.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// Of which sale.
     #[prost(string, tag = "2")]
     pub sale: String,
-    /// Of which item.
     #[prost(string, tag = "3")]
     pub item: String,
-    /// Whose.
     #[prost(string, tag = "4")]
     pub user: String,
-    /// How many.
     #[prost(uint32, tag = "5")]
     pub units: u32,
-    /// What it has come to.
     #[prost(enumeration = "OrderState", tag = "6")]
     pub state: i32,
-    /// When it was placed, in replicated time.
+    /// The time at which it was placed, in replicated time.
     #[prost(uint64, tag = "7")]
     pub placed: u64,
-    /// The entry that did it.
+    /// The log entry that placed it.
     #[prost(uint64, tag = "8")]
     pub log_index: u64,
-    /// It was the n-th of its item.
+    /// Its sequence number among the orders of its item, from 1.
     #[prost(uint64, tag = "9")]
     pub number: u64,
     /// One for each unit.
     #[prost(message, repeated, tag = "10")]
     pub vouchers: Vec<Voucher>,
-    /// Number of the command that made it.
+    /// The number of the command that created it.
     #[prost(uint64, tag = "11")]
     pub made: u64,
-    /// What all units cost.
+    /// The price of all units.
     #[prost(uint64, tag = "12")]
     pub price_won: u64,
-    /// It has to be paid before then, in replicated time; 0: nothing is to be paid.
+    /// The end of the hold, in replicated time; 0: it needed neither payment nor approval.
     #[prost(uint64, tag = "13")]
     pub expires_at: u64,
-    /// When paying began, in replicated time; 0: it did not, or the provider was not reached.
+    /// The start of the payment, in replicated time; 0: none has begun, or the provider was not reached.
     #[prost(uint64, tag = "14")]
     pub paying_since: u64,
-    /// Number of the command that changed it last; 0: none did since it was placed.
+    /// The number of the last command that changed it; 0: unchanged since it was placed.
     #[prost(uint64, tag = "15")]
     pub version: u64,
-    /// What happened to it, in order.
+    /// The history, oldest first.
     #[prost(message, repeated, tag = "16")]
     pub events: Vec<Event>,
-    /// It waits for a human.
+    /// Whether it needs manual review.
     #[prost(bool, tag = "17")]
     pub attention: bool,
-    /// Requests that changed it, to know their repeats.
+    /// The requests that changed it, to recognize duplicates.
     #[prost(bytes = "bytes", repeated, tag = "18")]
     pub requests: Vec<Bytes>,
     /// Its seats, in the order of its vouchers.
     #[prost(string, repeated, tag = "19")]
     pub seats: Vec<String>,
-    /// Who gave it by hand; empty: the user ordered it.
+    /// The operator who gave it manually; empty: the user ordered it.
     #[prost(string, tag = "20")]
     pub given_by: String,
-    /// The item's terms when it was placed; none: a cancellation gives everything back.
+    /// The item's terms when it was placed; none: a cancellation is refunded in full.
     #[prost(message, optional, tag = "21")]
     pub terms: Option<Terms>,
-    /// What cancellations have given back, or will.
+    /// The sum of its refunds, complete or not.
     #[prost(uint64, tag = "22")]
     pub refund_won: u64,
     /// The show of its item; empty: none.
@@ -396,25 +387,25 @@ pub struct Order {
     pub approval_trigger: String,
 }
 
-/// Something that happened to an order.
+/// An entry in an order's history.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Event {
-    /// When, in replicated time.
+    /// The replicated time.
     #[prost(uint64, tag = "1")]
     pub at: u64,
-    /// The state since then.
+    /// The state after the event.
     #[prost(enumeration = "OrderState", tag = "2")]
     pub state: i32,
-    /// What, for people.
+    /// A description for people.
     #[prost(string, tag = "3")]
     pub what: String,
-    /// The entry that did it.
+    /// The log entry that caused the event.
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
 }
 
 impl Order {
-    /// Units whose vouchers were revoked.
+    /// Returns the number of units whose vouchers were revoked.
     pub fn cancelled_units(&self) -> u32 {
         self.vouchers.iter().map(|voucher| u32::from(voucher.revoked != 0)).sum()
     }
@@ -424,17 +415,18 @@ impl Order {
         pool(&self.item, &self.show)
     }
 
-    /// The id of its payment, and what its triggers are named after.
+    /// Returns the order's subject, which is the id of its payment and a part of its trigger ids.
     pub fn subject(&self) -> String {
         subject::of_order(&self.sale, &self.id)
     }
 
-    /// Whether there is anything to show for it, if only that it was cancelled.
+    /// Returns whether vouchers can be shown for the order, even if they are revoked.
     pub fn has_vouchers(&self) -> bool {
         matches!(self.state(), OrderState::Completed | OrderState::Cancelled | OrderState::Refunded)
     }
 
-    /// As it is at a moment: one that nobody pays has failed from its end on, whether or not the log has got to it.
+    /// Returns the state at `now`. An order that is not being paid fails at the end of its hold, even if its trigger
+    /// has not run yet.
     pub fn state_at(&self, now: Timestamp) -> OrderState {
         let is_over =
             self.state() == OrderState::Pending && self.paying_since == 0 && now.as_millis() >= self.expires_at;
@@ -442,25 +434,24 @@ impl Order {
     }
 }
 
-/// What a user shows to get a unit.
+/// The code that a user shows to get one unit.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Voucher {
-    /// Its code.
     #[prost(message, optional, tag = "1")]
     pub code: Option<Secret>,
-    /// It can be used before then.
+    /// The voucher can be used before this time.
     #[prost(uint64, tag = "2")]
     pub expires_at: u64,
     /// The newest uses, in order.
     #[prost(message, repeated, tag = "3")]
     pub uses: Vec<Use>,
-    /// When its order was cancelled; 0: it was not.
+    /// The time at which it was revoked; 0: it was not.
     #[prost(uint64, tag = "4")]
     pub revoked: u64,
-    /// What a gift card was worth when it was issued; 0: it is none.
+    /// The initial value of a gift card; 0: it is not a gift card.
     #[prost(uint64, tag = "5")]
     pub value_won: u64,
-    /// What was spent of that.
+    /// The amount that was spent of a gift card.
     #[prost(uint64, tag = "6")]
     pub spent_won: u64,
     /// The sum that was refunded for it. Recorded from feature level 3 on.
@@ -477,16 +468,16 @@ pub struct Voucher {
     pub is_counted: bool,
 }
 
-/// What a voucher can be used for.
+/// The state of a voucher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum VoucherState {
     /// It can be used.
     Issued,
-    /// It was.
+    /// It is used up.
     Used,
-    /// It was not, and it is too late.
+    /// It was not used up in time.
     Expired,
-    /// Its order was cancelled.
+    /// Its unit was cancelled.
     Revoked,
 }
 
@@ -501,12 +492,12 @@ impl Voucher {
         self.spent_won > 0 || self.used().is_some()
     }
 
-    /// The newest use that has not been undone.
+    /// Returns the newest use that was not returned.
     pub fn used(&self) -> Option<&Use> {
         self.uses.iter().rfind(|one| one.returned == 0)
     }
 
-    /// As it is at a moment.
+    /// Returns the state at `now`.
     pub fn state(&self, now: Timestamp) -> VoucherState {
         match self.used() {
             _ if self.revoked != 0 => VoucherState::Revoked,
@@ -517,25 +508,25 @@ impl Voucher {
     }
 }
 
-/// Somebody used a voucher.
+/// One use of a voucher.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Use {
-    /// The 16 bytes of the request; or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
-    /// When, in replicated time.
+    /// The time of the use, in replicated time.
     #[prost(uint64, tag = "2")]
     pub at: u64,
-    /// The entry that did it.
+    /// The log entry that applied it.
     #[prost(uint64, tag = "3")]
     pub log_index: u64,
-    /// Where.
+    /// The place of use.
     #[prost(string, tag = "4")]
     pub shop: String,
-    /// When it was undone; 0: it was not.
+    /// The time at which it was undone; 0: it was not.
     #[prost(uint64, tag = "5")]
     pub returned: u64,
-    /// What was spent of a gift card.
+    /// For a gift card, the amount that was spent.
     #[prost(uint64, tag = "6")]
     pub amount_won: u64,
     /// The API key that made it; empty: none, or not recorded.
@@ -543,49 +534,44 @@ pub struct Use {
     pub key_id: String,
 }
 
-/// What a user has of an item.
+/// The units that a user has of an item.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct Buyer {
-    /// Units.
     #[prost(uint32, tag = "1")]
     pub units: u32,
-    /// The newest order.
+    /// The id of the newest order.
     #[prost(string, tag = "2")]
     pub order: String,
-    /// That one was not paid yet when it was placed.
+    /// Whether that order was pending when it was placed.
     #[prost(bool, tag = "3")]
     pub has_unpaid: bool,
 }
 
-/// Where the voucher with a code is.
+/// The index row from a code to its voucher.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct VoucherPlace {
-    /// In which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// In which order.
     #[prost(string, tag = "2")]
     pub order: String,
-    /// Which of its vouchers, from 0.
+    /// The index of the voucher in the order.
     #[prost(uint32, tag = "3")]
     pub place: u32,
 }
 
-/// Which order of a user it is.
+/// The index row from a user to an order.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct OrderPlace {
-    /// In which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// Which.
     #[prost(string, tag = "2")]
     pub order: String,
 }
 
-/// The newest tally of a sale, so that none counts twice.
+/// The newest tally that a sale has counted, so that none counts twice.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
 pub(super) struct Tallied {
-    /// Of which term.
+    /// The term of the leader that sent it.
     #[prost(uint64, tag = "1")]
     pub term: u64,
     /// Its number in the term.

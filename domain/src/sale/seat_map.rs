@@ -1,5 +1,6 @@
-//! The seats of an item: blocks of rows, and what each seat is called. `A-3-12` is section A, row 3, seat 12. A block without rows has
-//! `A-12`, and one without a section `12`.
+//! The seat map of an item: blocks of rows, and the names of seats.
+//!
+//! `A-3-12` is section A, row 3, seat 12. A block without rows has names like `A-12`, and one without a section `12`.
 
 use std::ops::RangeInclusive;
 
@@ -9,18 +10,18 @@ pub struct Block {
     /// Empty: seats have only numbers.
     #[prost(string, tag = "1")]
     pub section: String,
-    /// How many; 0: seats have no row in their names.
+    /// The number of rows; 0: seat names have no row.
     #[prost(uint32, tag = "2")]
     pub rows: u32,
     /// Seats are numbered from 1 in each row.
     #[prost(uint32, tag = "3")]
     pub seats_per_row: u32,
-    /// Number of the first row; 0 without rows.
+    /// The number of the first row; 0 without rows.
     #[prost(uint32, tag = "4")]
     pub first_row: u32,
 }
 
-/// The name of a seat, taken apart.
+/// A parsed seat name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SeatName<'a> {
     pub section: &'a str,
@@ -30,7 +31,7 @@ pub(super) struct SeatName<'a> {
 }
 
 impl SeatName<'_> {
-    /// Each seat has exactly one spelling, because its name is its key.
+    /// Parses a name. Only one spelling is accepted for each seat, because the name is its key.
     pub fn parse(name: &str) -> Option<SeatName<'_>> {
         let number = |text: &str| text.parse().ok().filter(|_| !text.starts_with(['0', '+']));
         let Some((section, rest)) = name.split_once('-') else {
@@ -45,7 +46,7 @@ impl SeatName<'_> {
 }
 
 impl Block {
-    /// How many seats it has.
+    /// Returns the number of seats.
     pub fn count(&self) -> u64 {
         u64::from(self.rows.max(1)) * u64::from(self.seats_per_row)
     }
@@ -55,7 +56,7 @@ impl Block {
         self.row_numbers().flat_map(move |row| (1..=self.seats_per_row).map(move |seat| self.name(row, seat)))
     }
 
-    /// The name of its first seat.
+    /// Returns the name of the first seat.
     pub(super) fn first_seat(&self) -> String {
         self.name(self.first_row, 1)
     }
@@ -68,20 +69,20 @@ impl Block {
         }
     }
 
-    /// Where a seat is in it, counted row by row from 0.
+    /// Returns the index of a seat in the block, counted row by row from 0.
     pub(super) fn index_of(&self, name: SeatName<'_>) -> Option<usize> {
         let is_here =
             self.section == name.section && self.row_numbers().contains(&name.row) && name.seat <= self.seats_per_row;
         is_here.then(|| ((name.row - self.first_row) * self.seats_per_row + name.seat - 1) as usize)
     }
 
-    /// How many rows both have.
+    /// Returns the number of rows that both blocks have.
     pub(super) fn shared_rows(&self, other: &Block) -> u32 {
         let last = *self.row_numbers().end().min(other.row_numbers().end());
         if self.section == other.section { (last + 1).saturating_sub(self.first_row.max(other.first_row)) } else { 0 }
     }
 
-    /// Whether all its seats are among those of these blocks, which share no rows.
+    /// Returns whether `blocks`, which must share no rows, contain all seats of this block.
     pub(super) fn is_within(&self, blocks: &[Block]) -> bool {
         let wide_enough = blocks.iter().filter(|block| block.seats_per_row >= self.seats_per_row);
         wide_enough.map(|block| block.shared_rows(self)).sum::<u32>() == self.rows.max(1)

@@ -1,6 +1,7 @@
-//! Who has which seat. Free seats have no row.
+//! Seat occupancy. Free seats have no row.
 //!
-//! A seat is free in the millisecond in which its unpaid order ends. Whoever orders it then takes over the row, and the unit stays counted.
+//! A seat is free from the millisecond in which the hold of its unpaid order ends. An order that comes before that
+//! hold's trigger takes over the row, and the unit stays counted.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -20,13 +21,13 @@ use crate::{keys, stored};
 /// A seat that is held or sold.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Seat {
-    /// Whose.
+    /// The id of the order that has the seat.
     #[prost(string, tag = "1")]
     pub order: String,
-    /// It is free from then on; 0: time does not free it.
+    /// The time from which the seat is free; 0: no deadline frees it.
     #[prost(uint64, tag = "2")]
     pub free_at: u64,
-    /// Its order is complete.
+    /// Whether the order is complete.
     #[prost(bool, tag = "3")]
     pub sold: bool,
     /// The order's item, if that belongs to a show.
@@ -40,16 +41,16 @@ impl Seat {
     }
 }
 
-/// All seats of an item at a moment.
+/// The occupancy of all seats of an item at one time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// What they are called.
+    /// The blocks, which define the names of the seats.
     pub blocks: Vec<Block>,
     /// One character for each, block by block and row by row: `.` free, `h` held, `s` sold.
     pub seats: String,
 }
 
-/// Refuses seats that the item does not have, and an order without seats for an item that has some.
+/// Rejects seats that the item does not have, and an order without seats for an item that has some.
 pub(super) fn check(item: &Item, seats: &[String]) -> Result<(), Refusal> {
     let exists = |name: &str| {
         SeatName::parse(name).is_some_and(|name| item.seats.iter().any(|block| block.index_of(name).is_some()))
@@ -88,7 +89,7 @@ pub(super) fn weigh(
     Ok(Err(Refusal::named("SEAT_TAKEN", text, [Detail::text("seats", taken.join(","))])))
 }
 
-/// Writes the seats of an order that has all of them, as the order is now.
+/// Writes the seat rows of an order from its current state. All its seats must be its own or free.
 pub(super) fn occupy(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<(), DomainError> {
     let sold = order.state() == OrderState::Completed;
     let is_being_paid = order.paying_since != 0 && !planted::is(Bug::FreesSeatBeingPaid);
@@ -101,7 +102,7 @@ pub(super) fn occupy(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<
     Ok(())
 }
 
-/// Frees a seat if it is still the order's own, and says whether it was.
+/// Frees a seat if the order still has it, and returns whether it did.
 pub(super) fn vacate(cx: &mut Context<'_, '_, '_, '_>, order: &Order, name: &str) -> Result<bool, DomainError> {
     let key = keys::seat(cx.namespace(), &order.sale, &order.pool(), name);
     let is_own = cx.get::<Seat>("seat", &key)?.is_some_and(|seat| seat.order == order.id);
@@ -111,11 +112,7 @@ pub(super) fn vacate(cx: &mut Context<'_, '_, '_, '_>, order: &Order, name: &str
     Ok(is_own)
 }
 
-/// The seats of an item; `None`: there is no such item.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the occupancy of an item's seats, or `None` if the item does not exist.
 pub fn plan(
     rows: &dyn Read,
     namespace: &str,

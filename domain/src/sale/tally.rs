@@ -1,7 +1,7 @@
-//! What was answered without a command, counted.
+//! Counts the orders that the leader answered without a log entry.
 //!
-//! The leader refuses and repeats without the log, and tells once a second how often. A tally has a number in the term of its leader, so
-//! that one that is proposed again counts once.
+//! The leader answers rejections and duplicates directly, and proposes their numbers once a second. Tallies are
+//! numbered within the leader's term, so one that is proposed again counts once.
 
 use scheduler::domain::DomainError;
 
@@ -11,36 +11,33 @@ use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
 
-/// Reasons that are told apart.
+/// The most rejection reasons that are counted for an item.
 const REASONS_MAX: usize = 16;
 
-/// Counts what was answered about a sale.
+/// Adds the leader's direct answers to the counters of a sale.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Tally {
-    /// Which sale.
     #[prost(string, tag = "1")]
     pub sale: String,
-    /// Term of the leader that counted.
+    /// The term of the leader that counted.
     #[prost(uint64, tag = "2")]
     pub term: u64,
-    /// Of this tally in the term, from 1.
+    /// The number of this tally in the term, from 1.
     #[prost(uint64, tag = "3")]
     pub number: u64,
-    /// Per item.
     #[prost(message, repeated, tag = "4")]
     pub items: Vec<TallyOfItem>,
 }
 
-/// What was answered about an item.
+/// The leader's direct answers for one item.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct TallyOfItem {
-    /// Which.
     #[prost(string, tag = "1")]
     pub item: String,
-    /// Repeats of orders.
+    /// Duplicate orders.
     #[prost(uint64, tag = "2")]
     pub repeated: u64,
-    /// Refusals by reason.
+    /// Rejections by reason.
     #[prost(message, repeated, tag = "3")]
     pub refused: Vec<Refused>,
 }
@@ -54,7 +51,7 @@ pub(super) fn add(cx: &mut Context<'_, '_, '_, '_>, command: Tally) -> Result<An
     }
     cx.put(&mark, &this)?;
     for TallyOfItem { item, repeated, refused } in items {
-        // One that was removed is not counted any more.
+        // Skip an item that was removed.
         if cx.raw(&keys::item_of_sale(cx.namespace(), &sale, &item))?.is_none() {
             continue;
         }

@@ -1,23 +1,23 @@
-//! Refund terms: what a cancellation gives back. Days are calendar days in Korea, and amounts are rounded up to a won.
+//! Refund terms for cancellations. Days are calendar days in Korea, and amounts are rounded up to a whole won.
 
 use scheduler::time::Timestamp;
 
 use crate::ledger::Day;
 use crate::refusal::{Detail, Refusal};
 
-/// The terms of an item, as an order keeps them.
+/// The terms of an item, as an order stores them.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Terms {
-    /// When the show begins; 0: it is none.
+    /// The start of the show; 0: there is none.
     #[prost(uint64, tag = "1")]
     pub starts_at: u64,
-    /// The earliest first; none: everything goes back.
+    /// The refund steps, earliest first; empty: always in full.
     #[prost(message, repeated, tag = "2")]
     pub steps: Vec<RefundStep>,
-    /// Of a gift card.
+    /// Present for a gift card.
     #[prost(message, optional, tag = "3")]
     pub card: Option<CardTerms>,
-    /// What each gift card is worth.
+    /// The value of each gift card.
     #[prost(uint64, tag = "4")]
     pub card_won: u64,
     /// The free period, the fixed fee, and whether users can cancel.
@@ -25,13 +25,13 @@ pub struct Terms {
     pub cancel: Option<CancelTerms>,
 }
 
-/// What goes back until a day.
+/// The refund that applies until a given day.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RefundStep {
-    /// It holds until the end of the day that is so many days before the show.
+    /// The step applies until the end of the day that is this many days before the show.
     #[prost(uint32, tag = "1")]
     pub days_before: u32,
-    /// Of the price.
+    /// The share of the price that is refunded.
     #[prost(uint32, tag = "2")]
     pub percent: u32,
 }
@@ -42,7 +42,7 @@ pub struct CancelTerms {
     /// A cancellation is free until the end of the n-th day after the order.
     #[prost(uint32, optional, tag = "1")]
     pub free_days: Option<u32>,
-    /// The least fee per unit after that.
+    /// The minimum fee per unit after that.
     #[prost(uint64, tag = "2")]
     pub fee_won: u64,
     /// After the free period, only the seller can cancel.
@@ -50,16 +50,16 @@ pub struct CancelTerms {
     pub not_cancellable: bool,
 }
 
-/// When the balance of a gift card goes back.
+/// The conditions for refunding the balance of a gift card.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct CardTerms {
-    /// An unused card: within so many days after the day of its order.
+    /// An unused card is refunded within this many days after the day of its order.
     #[prost(uint32, tag = "1")]
     pub full_within_days: u32,
-    /// Any card: once so much of it is spent.
+    /// The balance is refunded once this share of the value is spent.
     #[prost(uint32, tag = "2")]
     pub spent_percent: u32,
-    /// So much of the balance goes back after the card has expired.
+    /// The share of the balance that is refunded after the card has expired.
     #[prost(uint32, tag = "3")]
     pub expired_percent: u32,
 }

@@ -9,7 +9,7 @@ use crate::business::Own;
 use crate::context::Context;
 use crate::triggers::{self, Purpose};
 
-/// Schedules a command, and answers the id of its trigger.
+/// Schedules a command, and returns the id of its trigger.
 pub(super) fn set(
     cx: &mut Context<'_, '_, '_, '_>,
     subject: &str,

@@ -1,4 +1,4 @@
-//! An order changes its state, and what its item and its user have changes with it.
+//! State changes of an order, with their effects on the counters of its item and its user.
 
 use scheduler::domain::DomainError;
 
@@ -8,19 +8,19 @@ use crate::context::Context;
 use crate::keys;
 use crate::refusal::{Detail, Refusal};
 
-/// The order, or a refusal.
+/// Returns the order, or rejects with NOT_FOUND.
 pub(super) fn find(cx: &Context<'_, '_, '_, '_>, sale: &str, id: &str) -> Result<Order, DomainError> {
     let found = read::order(cx, cx.namespace(), sale, id)?;
     Ok(found.ok_or_else(|| Refusal::not_found("order"))?)
 }
 
-/// What the order is for.
+/// Returns the order's item.
 pub(super) fn item(cx: &Context<'_, '_, '_, '_>, order: &Order) -> Result<Item, DomainError> {
     let found = cx.get("item", &keys::item_of_sale(cx.namespace(), &order.sale, &order.item))?;
     found.ok_or_else(|| DomainError::Halt(format!("the item of order {:?} is not there", order.id)))
 }
 
-/// Writes the order as this command leaves it, and tells who watches it.
+/// Writes the order with a new version, and notifies watchers.
 pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
     order.version = cx.generation().number();
     cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), order)?;
@@ -28,12 +28,12 @@ pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Resul
     Ok(())
 }
 
-/// What watchers are told about a change of an order: no trigger has such an id.
+/// Returns the id under which watchers learn of an order's changes. It cannot collide with a trigger id.
 pub fn watched(subject: &str) -> String {
     format!("order {subject}")
 }
 
-/// Keeps what happened.
+/// Appends an event to the order's history.
 pub(super) fn add_event(cx: &Context<'_, '_, '_, '_>, order: &mut Order, what: &str) {
     let event = Event { at: cx.now().as_millis(), state: order.state, what: what.to_owned(), log_index: cx.index() };
     if order.events.len() >= EVENTS_MAX {
@@ -42,7 +42,7 @@ pub(super) fn add_event(cx: &Context<'_, '_, '_, '_>, order: &mut Order, what: &
     order.events.push(event);
 }
 
-/// The order goes into another state. Units that it loses were [released](release) before.
+/// Moves the order to the state `to`. The caller first [releases](release) the units that it loses.
 pub(super) fn change_state(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &mut Order,
@@ -73,7 +73,7 @@ pub(super) fn change_state(
     announce(cx, order, what)
 }
 
-/// Keeps what happened, and tells the business.
+/// Records an event and notifies the seller.
 pub(super) fn announce(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order, what: &str) -> Result<(), DomainError> {
     order.version = cx.generation().number();
     add_event(cx, order, what);
@@ -93,7 +93,8 @@ pub(super) fn count(
     cx.put(&key, &counts)
 }
 
-/// The user gives up these units, counted from 0. They are free again, except for seats that another order has taken over.
+/// Takes these units, counted from 0, from the user. They are free again, except for seats that another order has taken
+/// over.
 pub(super) fn release(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &Order,
@@ -116,7 +117,7 @@ pub(super) fn release(
     }
 }
 
-/// What an order in this state cannot do.
+/// Returns the rejection of a command that an order in this state does not allow.
 pub(super) fn wrong_state(state: OrderState, text: impl Into<String>) -> Refusal {
     Refusal::named("WRONG_STATE", text, [Detail::text("state", state.name())])
 }

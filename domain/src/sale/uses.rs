@@ -32,10 +32,6 @@ struct Indexed {
 }
 
 /// Returns at most `max` uses with their numbers, the newest first. They precede the use `before`, unless that is 0.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn uses(
     rows: &dyn Read,
     namespace: &str,

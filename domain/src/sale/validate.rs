@@ -1,4 +1,4 @@
-//! What sales and orders can be. The server checks before it proposes, and apply checks again.
+//! Validation of sales and orders. The server checks before it proposes, and apply checks again.
 
 use std::ops::RangeInclusive;
 
@@ -9,39 +9,31 @@ use super::show;
 use crate::refusal::Refusal;
 use crate::user_id::check_user;
 
-/// Items of a sale.
+/// The most items in a sale.
 const ITEMS_MAX: usize = 64;
-/// Units of an item.
+/// The most units of an item.
 const STOCK_MAX: u32 = 10_000_000;
-/// Units of a user.
+/// The highest limit of units per user.
 const USER_LIMIT_MAX: u32 = 100;
-/// Units of an order.
+/// The most units in an order.
 const UNITS_MAX: u32 = 10;
-/// Won that a unit costs.
+/// The highest price of a unit, in won.
 const PRICE_MAX: u64 = 10_000_000;
-/// Milliseconds that an order can be kept until it is paid.
+/// The bounds of a hold, in milliseconds.
 const PAY_WITHIN: RangeInclusive<u64> = 10_000..=86_400_000;
-/// Blocks of seats of an item.
+/// The most blocks of seats in an item.
 const BLOCKS_MAX: usize = 500;
-/// Seats of an item.
+/// The most seats in an item.
 const SEATS_MAX: u32 = 100_000;
-/// Days that a voucher is valid.
+/// The longest validity of a voucher.
 const VALID_DAYS_MAX: u32 = 3_650;
 
-/// Refuses what the id of a sale cannot be. `field` is what the caller calls it.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates the id of a sale. `field` is its name in the request.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
     text(field, id, 1, 24, b"_-", "1 to 24 characters of [A-Za-z0-9_-]")
 }
 
-/// Refuses what a sale cannot be, naming the field.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates a sale and its items.
 pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     check_id("sale.id", &sale.id)?;
     require(sale.opens_at != 0, "sale.opens_at", || "a moment, or opens_at_local".into())?;
@@ -136,7 +128,7 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
     require(count == 0 || count == u64::from(item.stock), field, || format!("as many as the stock, got {count}"))
 }
 
-/// `prefix` is what the fields of the item begin with.
+/// `prefix` is the path of the item in the request.
 fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     let (field, steps) = (|name: &str| format!("{prefix}{name}"), &item.refund_steps);
     require(steps.is_empty() || item.starts_at != 0, &field("starts_at"), || {
@@ -166,17 +158,13 @@ fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     within(&field("gift_card.expired_percent"), card.expired_percent, 0..=100)
 }
 
-/// Refuses an end of a sale after which vouchers would be issued that cannot be used.
+/// Rejects a closing time that would allow vouchers to be issued after their expiry.
 pub(super) fn check_end(closes_at: u64, item: &Item, field: &str) -> Result<(), Refusal> {
     let usable = item.valid_until == 0 || item.valid_until >= closes_at;
     require(usable, field, || format!("vouchers of {:?} to be valid at least until the sale closes", item.id))
 }
 
-/// Refuses what an order cannot be, naming the field.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates an order.
 pub fn check_order(order: &PlaceOrder) -> Result<(), Refusal> {
     check_id("sale_id", &order.sale)?;
     text("id", &order.id, 6, 36, b"_-", "6 to 36 characters of [A-Za-z0-9_-]")?;

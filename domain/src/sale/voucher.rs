@@ -1,4 +1,5 @@
-//! Vouchers are used, once each or a gift card in parts, and uses are undone.
+//! Issues and redeems vouchers, and undoes their uses. A voucher is used once, except that a gift card is spent in
+//! parts.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -13,10 +14,10 @@ use crate::keys;
 use crate::refusal::{Detail, Refusal};
 use crate::secret::Secret;
 
-/// Characters that are kept of where a voucher was used.
+/// The stored length of the place of use, in characters.
 const SHOP_CHARS_MAX: usize = 64;
 
-/// The vouchers of an order, with these codes.
+/// Indexes the codes, and returns the order's vouchers.
 pub(super) fn drawn(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &Order,
@@ -24,7 +25,7 @@ pub(super) fn drawn(
     expires_at: u64,
 ) -> Result<Vec<Voucher>, DomainError> {
     if codes.len() != order.units as usize {
-        // The item had a price when the order was looked at.
+        // The item had a price when the server checked the order, so it generated no codes. A collision makes it retry.
         return Err(Refusal::collision("code").into());
     }
     for (place, code) in (0..).zip(&codes) {
@@ -39,7 +40,7 @@ pub(super) fn drawn(
     Ok(codes.into_iter().map(voucher).collect())
 }
 
-/// The order will have none: their codes lead nowhere any more.
+/// Removes an order's vouchers and invalidates their codes.
 pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
     for code in order.vouchers.drain(..).filter_map(|voucher| voucher.code) {
         cx.delete(&keys::voucher(cx.namespace(), &code.hash))?;

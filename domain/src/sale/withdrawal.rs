@@ -12,10 +12,6 @@ use crate::triggers::{self, Purpose};
 
 /// Returns the withdrawal to pass to the dispatcher before the internal trigger `trigger` is completed. There is one
 /// if the trigger ends the hold of an order whose payment is still being confirmed.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn withdrawal(rows: &dyn Read, namespace: &str, trigger: &str) -> Result<Option<Withdrawal>, StoreError> {
     let Some(named) = triggers::parse(trigger).filter(|named| named.purpose == Purpose::End) else { return Ok(None) };
     let Some(payment) = payment::get(rows, namespace, &named.subject)?.filter(Payment::is_confirming) else {

@@ -1,4 +1,4 @@
-//! Commands about series, as logs have them. Fields keep their numbers and meanings.
+//! The commands of series, as the log stores them. Fields keep their numbers and meanings.
 
 use bytes::Bytes;
 
@@ -7,10 +7,9 @@ use super::record::{Counts, Date, ManualRun, NotRun, Series, Settings};
 /// One command about one series.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
-    /// Its id.
+    /// The id of the series.
     #[prost(string, tag = "1")]
     pub series: String,
-    /// What to do.
     #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: Option<Kind>,
 }
@@ -18,25 +17,25 @@ pub struct Command {
 /// The kinds of command.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum Kind {
-    /// Creates or changes it.
+    /// Creates or changes the series.
     #[prost(message, tag = "2")]
     Put(Box<Put>),
-    /// Its timer has fired.
+    /// Applies the dates that the leader calculated when the timer fired.
     #[prost(message, tag = "3")]
     Occur(Box<Occur>),
-    /// Removes its timer.
+    /// Pauses the series, which removes its timer.
     #[prost(message, tag = "4")]
     Pause(()),
-    /// Gives it a timer again.
+    /// Resumes the series with a new timer.
     #[prost(message, tag = "5")]
     Resume(Resume),
-    /// Leaves out a date, or takes that back.
+    /// Excludes a date, or includes it again.
     #[prost(message, tag = "6")]
     Exclude(Exclude),
-    /// Removes it.
+    /// Deletes the series.
     #[prost(message, tag = "7")]
     Delete(()),
-    /// Gives its next date another moment.
+    /// Moves the next date to another timestamp.
     #[prost(message, tag = "8")]
     Move(Move),
     /// Runs its work once, outside its schedule. Since feature level 3.
@@ -55,45 +54,44 @@ pub struct RunNow {
 /// Creates or changes a series.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Put {
-    /// All of them.
     #[prost(message, required, tag = "1")]
     pub settings: Settings,
-    /// 0: any.
+    /// 0 matches any version.
     #[prost(uint64, tag = "2")]
     pub expected_version: u64,
     /// The leader's time. Dates of a new rule count from then on.
     #[prost(uint64, tag = "3")]
     pub since: u64,
-    /// The first date after it; absent when there is none within ten years.
+    /// The first date after `since`; absent if there is none within ten years.
     #[prost(message, optional, tag = "4")]
     pub next: Option<Date>,
-    /// W3C trace context of the call, or empty. It is no part of the settings: another one alone changes nothing.
+    /// The W3C trace context of the call, or empty. It is not part of the settings, so a new one alone changes nothing.
     #[prost(string, tag = "5")]
     pub traceparent: String,
 }
 
-/// What the leader found when a timer fired. The dates are in order: those that are passed over, `run`, `next`.
+/// The dates that the leader calculated when a timer fired. In time order: those in `not_run`, then `run`, then `next`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Occur {
-    /// Id of the timer.
+    /// The id of the timer.
     #[prost(string, tag = "1")]
     pub timer: String,
-    /// Of the series that the dates were calculated from.
+    /// The revision of the series that the dates were calculated from.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-    /// How many dates are passed over.
+    /// The number of dates that do not run, by reason.
     #[prost(message, required, tag = "3")]
     pub passed: Counts,
-    /// The newest of them.
+    /// The newest of those dates.
     #[prost(message, repeated, tag = "4")]
     pub not_run: Vec<NotRun>,
-    /// The date that runs, unless the work before it is in the way.
+    /// The date to run, subject to the overlap policy.
     #[prost(message, optional, tag = "5")]
     pub run: Option<Date>,
-    /// It is a missed date that has to run: it waits for the work before it, and those after it wait too.
+    /// True if `run` is a missed date that must run. It waits for the previous work, and later dates wait for it.
     #[prost(bool, tag = "6")]
     pub catches_up: bool,
-    /// Absent when there is none within ten years.
+    /// The next date; absent if there is none within ten years.
     #[prost(message, optional, tag = "7")]
     pub next: Option<Date>,
 }
@@ -101,32 +99,32 @@ pub struct Occur {
 /// Ends a pause.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Resume {
-    /// The dates of the pause count.
+    /// Whether the dates during the pause count as missed dates instead of being ignored.
     #[prost(bool, tag = "1")]
     pub catch_up: bool,
 }
 
-/// Leaves out a date.
+/// Excludes a date.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Exclude {
-    /// Which.
     #[prost(message, required, tag = "1")]
     pub date: Date,
-    /// Takes that back; only the name of the date is read.
+    /// Includes the date again. Only its name is used then.
     #[prost(bool, tag = "2")]
     pub undo: bool,
 }
 
-/// New zone data has changed the moment of the next date. Nothing happens if the series has changed or gone on since it was read.
+/// Moves the next date after new time zone data changed its timestamp. Does nothing if the series has changed or
+/// advanced since it was read.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Move {
-    /// Id of the timer that was read.
+    /// The id of the timer that was read.
     #[prost(string, tag = "1")]
     pub timer: String,
     /// The revision that was read.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
-    /// The next date now.
+    /// The next date with its new timestamp.
     #[prost(message, required, tag = "3")]
     pub next: Date,
 }
@@ -134,7 +132,7 @@ pub struct Move {
 /// The answer to a command.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
-    /// As it is now. Absent after [`Occur`], [`Move`] and a deletion.
+    /// The series after the command. Absent after [`Occur`], [`Move`], [`RunNow`] and a deletion.
     #[prost(message, optional, tag = "1")]
     pub series: Option<Series>,
     /// The result of [`RunNow`].

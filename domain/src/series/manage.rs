@@ -1,4 +1,4 @@
-//! What callers do to a series: put, pause, resume, exclude, delete; and the move after new zone data.
+//! Puts, pauses, resumes, excludes dates from and deletes a series, and moves its next date after new time zone data.
 
 use scheduler::domain::DomainError;
 
@@ -10,16 +10,12 @@ use crate::context::Context;
 use crate::keys;
 use crate::refusal::{Detail, Refusal};
 
-/// Future dates that can be excluded.
+/// The most future dates that can be excluded.
 const EXCLUDED_MAX: usize = 64;
 
 type Applied = Result<Answered<Answer>, DomainError>;
 
-/// Refuses what cannot be the id of a series.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates the id of a series.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
     let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     match allowed && (1..=64).contains(&id.len()) {
@@ -32,7 +28,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, id: &str, put: Put) -> Appli
     check_id("series.id", id)?;
     let mut series = get(cx, cx.namespace(), id)?.unwrap_or_else(|| Series { id: id.to_owned(), ..Series::default() });
     let is_new = series.version == 0;
-    // Before the version is compared: this may repeat the request that raised it.
+    // Check this before the version: it may be a duplicate of the request that raised the version.
     if !is_new && series.settings == put.settings {
         return unchanged(series);
     }
@@ -50,7 +46,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, id: &str, put: Put) -> Appli
     changed(cx, series)
 }
 
-/// Lets the dates of a new rule count, of which `next` is the first after `since`.
+/// Switches to a new rule. `next` is its first date after `since`.
 fn begin_rule(
     cx: &mut Context<'_, '_, '_, '_>,
     series: &mut Series,
@@ -61,7 +57,7 @@ fn begin_rule(
     if series.state() == State::Active && series.carried.is_none() {
         series.carried = series.next.take().filter(|date| date.at <= now);
     }
-    // The old rule may have gone on since the leader calculated. What it has run must not run again.
+    // The old rule may have advanced since the leader calculated the dates. What it has run must not run again.
     series.done_until = series.done_until.max(since).max(series.carried.as_ref().map_or(0, |date| date.at));
     series.next = Some(next).filter(|next| next.at > series.done_until);
     series.last_date.clear();
@@ -119,7 +115,7 @@ pub(super) fn exclude(cx: &mut Context<'_, '_, '_, '_>, id: &str, Exclude { date
         (None, false) => {
             let index = series.excluded.partition_point(|one| one.at <= date.at);
             series.excluded.insert(index, date);
-            // Past ones are kept for a while, but not without bound.
+            // Past exclusions are kept for a while, so limit their number too.
             if series.excluded.len() > 2 * EXCLUDED_MAX {
                 series.excluded.remove(0);
             }

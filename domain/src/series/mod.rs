@@ -1,8 +1,8 @@
-//! Series: work that recurs.
+//! Series: recurring work.
 //!
-//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Occur`], and that one command
-//! schedules the work of an occurrence and the next timer. Dates are calculated by the leader and travel in commands, so replicas with
-//! different zone data stay identical.
+//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Occur`],
+//! and that one command schedules both the work of an occurrence and the next timer. The leader calculates the dates
+//! and puts them in the command, so replicas with different time zone data stay identical.
 
 mod command;
 mod manage;
@@ -35,7 +35,7 @@ use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::keys;
 
-/// Occurrences that did not run which a series keeps.
+/// The most skipped occurrences that a series lists.
 pub const NOT_RUN_MAX: usize = 32;
 
 /// The business of series.

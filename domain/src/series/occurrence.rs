@@ -1,4 +1,5 @@
-//! From one occurrence to the next. The leader has decided which dates were missed or left out; apply decides about overlap.
+//! Advances a series from one occurrence to the next. The leader decides which dates were missed or excluded; apply
+//! decides about overlap.
 
 use scheduler::domain::DomainError;
 
@@ -9,12 +10,13 @@ use crate::context::Context;
 use crate::keys;
 
 const DAY_MS: u64 = 86_400_000;
-/// How long a series that has ended can be read.
+/// How long an ended series can still be read.
 const ENDED_KEPT_MS: u64 = 7 * DAY_MS;
-/// How long an exclusion is kept after its moment. In another zone its local time may come more than a day later.
+/// How long an exclusion is kept after its timestamp. In another zone its local time may come more than a day later.
 const EXCLUDED_KEPT_MS: u64 = 2 * DAY_MS;
 
-/// Applies what the leader found. It is never refused, or the series would have no timer.
+/// Applies the dates that the leader calculated. This is never rejected, because the series would be left without a
+/// timer.
 pub(super) fn occur(cx: &mut Context<'_, '_, '_, '_>, id: &str, occur: Occur) -> Result<(), DomainError> {
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer == occur.timer) else {
         return Ok(());
@@ -34,7 +36,7 @@ pub(super) fn occur(cx: &mut Context<'_, '_, '_, '_>, id: &str, occur: Occur) ->
     store(cx, &series)
 }
 
-/// Deals with the dates, and answers when the next timer is due.
+/// Handles the dates, and returns when the next timer is due.
 fn advance(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, mut occur: Occur) -> Result<u64, DomainError> {
     let now = cx.now().as_millis();
     if series.waiting.is_some()
@@ -68,7 +70,7 @@ fn advance(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, mut occur: Occ
     Ok(finish(series, now))
 }
 
-/// Tidies up after the dates are dealt with, and answers when the next timer is due.
+/// Cleans up after the dates are handled, and returns when the next timer is due.
 fn finish(series: &mut Series, now: u64) -> u64 {
     let (next, done_until) = (series.next.as_ref().map(|next| next.at), series.done_until);
     series.excluded.retain(|date| date.at.saturating_add(EXCLUDED_KEPT_MS) > done_until);
@@ -86,7 +88,7 @@ fn finish(series: &mut Series, now: u64) -> u64 {
     })
 }
 
-/// Whether new work may start.
+/// Returns whether the overlap policy allows new work to start.
 pub(super) fn is_free(cx: &Context<'_, '_, '_, '_>, series: &Series) -> Result<bool, DomainError> {
     if series.settings.overlap() == Overlap::Allow || series.work.is_empty() {
         return Ok(true);
@@ -94,7 +96,7 @@ pub(super) fn is_free(cx: &Context<'_, '_, '_, '_>, series: &Series) -> Result<b
     Ok(cx.has_ended(&series.work)? != Some(false))
 }
 
-/// When to look again whether the work has ended: the longer it has taken, the less often.
+/// Returns when to check next whether the work has ended: the longer it has taken, the less often.
 fn next_check(series: &mut Series, now: u64) -> u64 {
     if series.waiting_since == 0 {
         series.waiting_since = now;
@@ -102,7 +104,7 @@ fn next_check(series: &mut Series, now: u64) -> u64 {
     now + (now.saturating_sub(series.waiting_since) / 10).clamp(1_000, 600_000)
 }
 
-/// Notes that a date will not be looked at again.
+/// Records that a date is handled and must not be considered again.
 fn mark_handled(series: &mut Series, date: &Date) {
     series.done_until = series.done_until.max(date.at);
     if series.carried.take().as_ref() != Some(date) {
@@ -136,7 +138,7 @@ fn skip(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, date: Date) -> Re
     record_not_run(cx, series, date, Why::Overlap)
 }
 
-/// Notes that a date does not run.
+/// Records that a date does not run.
 pub(super) fn record_not_run(
     cx: &mut Context<'_, '_, '_, '_>,
     series: &mut Series,

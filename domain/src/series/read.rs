@@ -1,4 +1,4 @@
-//! Reads of series.
+//! Queries for series.
 
 use std::ops::ControlFlow;
 
@@ -8,31 +8,19 @@ use scheduler::store::{Read, StoreError};
 use super::record::{Series, Why};
 use crate::{keys, stored};
 
-/// A series; `None` when there is none.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the series with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Series>, StoreError> {
     stored::read(rows, "series", &keys::series(namespace, id))
 }
 
-/// At most `max` series of a namespace behind the id `after`, in the order of their ids.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` series whose ids follow `after`, in order.
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Series>, StoreError> {
     let (mut from, (_, to)) = (keys::series(namespace, after), keys::namespace_range(keys::SERIES, namespace));
     from.push(0);
     stored::scan(rows, "series", &from, &to, max)
 }
 
-/// Calls with the namespace and the record of every series in a partition.
-///
-/// # Errors
-///
-/// The rows cannot be read, or `visit` fails.
+/// Calls `visit` with the namespace and the record of every series in a partition. Stops at the first error.
 pub fn for_each(
     rows: &dyn Read,
     mut visit: impl FnMut(&str, Series) -> Result<(), StoreError>,
@@ -45,11 +33,8 @@ pub fn for_each(
     visited
 }
 
-/// How many occurrences of a namespace did not run for this reason, in one partition. Series that are gone count too.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns how many occurrences of a namespace did not run for this reason, in one partition. It includes deleted
+/// series.
 pub fn not_run_count(rows: &dyn Read, namespace: &str, why: Why) -> Result<i64, StoreError> {
     Ok(rows.get(&keys::series_not_run(namespace, why.name()))?.map_or(0, |value| decode_counter(&value)))
 }

@@ -1,66 +1,65 @@
-//! What is stored about a series. Fields keep their numbers and meanings. Moments are in milliseconds.
+//! The stored records of series. Fields keep their numbers and meanings. Timestamps are in milliseconds.
 
 use bytes::Bytes;
 use scheduler::command::{Label, RetryPolicy};
 
-/// A series and how far it has come.
+/// A series and its progress.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Series {
     /// Unique in its namespace.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// What the caller said.
     #[prost(message, required, tag = "2")]
     pub settings: Settings,
-    /// Of the settings, from 1.
+    /// The version of the settings, from 1.
     #[prost(uint64, tag = "3")]
     pub version: u64,
-    /// Grows with every change that makes a calculation of dates out of date.
+    /// Grows with every change that invalidates calculated dates.
     #[prost(uint64, tag = "4")]
     pub revision: u64,
-    /// Where it stands.
     #[prost(enumeration = "State", tag = "5")]
     pub state: i32,
-    /// Dates up to this moment are dealt with, or do not count.
+    /// Dates up to this timestamp are handled, or do not count.
     #[prost(uint64, tag = "6")]
     pub done_until: u64,
-    /// Name of the newest date of this rule that is dealt with. It does not run again when new zone data gives it a later moment.
+    /// The name of the newest handled date of this rule. It does not run again if new zone data gives it a later
+    /// timestamp.
     #[prost(string, tag = "7")]
     pub last_date: String,
-    /// The first date after `done_until`. Absent when there is none, or while a timer is on its way to calculate it.
+    /// The first date after `done_until`. Absent if there is none, or until a pending timer calculates it.
     #[prost(message, optional, tag = "8")]
     pub next: Option<Date>,
-    /// A date of the rule before, which was due when the rule changed. It comes before all others.
+    /// A date of the previous rule that was due when the rule changed. It comes before all others.
     #[prost(message, optional, tag = "9")]
     pub carried: Option<Date>,
-    /// Id of its timer; empty in a pause.
+    /// The id of its timer; empty during a pause.
     #[prost(string, tag = "10")]
     pub timer: String,
-    /// Id of its newest work.
+    /// The id of its newest work.
     #[prost(string, tag = "11")]
     pub work: String,
     /// The date that waits for that work to end.
     #[prost(message, optional, tag = "12")]
     pub waiting: Option<Date>,
-    /// Since when a date waits for it, this one or a missed one; 0: none does.
+    /// The time since which a date, buffered or missed, waits for that work; 0: none does.
     #[prost(uint64, tag = "13")]
     pub waiting_since: u64,
     /// Missed dates that have run in a row under [`Missed::All`].
     #[prost(uint32, tag = "14")]
     pub caught_up: u32,
-    /// Dates that are left out, in order. Their names count; their moments say when they can be forgotten.
+    /// The excluded dates, in order. They match by name; their timestamps only decide when they are forgotten.
     #[prost(message, repeated, tag = "15")]
     pub excluded: Vec<Date>,
-    /// What became of its dates.
+    /// The number of its dates by result.
     #[prost(message, required, tag = "16")]
     pub counts: Counts,
     /// The newest dates that did not run, oldest first.
     #[prost(message, repeated, tag = "17")]
     pub not_run: Vec<NotRun>,
-    /// When it ended, if it has.
+    /// The time at which it ended, if it has.
     #[prost(uint64, tag = "18")]
     pub ended_at: u64,
-    /// W3C trace context of the last Put that changed it, or empty. Its work carries it.
+    /// The W3C trace context of the last Put that changed it, or empty. Its work carries it.
     #[prost(string, tag = "19")]
     pub traceparent: String,
     /// Occurrences that the overlap policy has skipped since the last run. Since feature level 3.
@@ -77,10 +76,9 @@ pub struct ManualRun {
     /// The request id.
     #[prost(bytes = "bytes", tag = "1")]
     pub request: Bytes,
-    /// The result.
     #[prost(enumeration = "RunResult", tag = "2")]
     pub result: i32,
-    /// The id of the work that was started, or that was in the way.
+    /// The id of the work that was started, or that prevented the run.
     #[prost(string, tag = "3")]
     pub work: String,
 }
@@ -97,7 +95,7 @@ pub enum RunResult {
     Skipped = 2,
 }
 
-/// Where a series stands.
+/// The state of a series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum State {
@@ -109,16 +107,16 @@ pub enum State {
     Ended = 2,
 }
 
-/// What a caller says about a series.
+/// The settings of a series.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Settings {
     /// When it runs.
     #[prost(message, required, tag = "1")]
     pub rule: Rule,
-    /// What happens to dates that are found late.
+    /// The policy for missed dates.
     #[prost(enumeration = "Missed", tag = "2")]
     pub missed: i32,
-    /// What happens to dates while work has not ended.
+    /// The policy for dates that come while earlier work has not ended.
     #[prost(enumeration = "Overlap", tag = "3")]
     pub overlap: i32,
     /// What it runs.
@@ -129,28 +127,28 @@ pub struct Settings {
 /// Everything that dates depend on. One of `cron`, `every_s` and `rrule` is set. Apply only compares rules.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Rule {
-    /// Five fields.
+    /// A cron expression with five fields.
     #[prost(string, tag = "1")]
     pub cron: String,
-    /// Seconds between dates.
+    /// The number of seconds between dates.
     #[prost(uint32, tag = "2")]
     pub every_s: u32,
-    /// RFC 5545.
+    /// An RFC 5545 recurrence rule.
     #[prost(string, tag = "3")]
     pub rrule: String,
-    /// IANA name; empty: UTC.
+    /// The IANA name of the time zone; empty: UTC.
     #[prost(string, tag = "4")]
     pub zone: String,
     /// The earliest local time; may be empty.
     #[prost(string, tag = "5")]
     pub start: String,
-    /// Number of the public `LocalTimePolicy`.
+    /// The number of the public `LocalTimePolicy`.
     #[prost(int32, tag = "6")]
     pub clock_change: i32,
 }
 
 impl Rule {
-    /// The name of the field that is set.
+    /// Returns the name of the field that is set.
     pub fn field(&self) -> &'static str {
         match self {
             _ if self.every_s > 0 => "every",
@@ -160,7 +158,7 @@ impl Rule {
     }
 }
 
-/// What happens to a date that is found late.
+/// The policy for a date that is found late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum Missed {
@@ -172,37 +170,35 @@ pub enum Missed {
     All = 2,
 }
 
-/// What happens to a date while the newest work has not ended.
+/// The policy for a date that comes while the newest work has not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum Overlap {
     /// It does not run.
     Skip = 0,
-    /// It waits, until a newer one takes its place.
+    /// It waits, unless a newer date replaces it.
     BufferOne = 1,
     /// It runs.
     Allow = 2,
 }
 
-/// The work of every occurrence, as [`Schedule`](scheduler::command::Schedule) has these fields.
+/// The work of every occurrence. The fields are those of [`Schedule`](scheduler::command::Schedule).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Template {
-    /// Handler.
     #[prost(string, tag = "1")]
     pub topic: String,
-    /// The id of the work when empty.
+    /// If empty, the id of the work is used.
     #[prost(string, tag = "2")]
     pub shard_key: String,
-    /// Opaque.
     #[prost(bytes = "bytes", tag = "3")]
     pub payload: Bytes,
     /// Sorted by key.
     #[prost(message, repeated, tag = "4")]
     pub labels: Vec<Label>,
-    /// Number of a class.
+    /// The number of a priority class.
     #[prost(uint32, tag = "5")]
     pub priority: u32,
-    /// As the topic says when absent.
+    /// If absent, the topic's policy applies.
     #[prost(message, optional, tag = "6")]
     pub retry: Option<RetryPolicy>,
 }
@@ -210,10 +206,10 @@ pub struct Template {
 /// An occurrence.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Date {
-    /// As it stands in the id of its work: `2027-02-14T00:00`.
+    /// The date as it appears in the id of its work: `2027-02-14T00:00`.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// Its moment.
+    /// The timestamp.
     #[prost(uint64, tag = "2")]
     pub at: u64,
     /// A clock change skips or repeats it, and the rule rejects such dates.
@@ -224,23 +220,21 @@ pub struct Date {
 /// An occurrence that did not run.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct NotRun {
-    /// Which.
     #[prost(message, required, tag = "1")]
     pub date: Date,
-    /// Why.
     #[prost(enumeration = "Why", tag = "2")]
     pub why: i32,
 }
 
-/// Why an occurrence did not run.
+/// The reason why an occurrence did not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum Why {
     /// It was found too late.
     Missed = 0,
-    /// The work before it had not ended.
+    /// The previous work had not ended.
     Overlap = 1,
-    /// Somebody left it out.
+    /// A caller excluded it.
     Excluded = 2,
     /// A clock change skips or repeats it.
     ClockChange = 3,
@@ -249,10 +243,9 @@ pub enum Why {
 }
 
 impl Why {
-    /// All of them.
     pub const ALL: [Why; 5] = [Why::Missed, Why::Overlap, Why::Excluded, Why::ClockChange, Why::Refused];
 
-    /// As it stands in keys and metrics.
+    /// Returns the name that keys and metrics use.
     pub fn name(self) -> &'static str {
         match self {
             Why::Missed => "missed",
@@ -264,10 +257,10 @@ impl Why {
     }
 }
 
-/// Occurrences by what became of them.
+/// The number of occurrences by result.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Counts {
-    /// Their work was scheduled.
+    /// Occurrences whose work was scheduled.
     #[prost(uint64, tag = "1")]
     pub ran: u64,
     /// [`Why::Missed`].
@@ -288,7 +281,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// The count of one reason.
+    /// Returns the counter of one reason.
     pub fn of(&mut self, why: Why) -> &mut u64 {
         match why {
             Why::Missed => &mut self.missed,

@@ -9,7 +9,7 @@ use super::{manage, occurrence, skipping, store, timer, work};
 use crate::business::Answered;
 use crate::context::Context;
 
-/// Request ids that a series remembers.
+/// The number of request ids that a series remembers.
 const REMEMBERED_MAX: usize = 8;
 
 pub(super) fn run_now(

@@ -12,7 +12,7 @@ use super::record::{Series, State};
 use crate::context::Context;
 use crate::keys;
 
-/// Occurrences that are skipped in a row before the series is reported.
+/// The number of consecutive skipped occurrences at which a series is reported.
 pub const SKIPS_BEFORE_WARNING: u32 = 3;
 
 /// Counts an occurrence that the overlap policy has skipped.
@@ -37,10 +37,6 @@ pub(super) fn reset(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series) -> Re
 
 /// Calls `visit` with the namespace and the record of every active series that keeps skipping, and whose work has
 /// still not ended.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn for_each_skipping(rows: &dyn Read, mut visit: impl FnMut(&str, Series)) -> Result<(), StoreError> {
     let mut marked = Vec::new();
     rows.scan(&[keys::SERIES_SKIPPING], &[keys::SERIES_SKIPPING + 1], &mut |key, id| {

@@ -1,4 +1,4 @@
-//! The timer of a series: the one trigger that keeps it going. It is called `bosingak.timer.{SERIES}.NUMBER`.
+//! The timer of a series: the one trigger that drives it. Its id is `bosingak.timer.{SERIES}.NUMBER`.
 
 use scheduler::command::{Schedule, When};
 use scheduler::domain::DomainError;
@@ -10,15 +10,15 @@ use crate::context::Context;
 use crate::triggers;
 
 const PREFIX: &str = "bosingak.timer.{";
-/// How long after a timer was given up the next one is due.
+/// The delay of the timer that replaces a dead-lettered one.
 const AGAIN_AFTER_MS: u64 = 60_000;
 
-/// The id of the series whose timer this is; `None`: it is another trigger.
+/// Returns the id of the series that a timer belongs to, or `None` for any other trigger.
 pub fn series_of_timer(id: &str) -> Option<&str> {
     Some(id.strip_prefix(PREFIX)?.split_once("}.")?.0)
 }
 
-/// Gives a series a timer. The one before has ended.
+/// Schedules a new timer. The previous one must have ended.
 pub(super) fn set(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, due: u64) -> Result<(), DomainError> {
     series.timer = format!("{PREFIX}{}}}.{}", series.id, cx.generation().number());
     cx.schedule(Schedule {
@@ -32,7 +32,7 @@ pub(super) fn set(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series, due: u6
     })
 }
 
-/// Replaces the timer by one for the next date, or by one for now if the leader has more to look at.
+/// Replaces the timer with one for the next date, or with an immediate one if the leader has other dates to handle.
 pub(super) fn replace(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series) -> Result<(), DomainError> {
     remove(cx, series)?;
     let is_settled = series.carried.is_none() && series.waiting.is_none();
@@ -40,12 +40,12 @@ pub(super) fn replace(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series) -> 
     set(cx, series, due)
 }
 
-/// Takes the timer away. One that has fired cannot be cancelled, but its completion then does nothing.
+/// Cancels the timer. One that has fired cannot be cancelled, but its completion then does nothing.
 pub(super) fn remove(cx: &mut Context<'_, '_, '_, '_>, series: &mut Series) -> Result<(), DomainError> {
     triggers::drop_quietly(cx, &std::mem::take(&mut series.timer))
 }
 
-/// A trigger has become a dead letter. If it is the timer of a series, that gets another.
+/// Schedules a new timer if the dead letter is the current timer of a series.
 pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, timer: &str) -> Result<(), DomainError> {
     let Some(id) = series_of_timer(timer) else { return Ok(()) };
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer == timer) else { return Ok(()) };

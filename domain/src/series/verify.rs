@@ -1,4 +1,4 @@
-//! Whether every series that is not paused has exactly one timer.
+//! Checks that every series that is not paused has exactly one timer.
 
 use scheduler::read::{self, ListQuery};
 use scheduler::reply::Outcome;
@@ -9,11 +9,7 @@ use super::record::State;
 use super::{TIMER_TOPIC, for_each, get, series_of_timer};
 use crate::keys;
 
-/// Reports series without a timer, and timers that wait without being that of their series.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Reports series without a timer, and scheduled timers that are not the current timer of their series.
 pub fn verify(rows: &dyn Read, report: &mut dyn FnMut(Problem)) -> Result<(), StoreError> {
     for_each(rows, |namespace, series| {
         if series.state() == State::Paused {
@@ -31,7 +27,7 @@ pub fn verify(rows: &dyn Read, report: &mut dyn FnMut(Problem)) -> Result<(), St
     timers.try_for_each(|topic| strays(rows, &topic.namespace, report))
 }
 
-/// A timer that had fired when it was replaced is no problem: it could not be cancelled.
+/// Reports stray scheduled timers. A timer that had fired when it was replaced is fine: it could not be cancelled.
 fn strays(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(Problem)) -> Result<(), StoreError> {
     let query = ListQuery {
         namespace: namespace.to_owned(),

@@ -4,12 +4,12 @@ use scheduler::command::{Label, Schedule, When};
 
 use super::record::{Date, Series};
 
-/// What the ids of work begin with. The id of the series follows in braces, which keeps the work in its partition.
+/// The prefix of work ids. The id of the series follows in braces, which keeps the work in its partition.
 pub const WORK_PREFIX: &str = "bosingak.series.";
 /// The key of the label that names the series.
 pub const LABEL: &str = "series";
 
-/// The command that schedules the work of a date.
+/// Returns the command that schedules the work of a date.
 pub fn work(namespace: &str, series: &Series, date: &Date) -> Schedule {
     let template = series.settings.template.clone();
     let mut labels = template.labels;

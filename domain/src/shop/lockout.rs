@@ -1,4 +1,4 @@
-//! What is counted against a terminal, when it is locked, and who is told.
+//! Counts the failed attempts of a terminal, locks it, and alerts the operators.
 
 use bytes::Bytes;
 use prost::Message;
@@ -16,50 +16,44 @@ use crate::triggers;
 use super::record::{Counted, Terminal, Verdict, VerdictKind};
 use super::terminal::{find, save};
 
-/// How long operators are not told: a code that is being looked up may turn out to be right.
+/// The delay of the alert. A code that is still being looked up may turn out to be valid.
 const ALERT_AFTER: Delay = Delay::from_secs(15);
 
-/// A terminal wants a code looked up: counted first.
+/// Counts an attempt before its code is looked up.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Count {
-    /// Of which shop.
     #[prost(string, tag = "1")]
     pub shop: String,
-    /// Which.
     #[prost(string, tag = "2")]
     pub terminal: String,
-    /// Keyed hash of the secret it showed.
+    /// The keyed hash of the secret that the terminal presented.
     #[prost(bytes = "bytes", tag = "3")]
     pub secret: Bytes,
-    /// Keyed hash of the code.
+    /// The keyed hash of the code.
     #[prost(bytes = "bytes", tag = "4")]
     pub code: Bytes,
-    /// With the code, tells a repeated request, which is not counted twice; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty. A duplicate with the same code is not counted twice.
     #[prost(bytes = "bytes", tag = "5")]
     pub request: Bytes,
 }
 
-/// What was counted was no failure: the code led to a gift, or nobody learnt whether it does.
+/// Removes a counted attempt that was not a failure: the code matched a gift, or the caller never learned the result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Forget {
-    /// Of which shop.
     #[prost(string, tag = "1")]
     pub shop: String,
-    /// Which terminal.
     #[prost(string, tag = "2")]
     pub terminal: String,
-    /// That of [`Verdict::number`].
+    /// The attempt's [`Verdict::number`].
     #[prost(uint64, tag = "3")]
     pub number: u64,
 }
 
-/// Forgets what is counted against a terminal.
+/// Removes all counted attempts of a terminal.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Unlock {
-    /// Of which shop.
     #[prost(string, tag = "1")]
     pub shop: String,
-    /// Which terminal.
     #[prost(string, tag = "2")]
     pub terminal: String,
 }
@@ -76,7 +70,7 @@ pub(crate) fn count(
     }
     let mut terminal = match find(cx, &command.shop, &command.terminal) {
         Ok(terminal) if terminal.revoked == 0 => terminal,
-        // Which of the names is wrong is not said.
+        // Do not reveal whether the shop or the terminal is unknown.
         Ok(_) | Err(DomainError::Refused(_)) => return Err(Refusal::not_authenticated().into()),
         Err(halt) => return Err(halt),
     };
@@ -129,13 +123,13 @@ pub(crate) fn unlock(cx: &mut Context<'_, '_, '_, '_>, command: Unlock) -> Resul
     Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
 }
 
-/// It is not locked any more: operators are not told, unless they have been.
+/// Cancels the alert of a terminal that is no longer locked, unless it has fired.
 fn cancel_alert(cx: &mut Context<'_, '_, '_, '_>, terminal: &mut Terminal) -> Result<(), DomainError> {
     let alert = std::mem::take(&mut terminal.alert);
     triggers::drop_quietly(cx, &alert)
 }
 
-/// Schedules what tells the operators, and answers its id.
+/// Schedules the alert about a locked terminal, and returns the id of its trigger.
 fn alert_operators(
     cx: &mut Context<'_, '_, '_, '_>,
     terminal: &Terminal,

@@ -1,9 +1,11 @@
-//! Shops, and the terminals at which they take codes.
+//! Shops, and the terminals at which they redeem codes.
 //!
-//! Codes of digits alone are short enough to be guessed by whoever may try often. They are taken from terminals that prove who they
-//! are, and each terminal may be wrong [`FAILURES_MAX`] times within [`WINDOW`]. What is counted is in the partition of the shop, and
-//! codes are in those of their gifts, so an attempt is counted before the code is looked up ([`Count`]) and forgotten when the code led
-//! to a gift ([`Forget`]): whoever guesses in parallel is counted first.
+//! Numeric codes are short enough to be guessed with many attempts. So only authenticated terminals can redeem them,
+//! and a terminal is locked after [`FAILURES_MAX`] failures within [`WINDOW`].
+//!
+//! The failures are stored in the shop's partition, and codes in those of their gifts. An attempt is therefore counted
+//! before the code is looked up ([`Count`]), and removed if the code matched a gift ([`Forget`]). Parallel guesses
+//! cannot get ahead of the count.
 
 mod lockout;
 mod record;
@@ -22,7 +24,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 use crate::{keys, stored};
 
-/// Characters of its name.
+/// The maximum length of a name, in characters.
 pub const NAME_CHARS_MAX: usize = 60;
 
 /// A shop.
@@ -37,7 +39,7 @@ pub struct Shop {
     /// Grows with every change of the name.
     #[prost(uint64, tag = "3")]
     pub version: u64,
-    /// Terminals there are, revoked ones among them.
+    /// The number of terminals, including revoked ones.
     #[prost(uint32, tag = "4")]
     pub terminals: u32,
 }
@@ -45,13 +47,11 @@ pub struct Shop {
 /// Creates a shop or changes its name.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PutShop {
-    /// Which.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// What it is called from now on.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// Of the shop that is there; 0: whatever there is.
+    /// The version to replace; 0 matches any.
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
 }
@@ -61,7 +61,7 @@ pub(crate) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutShop) -> Result<
     let key = keys::shop(cx.namespace(), &command.id);
     let mut shop: Shop = cx.get("shop", &key)?.unwrap_or_default();
     if shop.version != 0 && shop.name == command.name {
-        // The same again, as of a repeated request.
+        // Nothing changes, so this may be a duplicate request.
         return Ok(shop);
     }
     if command.expected_version != 0 && command.expected_version != shop.version {
@@ -72,11 +72,7 @@ pub(crate) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutShop) -> Result<
     Ok(shop)
 }
 
-/// Refuses what a shop cannot be, naming the field.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates the id and the name of a shop.
 pub fn check(id: &str, name: &str) -> Result<(), Refusal> {
     check_id("shop.id", id)?;
     match !name.is_empty() && crate::text::fits(name, NAME_CHARS_MAX) {
@@ -85,11 +81,7 @@ pub fn check(id: &str, name: &str) -> Result<(), Refusal> {
     }
 }
 
-/// Refuses what the id of a shop or terminal cannot be.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates the id of a shop or terminal.
 pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
     let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     match allowed && (1..=64).contains(&id.len()) {
@@ -98,20 +90,12 @@ pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
     }
 }
 
-/// The shop with this id.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the shop with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Shop>, StoreError> {
     stored::read(rows, "shop", &keys::shop(namespace, id))
 }
 
-/// Shops in the order of their ids, behind `after`: at most `max`.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns at most `max` shops whose ids follow `after`, in order.
 pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Shop>, StoreError> {
     let (mut from, to) = keys::namespace_range(keys::SHOP, namespace);
     if !after.is_empty() {

@@ -1,4 +1,4 @@
-//! Terminals: registered with a secret that is given out once, revoked, registered again.
+//! Registers and revokes terminals. A terminal's secret is shown only once, at its registration.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -12,33 +12,29 @@ use crate::{keys, stored};
 use super::record::Terminal;
 use super::{Shop, check_id};
 
-/// Terminals a shop may have, revoked ones among them.
+/// The most terminals of a shop, including revoked ones.
 pub const TERMINALS_MAX: u32 = 1_000;
 
-/// Registers a terminal, or one again that was revoked.
+/// Registers a new terminal, or a revoked one again.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct AddTerminal {
-    /// Of which shop.
     #[prost(string, tag = "1")]
     pub shop: String,
-    /// What it is called.
     #[prost(string, tag = "2")]
     pub terminal: String,
-    /// Keyed hash of the secret that was drawn for it: 8..64 bytes.
+    /// The keyed hash of its generated secret: 8..64 bytes.
     #[prost(bytes = "bytes", tag = "3")]
     pub secret: Bytes,
-    /// Tells a repeated request; 16 bytes, or empty.
+    /// The request id: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "4")]
     pub request: Bytes,
 }
 
-/// From now on the terminal is not known.
+/// Revokes a terminal, so that it can no longer authenticate.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RevokeTerminal {
-    /// Of which shop.
     #[prost(string, tag = "1")]
     pub shop: String,
-    /// Which.
     #[prost(string, tag = "2")]
     pub terminal: String,
 }
@@ -68,11 +64,11 @@ pub(crate) fn add(cx: &mut Context<'_, '_, '_, '_>, command: AddTerminal) -> Res
         shop.terminals += 1;
         cx.put(&of_shop, &shop)?;
     }
-    // What was counted stays: whoever is locked out does not come back by being registered again.
+    // Keep the counted attempts, so that registering again does not lift a lock.
     let terminal = Terminal {
         shop: command.shop,
         id: command.terminal,
-        // The answer with the secret before was lost: nobody may have it.
+        // Replace the secret even for a duplicate request: the answer with the old one was lost.
         secret: command.secret,
         added: cx.now().as_millis(),
         revoked: 0,
@@ -97,7 +93,7 @@ pub(crate) fn revoke(
     Ok(Answered { replayed, ..Answered::now(terminal.shown()) })
 }
 
-/// The terminal, or a refusal.
+/// Returns the terminal, or rejects with NOT_FOUND.
 pub(super) fn find(cx: &Context<'_, '_, '_, '_>, shop: &str, id: &str) -> Result<Terminal, DomainError> {
     let found = cx.get("terminal", &keys::terminal(cx.namespace(), shop, id))?;
     Ok(found.ok_or_else(|| Refusal::not_found("terminal"))?)
@@ -108,20 +104,12 @@ pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, terminal: &Terminal) -> Res
     cx.put(&key, terminal)
 }
 
-/// A terminal of a shop.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns a terminal of a shop.
 pub fn terminal(rows: &dyn Read, namespace: &str, shop: &str, id: &str) -> Result<Option<Terminal>, StoreError> {
     stored::read(rows, "terminal", &keys::terminal(namespace, shop, id))
 }
 
-/// The terminals of a shop in the order of their ids: at most [`TERMINALS_MAX`].
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the terminals of a shop in the order of their ids: at most [`TERMINALS_MAX`].
 pub fn terminals(rows: &dyn Read, namespace: &str, shop: &str) -> Result<Vec<Terminal>, StoreError> {
     let (from, to) = keys::terminals(namespace, shop);
     stored::scan(rows, "terminal", &from, &to, TERMINALS_MAX as usize)

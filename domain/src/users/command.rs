@@ -1,4 +1,4 @@
-//! What can be done with a user.
+//! The commands and answers of users.
 
 use bytes::Bytes;
 
@@ -7,15 +7,14 @@ use super::record::{Password, Session, User};
 /// A command about one user.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
-    /// The id.
+    /// The user's id.
     #[prost(string, tag = "1")]
     pub user: String,
-    /// What to do.
     #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub kind: Option<Kind>,
 }
 
-/// What to do.
+/// The kinds of command.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum Kind {
     /// Creates a user.
@@ -30,16 +29,16 @@ pub enum Kind {
     /// Replaces the password and ends all sessions.
     #[prost(message, tag = "5")]
     SetPassword(Password),
-    /// Blocks or unblocks.
+    /// Blocks or unblocks the user.
     #[prost(message, tag = "6")]
     Block(Block),
     /// Deletes the user and begins an erasure.
     #[prost(message, tag = "7")]
     Erase(()),
-    /// Overwrites gifts made before the command with this number; 0: the newest.
+    /// Erases the user from gifts that were created before the command with this number; 0: from the newest on.
     #[prost(uint64, tag = "8")]
     EraseGifts(u64),
-    /// The pass of an erasure that was due then has reached every partition.
+    /// Records that the erasure pass that was due at this time has covered every partition.
     #[prost(uint64, tag = "9")]
     EndPass(u64),
 }
@@ -47,10 +46,10 @@ pub enum Kind {
 /// Creates a user with a first session.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SignUp {
-    /// Its keyed hash.
+    /// The keyed hash of the login.
     #[prost(bytes = "bytes", tag = "1")]
     pub login: Bytes,
-    /// If the user has one.
+    /// Absent if the user has no password.
     #[prost(message, optional, tag = "2")]
     pub password: Option<Password>,
     /// The first session.
@@ -69,24 +68,22 @@ pub struct LogIn {
     pub verified: Option<Password>,
 }
 
-/// Blocks or unblocks.
+/// Blocks or unblocks a user.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Block {
-    /// Which of the two.
     #[prost(bool, tag = "1")]
     pub blocked: bool,
-    /// Why.
     #[prost(string, tag = "2")]
     pub reason: String,
 }
 
-/// What a command answers.
+/// The answer to a command.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
-    /// As it is afterwards.
+    /// The user after the command.
     #[prost(message, required, tag = "1")]
     pub user: User,
-    /// Where erasing gifts goes on; 0: none are left.
+    /// The number at which `EraseGifts` continues; 0: no gifts are left.
     #[prost(uint64, tag = "2")]
     pub next: u64,
 }

@@ -1,4 +1,5 @@
-//! Users and their sessions. Logins, passwords and tokens are hashed before a command is proposed, so no log has them.
+//! Users and their sessions. Logins, passwords and tokens are hashed before a command is proposed, so no log contains
+//! them.
 
 mod command;
 mod record;
@@ -17,10 +18,10 @@ use crate::{gift, keys, stored};
 
 const SESSION_MS: u64 = 30 * 86_400_000;
 const SESSIONS_MAX: usize = 32;
-/// A reservation that was under way during the first pass of an erasure has ended after this long.
+/// The delay of an erasure's second pass. By then, any reservation that was in flight during the first pass has ended.
 const SECOND_PASS_MS: u64 = 3_600_000;
 
-/// The business.
+/// The business of users.
 #[derive(Clone, Copy, Debug)]
 pub struct Users;
 
@@ -55,35 +56,23 @@ impl Business for Users {
     }
 }
 
-/// A user by id.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the user with this id.
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<User>, StoreError> {
     stored::read(rows, "user", &keys::user(namespace, id))
 }
 
-/// A user by the keyed hash of the login.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the user whose login has this keyed hash.
 pub fn by_login(rows: &dyn Read, namespace: &str, login: &[u8]) -> Result<Option<User>, StoreError> {
     let id: Option<String> = stored::read(rows, "login", &keys::login(namespace, login))?;
     id.map_or(Ok(None), |id| get(rows, namespace, &id))
 }
 
-/// The erasure that has been due for the longest time.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the erasure that has been due for the longest time.
 pub fn due_erasure(rows: &dyn Read, now: Timestamp) -> Result<Option<Erasure>, StoreError> {
     Ok(stored::scan(rows, "erasure", &[keys::ERASURE], &keys::erasure(now.as_millis() + 1, ""), 1)?.pop())
 }
 
-/// What watchers are told about a change of a user: no trigger has such an id.
+/// Returns the id under which watchers learn of a user's changes. It cannot collide with a trigger id.
 pub fn watched(user: &str) -> String {
     format!("user {user}")
 }
@@ -102,7 +91,7 @@ fn sign_up(
     open_session(cx, user, session)
 }
 
-/// The refusal of a second sign-up.
+/// Returns the rejection of a sign-up with a login that is in use.
 pub fn login_taken() -> Refusal {
     Refusal::named("ALREADY_EXISTS", "a user has this login already", [])
 }

@@ -1,4 +1,4 @@
-//! What is stored about users.
+//! The stored records of users.
 
 use bytes::Bytes;
 use scheduler::time::Timestamp;
@@ -15,13 +15,12 @@ pub struct User {
     /// Absent: only a service can open sessions.
     #[prost(message, optional, tag = "3")]
     pub password: Option<Password>,
-    /// When the user signed up.
+    /// The time of the sign-up.
     #[prost(uint64, tag = "4")]
     pub created: u64,
-    /// Whether new sessions are refused.
+    /// Whether new sessions are rejected.
     #[prost(bool, tag = "5")]
     pub blocked: bool,
-    /// Why.
     #[prost(string, tag = "6")]
     pub blocked_reason: String,
     /// Oldest first. Some may have ended.
@@ -30,7 +29,8 @@ pub struct User {
 }
 
 impl User {
-    /// The sessions that are open. A restore raises the epoch and so ends all: users may have logged out after the backup.
+    /// Returns the open sessions. A restore raises the epoch and so ends all of them, because users may have logged out
+    /// after the backup.
     pub fn open_sessions(&self, epoch: u64, now: Timestamp) -> impl Iterator<Item = &Session> {
         self.sessions.iter().filter(move |session| session.epoch == epoch && now.as_millis() < session.expires_at)
     }
@@ -39,10 +39,9 @@ impl User {
 /// An Argon2id hash (version 1.3, one lane).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Password {
-    /// Random.
     #[prost(bytes = "bytes", tag = "1")]
     pub salt: Bytes,
-    /// Of the password in NFC.
+    /// The hash of the password in Unicode form NFC.
     #[prost(bytes = "bytes", tag = "2")]
     pub hash: Bytes,
     /// The memory cost.
@@ -56,13 +55,13 @@ pub struct Password {
 /// A session.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Session {
-    /// SHA-256 of its token.
+    /// The SHA-256 of its token.
     #[prost(bytes = "bytes", tag = "1")]
     pub hash: Bytes,
-    /// Of the cluster when it was opened.
+    /// The cluster's epoch when the session was opened.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
-    /// Set when it is applied.
+    /// Set by apply.
     #[prost(uint64, tag = "3")]
     pub expires_at: u64,
 }
@@ -70,13 +69,11 @@ pub struct Session {
 /// An erased user whose gifts are still to be overwritten.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Erasure {
-    /// Of the user.
     #[prost(string, tag = "1")]
     pub namespace: String,
-    /// The id.
     #[prost(string, tag = "2")]
     pub user: String,
-    /// When to go over the gifts.
+    /// The time of the next pass over the gifts.
     #[prost(uint64, tag = "3")]
     pub due: u64,
     /// Whether this is the second pass.

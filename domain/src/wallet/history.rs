@@ -44,10 +44,6 @@ impl fmt::Display for Cursor {
 }
 
 /// Returns at most `max` movements that are older than `after`, the newest first. Rejected debits are left out.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn history(
     rows: &dyn Read,
     namespace: &str,

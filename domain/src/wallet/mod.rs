@@ -1,7 +1,7 @@
 //! Wallets: prepaid money of users, each in the partition of its user.
 //!
-//! Debits and refunds come from the partition of a sale ([`remote`](crate::remote)), at least once each. The first answer is stored, a
-//! refusal too, so a late duplicate changes nothing.
+//! Debits and refunds come from the partition of a sale ([`remote`](crate::remote)), at least once each. The first
+//! answer is stored, even if it is a rejection, so a late duplicate changes nothing.
 
 mod history;
 mod record;
@@ -22,7 +22,7 @@ use crate::refusal::{Detail, Refusal};
 use crate::user_id::check_user;
 use crate::{keys, stored};
 
-/// Movements that are shown with a wallet.
+/// The number of recent movements that a wallet's own row holds.
 const MOVEMENTS_MAX: usize = 32;
 
 /// The business of wallets.
@@ -81,15 +81,11 @@ impl Business for Wallets {
     }
 }
 
-/// Refuses what a command cannot be, naming the field.
-///
-/// # Errors
-///
-/// [`Reason::Invalid`](crate::Reason::Invalid).
+/// Validates a command.
 pub fn check(command: &Command) -> Result<(), Refusal> {
     check_user("user_id", &command.user)?;
     if command.kind() == Kind::Charge {
-        // Both are the business's own texts, of the same form.
+        // A charge id has the same format as a user id.
         check_user("charge_id", &command.id)?;
     }
     if !(1..=WON_MAX).contains(&command.won) {
@@ -130,7 +126,8 @@ fn take_out(
     Ok(left)
 }
 
-/// The balance after a refund. It may pass the limit of a wallet: the money is owed.
+/// Records a refund on its debit and returns the new balance. That may exceed the limit of a wallet, because the money
+/// is owed.
 fn refund(cx: &mut Context<'_, '_, '_, '_>, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
     let key = key(cx.namespace(), command, Kind::Debit, 0);
     let debit = cx.get::<Movement>("movement", &key)?;
@@ -154,21 +151,13 @@ fn book(cx: &mut Context<'_, '_, '_, '_>, wallet: &mut Wallet, movement: &Moveme
     cx.put(&keys::wallet(cx.namespace(), &wallet.user), wallet)
 }
 
-/// The wallet of a user. One that was never charged is empty.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the wallet of a user. One that was never charged is empty.
 pub fn get(rows: &dyn Read, namespace: &str, user: &str) -> Result<Wallet, StoreError> {
     let found = stored::read(rows, "wallet", &keys::wallet(namespace, user))?;
     Ok(found.unwrap_or_else(|| Wallet { user: user.to_owned(), ..Wallet::default() }))
 }
 
-/// Won in all wallets of a partition, by namespace.
-///
-/// # Errors
-///
-/// The rows cannot be read.
+/// Returns the total balance of a partition's wallets, by namespace.
 pub fn totals(rows: &dyn Read) -> Result<Vec<(String, i64)>, StoreError> {
     let counters = stored::counters(rows, keys::WALLET_TOTAL)?;
     Ok(counters.into_iter().map(|(key, won)| (keys::namespace_of(&key), won)).collect())

@@ -1,12 +1,10 @@
-//! What is kept about wallets, and what can be asked of them.
+//! The stored records, commands and answers of wallets.
 
-/// Prepaid money of a user.
+/// The prepaid money of a user.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Wallet {
-    /// Whose.
     #[prost(string, tag = "1")]
     pub user: String,
-    /// What can be spent.
     #[prost(uint64, tag = "2")]
     pub balance_won: u64,
     /// The newest changes of the balance, in order.
@@ -14,17 +12,17 @@ pub struct Wallet {
     pub movements: Vec<Movement>,
 }
 
-/// Why a balance changes.
+/// The reason for a change of a balance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum Kind {
     /// Never stored.
     Unspecified = 0,
-    /// The user has paid money in.
+    /// The user tops up the wallet.
     Charge = 1,
-    /// An order is paid.
+    /// The user pays an order.
     Debit = 2,
-    /// Money of a debit comes back.
+    /// A debit is refunded.
     Refund = 3,
     /// An operator takes money out to correct a charge. Needs feature level 3.
     Correction = 4,
@@ -32,31 +30,29 @@ pub enum Kind {
     Payout = 5,
 }
 
-/// The first answer to a command.
+/// The stored result of a command, which duplicates get too.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Movement {
-    /// What was asked.
     #[prost(enumeration = "Kind", tag = "1")]
     pub kind: i32,
     /// The id of the charge, or of the payment.
     #[prost(string, tag = "2")]
     pub reference: String,
-    /// How much.
     #[prost(uint64, tag = "3")]
     pub won: u64,
-    /// A debit for which the balance was too low.
+    /// True for a debit that was rejected because the balance was too low.
     #[prost(bool, tag = "4")]
     pub refused: bool,
-    /// The balance after it.
+    /// The balance after the movement.
     #[prost(uint64, tag = "5")]
     pub balance_won: u64,
-    /// When, in replicated time.
+    /// The replicated time.
     #[prost(uint64, tag = "6")]
     pub at: u64,
-    /// The entry that did it.
+    /// The log entry that applied it.
     #[prost(uint64, tag = "7")]
     pub log_index: u64,
-    /// Of a debit: what has come back.
+    /// For a debit, the amount that has been refunded.
     #[prost(uint64, tag = "8")]
     pub refunded_won: u64,
 }
@@ -64,22 +60,19 @@ pub struct Movement {
 /// Moves money into a wallet or out of it, once.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
-    /// Which way.
     #[prost(enumeration = "Kind", tag = "1")]
     pub kind: i32,
-    /// Whose wallet.
     #[prost(string, tag = "2")]
     pub user: String,
-    /// Makes a repeat the same movement. A refund has the id of its debit.
+    /// The id that identifies a duplicate request. A refund has the id of its debit.
     #[prost(string, tag = "3")]
     pub id: String,
-    /// Number of a partial refund.
+    /// The number of a partial refund.
     #[prost(uint32, tag = "4")]
     pub part: u32,
-    /// What people see: the id of the charge, or of the payment.
+    /// The id that people see: that of the charge, or of the payment.
     #[prost(string, tag = "5")]
     pub reference: String,
-    /// How much.
     #[prost(uint64, tag = "6")]
     pub won: u64,
 }
@@ -87,10 +80,10 @@ pub struct Command {
 /// The answer to a command.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Answer {
-    /// The wallet as it is now.
+    /// The wallet after the command.
     #[prost(message, required, tag = "1")]
     pub wallet: Wallet,
-    /// What the command did the first time.
+    /// The result of the first request with this id.
     #[prost(message, required, tag = "2")]
     pub movement: Movement,
 }
