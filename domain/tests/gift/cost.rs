@@ -1,4 +1,5 @@
-//! What a gift writes from its reservation until its sender is told that it was sent. Every row is paid for on every replica.
+//! The rows that a gift writes from its reservation until its sender is notified that it was sent. Every replica pays
+//! for every row.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,8 @@ fn live(world: &mut World, id: &str) {
     tell(world);
 }
 
-/// Rows and bytes by table, of the entries from `first` on. What an entry writes once, whatever its commands, is left out, and so are counters.
+/// Returns the rows and bytes by table that the entries from `first` on write. Leaves out counters, and what every
+/// entry writes regardless of its commands.
 fn written(world: &World, first: u64) -> BTreeMap<u8, (usize, usize)> {
     let (mut machine, mut store, mut tables) = (Machine::new(Domains), MemoryStore::default(), BTreeMap::new());
     for (index, entry) in (1..).zip(&world.log) {
@@ -50,11 +52,12 @@ fn written(world: &World, first: u64) -> BTreeMap<u8, (usize, usize)> {
     tables
 }
 
-/// Rows and bytes in all, of the gift's own row, and of history (docs/adr/0031). Whoever raises one makes every midnight longer.
+/// The budgets are for all rows, the gift's own row, and history (docs/adr/0031). Raising one slows down every midnight
+/// burst.
 #[test]
 fn a_gift_keeps_to_its_budget_of_rows_and_bytes() {
     let mut world = World::default();
-    // The first one creates the topics.
+    // The first gift creates the topics.
     live(&mut world, "gift-1");
     let first = world.machine.applied() + 1;
     live(&mut world, "gift-2");

@@ -1,4 +1,4 @@
-//! What providers say of messages minutes after they took them, and what becomes of a gift whose link reached nobody.
+//! Delivery reports from providers, and gifts whose link was not delivered.
 
 use domain::gift::{Accept, Edit, Found, Party, ResolveSend, SendWork, State, Transfer};
 use domain::notification::{Channel, News, Notice};
@@ -10,12 +10,12 @@ use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 
 use crate::world::*;
 
-/// Somebody whose number was mistyped, and who has nothing else.
+/// Returns a recipient whose only address is a mistyped phone number.
 fn mistyped() -> Party {
     Party { name: "민지".into(), phone: "+821011111111".into(), ..Party::default() }
 }
 
-/// Sent to somebody, and a provider took the message.
+/// Returns a world in which a provider has accepted the gift's message to `recipient`.
 fn taken_for(level: u32, recipient: Party) -> World {
     let mut world = World::at_level(level);
     let command = domain::gift::Reserve { recipient: Some(recipient), ..world.reserve("g1") };
@@ -34,7 +34,7 @@ fn said(found: Found) -> Kind {
     Kind::ResolveSend(ResolveSend { gift: "g1".into(), found: found.into(), provider_id, by })
 }
 
-/// Red when nobody asks, when the answer is not heard, or when a gift that nobody has is on no list.
+/// Fails if no delivery check runs, its result is ignored, or an undelivered gift is not marked for review.
 #[test]
 fn a_message_that_reached_nobody_goes_by_the_next_channel_and_then_to_a_human() {
     let mut world = taken_for(LEVEL_CORRECTED, mistyped());
@@ -49,7 +49,7 @@ fn a_message_that_reached_nobody_goes_by_the_next_channel_and_then_to_a_human() 
         let news = world.notify();
         let notice = Notice::decode(news.payload.clone()).expect("a notice");
         assert_eq!((notice.news(), notice.channels().collect::<Vec<_>>()), (News::Arrived, vec![next]));
-        // A report that comes twice sends nothing more.
+        // A duplicate report sends nothing more.
         assert!(world.ask(said(Found::NotSent)).expect("nothing").replayed);
         world.done(&news, Some(told(&news, next as i32, true)));
     }
@@ -63,7 +63,7 @@ fn what_arrived_or_is_over_is_left_alone() {
     let (find, before) = (world.wait_for(Purpose::Find), world.gift("g1"));
     world.done(&find, Some(said(Found::Sent)));
     assert_eq!((world.gift("g1"), world.told()), (before, vec![]));
-    // Whoever got the message by another way has taken the gift, and passed it on: it is not about that link any more.
+    // The recipient got the link another way and transferred the gift, so the report is about an old link.
     let mut world = taken_for(LEVEL_CORRECTED, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
     world.ask(Kind::Transfer(Transfer { link, to, draw, ..Transfer::default() })).expect("passed on");
@@ -71,7 +71,7 @@ fn what_arrived_or_is_over_is_left_alone() {
     let find = world.wait_for(Purpose::Find);
     world.done(&find, Some(said(Found::NotSent)));
     assert_eq!((world.gift("g1").attention, world.told()), (false, vec![]));
-    // The first release asks nobody.
+    // The first release makes no delivery checks.
     let world = taken_for(LEVEL_FIRST, friend());
     assert!(world.live_ids().iter().all(|(id, _)| !id.contains(".find.")), "{:?}", world.live_ids());
 }
@@ -110,7 +110,7 @@ fn only_the_message_to_the_current_holder_starts_a_review() {
     assert!(world.gift("g1").attention);
 }
 
-/// Passed on to an address that is nobody's, and the news was given up.
+/// Returns a world in which the gift was transferred to a wrong address, and its notification is a dead letter.
 fn untold(level: u32) -> World {
     let mut world = World::at_level(level);
     world.sent("g1");
@@ -123,7 +123,7 @@ fn untold(level: u32) -> World {
     world
 }
 
-/// Red when a reminder that reaches nobody either takes the gift from the list, or one that reaches somebody leaves it there.
+/// Fails if an undelivered reminder ends the review, or a delivered one does not.
 #[test]
 fn it_waits_for_a_human_until_somebody_has_the_link() {
     for (level, reminded, waits) in
@@ -139,7 +139,7 @@ fn it_waits_for_a_human_until_somebody_has_the_link() {
         }
         assert_eq!(world.gift("g1").attention, waits, "{level} {reminded}");
     }
-    // The trigger of a reminder is given up too, and mended: the link is still nobody's.
+    // A reminder's trigger also becomes a dead letter and is requeued. The link is still undelivered.
     let mut world = untold(LEVEL_CORRECTED);
     world.all_die(Purpose::Remind);
     let (namespace, id) = (SHOP.into(), world.gift("g1").clock_trigger);
@@ -150,7 +150,7 @@ fn it_waits_for_a_human_until_somebody_has_the_link() {
     assert!(world.gift("g1").attention && world.gift("g1").trouble.contains("reached nobody"));
 }
 
-/// Red when a gift is lost with the address it was passed on to, or somebody can have it who has the void link.
+/// Fails if a gift that was transferred to a wrong address is lost, or its invalidated link still works.
 #[test]
 fn it_can_be_given_to_another_address() {
     let mut world = untold(LEVEL_CORRECTED);
@@ -178,7 +178,7 @@ fn it_can_be_given_to_another_address() {
     assert_eq!(world.ask(Kind::Accept(Accept { link: void, ..Accept::default() })).expect_err("void").field, "link");
     assert!(domain::gift::by_code(&world.store, SHOP, &old_code).expect("read").is_none());
     world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
-    // It reached somebody: from now on it is theirs.
+    // The link was delivered, so the gift belongs to that recipient from now on.
     let refusal = world.ask(Kind::Edit(good)).expect_err("sent");
     assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Sent));
     let mut old = untold(LEVEL_FIRST);

@@ -1,10 +1,10 @@
-//! What the documentation says, compared with the code.
+//! Compares the documentation with the code.
 
 use std::collections::BTreeSet;
 
 use domain::gift::State;
 
-/// Red when a way is added to or taken from [`State::next`], or the diagram.
+/// Fails if [`State::next`] and the diagram differ in a transition.
 #[test]
 fn the_diagram_shows_every_way_and_no_other() {
     let text = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/gift.md")).expect("there");

@@ -1,4 +1,4 @@
-//! Kept bytes of every key, record, payload, command and answer. How they are kept is said in `tests/golden/src/lib.rs`.
+//! The golden bytes of every key, record, payload, command and answer. `tests/golden/src/lib.rs` explains golden files.
 
 use std::fmt::Debug;
 
@@ -58,7 +58,7 @@ fn gift() -> Gift {
             sent: Some(attempt(3)),
             failures: 1,
             waiting_since: 12,
-            // A later field: what was kept before has none.
+            // This field is newer than the golden file.
             turns: 0,
         }),
         expires_at: 2,
@@ -103,7 +103,7 @@ fn payment() -> Payment {
         queries: 3,
         made: 4,
         trigger: "q".into(),
-        // Later fields: what was kept before has none.
+        // These fields are newer than the golden file.
         refund_reason: String::new(),
         doubted: false,
         ..Default::default()
@@ -249,7 +249,7 @@ fn commands_of_every_kind(golden: &mut Golden) {
     }
 }
 
-/// Red when any field of any key, record or command changes its place, number or width.
+/// Fails if a field of any key, record or command changes its position, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden"));
@@ -330,7 +330,7 @@ fn what_was_written_is_read_and_written_the_same() {
         since: 2,
         channel: 2,
         provider_id: "m-1".into(),
-        // Later fields: what was kept before has none.
+        // These fields are newer than the golden file.
         holder: 0,
         undelivered: false,
     };

@@ -1,4 +1,4 @@
-//! What is true after every entry, whatever was asked.
+//! The invariants that hold after every log entry, whatever its commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -19,7 +19,7 @@ use scheduler::time::Timestamp;
 
 use crate::world::{SHOP, list, list_all};
 
-/// Rows of a table: what stands behind the namespace, and the value.
+/// Returns the rows of a table: the key after the namespace, and the value.
 fn rows(store: &MemoryStore, tag: u8) -> Vec<(Vec<u8>, Vec<u8>)> {
     let (from, to) = keys::namespace_range(tag, SHOP);
     let mut rows = Vec::new();
@@ -46,7 +46,7 @@ pub fn live(store: &MemoryStore) -> Vec<TriggerView> {
     list(store)
 }
 
-/// Everything that must hold, `commands` after `before`.
+/// Checks all invariants. `store` is the result of applying an entry with `commands` commands to `before`.
 pub fn check(before: &MemoryStore, store: &MemoryStore, now: u64, commands: usize) {
     let (earlier, gifts) = (gifts(before), gifts(store));
     let payments: BTreeMap<String, Payment> = records(store, keys::PAYMENT);
@@ -59,7 +59,7 @@ pub fn check(before: &MemoryStore, store: &MemoryStore, now: u64, commands: usiz
     shops(store, now);
 }
 
-/// Only ways of [`State::next`]. One command goes one of them.
+/// Checks that one command makes at most one transition, and only one of [`State::next`].
 fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, commands: usize) {
     if commands > 1 {
         return;
@@ -77,7 +77,7 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
     }
 }
 
-/// The ledger says what the gifts and payments say.
+/// Checks that the ledger agrees with the gifts and payments.
 fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMap<String, Payment>, now: u64) {
     let report = report(store, SHOP, Timestamp::from_millis(now)).expect("read");
     assert_eq!(report.difference(), 0, "{report:?}");
@@ -110,7 +110,7 @@ fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMa
     assert_eq!(said, [held, in_transit, delivered, refunded], "the ledger, and the sum over gifts");
 }
 
-/// A gift has one live code and one link that is its own; rows lead to gifts that are there.
+/// Checks that a gift has one live code and one current link, and that index rows point to existing gifts.
 fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     let owner = |value: Vec<u8>| String::from_utf8(value).expect("an id");
     let mut with_code = BTreeSet::new();
@@ -131,7 +131,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
         *links.entry(id).or_default() += 1;
     }
     for (id, gift) in gifts {
-        // What could not be sent has lost both; what was, keeps them for whoever looks.
+        // A gift that could not be sent has lost both. One that was sent keeps them, so that its page still opens.
         let may_have_none = matches!(gift.state(), State::Failed | State::Refunded);
         let has = gift.draw.is_some() && (with_code.contains(id) || !may_have_none);
         assert_eq!(with_code.contains(id), has, "{id}: its code");
@@ -145,7 +145,7 @@ fn secrets(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     }
 }
 
-/// Lists hold what they are of, and records stay small.
+/// Checks that the indexes match the gifts, and that records stay small.
 fn lists(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     let waiting: BTreeSet<String> =
         rows(store, keys::ATTENTION).into_iter().map(|(id, _)| String::from_utf8(id).expect("an id")).collect();
@@ -158,7 +158,7 @@ fn lists(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     }
 }
 
-/// Nothing is stuck: a live trigger moves it on, or a human is told. And there are few triggers.
+/// Checks that no gift is stuck: it has a live trigger or is marked for review. Also limits its number of triggers.
 fn progress(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMap<String, Payment>) {
     let live = live(store);
     let ids: BTreeSet<&str> = live.iter().map(|view| view.id.as_str()).collect();
@@ -182,7 +182,7 @@ fn progress(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTre
             State::Used | State::Refunded | State::Unspecified => true,
         };
         assert!(moved || gift.attention, "{id} is stuck in {:?}: {own:?}", gift.state());
-        // News, and questions about what became of them, are as many as there are ways to reach somebody.
+        // Notifications and delivery checks grow with the number of channels, so they are not limited here.
         let waiting = |(purpose, state): &&(Purpose, Outcome)| {
             !matches!(purpose, Purpose::Notify | Purpose::Find) && *state == Outcome::Scheduled
         };
@@ -194,7 +194,7 @@ fn progress(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTre
     }
 }
 
-/// Whatever is to be told is known, until it is one of too many; and nothing is known of gifts that are gone.
+/// Checks that every live notification is stored unless the list is full, and that deleted gifts have none.
 fn news(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     for (id, _) in rows(store, keys::NOTIFICATIONS) {
         let id = String::from_utf8(id).expect("an id");
@@ -218,7 +218,7 @@ fn news(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     }
 }
 
-/// Terminals are counted and bounded, and whoever is locked out is told about, unless it is over.
+/// Checks the terminal counts of shops, the limit on counted attempts, and that every lock has an alert.
 fn shops(store: &MemoryStore, now: u64) {
     let shops: BTreeMap<String, Shop> = records(store, keys::SHOP);
     let mut of: BTreeMap<String, u32> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! What time does to a gift that was sent.
+//! Reminders and expiry of a sent gift.
 
 use domain::Kind;
 use domain::gift::{Expire, Party, Redeem, Remind, Reserve, State};
@@ -15,7 +15,7 @@ fn clocks(world: &World) -> Vec<u64> {
     world.live_ids().into_iter().filter(|(id, _)| of_clock(id)).map(|(_, due)| due).collect()
 }
 
-/// Red when reminders are all scheduled at once, or expiry does not follow the last.
+/// Fails if all reminders are scheduled at once, or the expiry does not follow the last.
 #[test]
 fn reminded_twice_then_expired_and_refunded_one_trigger_at_a_time() {
     let mut world = World::default();
@@ -38,7 +38,7 @@ fn reminded_twice_then_expired_and_refunded_one_trigger_at_a_time() {
     assert_eq!(world.live_ids(), []);
 }
 
-/// Red when the history of a gift tells of a reminder that nobody was sent, or keeps quiet about one.
+/// Fails if the gift's history lists a reminder that was not sent, or omits one that was.
 #[test]
 fn who_cannot_be_reached_is_not_reminded_and_the_gift_says_so() {
     for (recipient, expected, news) in [
@@ -71,7 +71,7 @@ fn who_used_it_is_not_reminded() {
     let mut world = World::default();
     world.accepted("g1");
     let work = world.wait_for(Purpose::Remind);
-    // Used between the moment and the node's command.
+    // The gift is used after the trigger fires and before the node runs it.
     let code = world.code("g1");
     world.ask(Kind::Redeem(Redeem { code, ..Redeem::default() })).expect("used");
     world.told();
@@ -79,7 +79,7 @@ fn who_used_it_is_not_reminded() {
     assert_eq!((world.told(), world.live_ids(), world.state("g1")), (vec![], vec![], State::Used));
 }
 
-/// Red when a reminder that is said again tells again, or schedules another chain.
+/// Fails if a duplicate reminder notifies again, or starts a second chain of timers.
 #[test]
 fn commands_of_time_that_come_early_or_twice_do_nothing() {
     let mut world = World::default();
@@ -100,7 +100,7 @@ fn commands_of_time_that_come_early_or_twice_do_nothing() {
     assert_eq!((clocks(&world), world.told()), (vec![expires_at - DAY], vec![]));
 }
 
-/// Sent late, after a reminder was due: the next that is ahead.
+/// A gift that is sent after a reminder's time starts with the next future reminder.
 #[test]
 fn reminders_that_have_passed_are_left_out() {
     let mut world = World::default();

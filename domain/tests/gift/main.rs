@@ -1,6 +1,6 @@
-//! Gifts from the wish to the end, over the scheduler's machine, with virtual time.
+//! The whole life of gifts, on the scheduler's state machine and in virtual time.
 //!
-//! After every entry, in stories as in random runs, [`invariants`] are checked.
+//! The [`invariants`] are checked after every entry, in scenarios and in random runs.
 
 mod audit;
 mod cost;

@@ -1,4 +1,4 @@
-//! What a sender changes, and takes back.
+//! A sender's edits and cancellations.
 
 use bytes::Bytes;
 use domain::gift::{Cancel, Edit, Party, State};
@@ -27,12 +27,12 @@ fn taken_back_in_time() {
     world.refund("g1", RefundOutcome::Done);
     assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![News::Refunded]));
     assert_eq!(world.money(), [0, 0, 0, PRICE as i64]);
-    // Asked again, whatever happened since: the receipt of the first time.
+    // A duplicate gets the first receipt, whatever has happened since.
     let again = world.ask(cancel(1)).expect("the same");
     assert_eq!((again.replayed, again.log_index, again.time), (true, first.log_index, first.time));
 }
 
-/// Red when a gift that was taken back is sent because its payment was decided later, or its money stays.
+/// Fails if a gift that was cancelled before its payment succeeded is sent, or is not refunded.
 #[test]
 fn taken_back_before_it_is_known_whether_it_is_paid() {
     let mut world = World::default();
@@ -47,7 +47,7 @@ fn taken_back_before_it_is_known_whether_it_is_paid() {
     world.refund("g1", RefundOutcome::Done);
     assert_eq!((world.state("g1"), world.told()), (State::Refunded, vec![News::Refunded]));
 
-    // Whoever took it back is not told that it came too late to be sent.
+    // A sender who has cancelled is not notified that the payment came too late.
     let send_at = world.reserved("g3");
     world.provider(Purpose::Pay, Outcome::Unknown, 0);
     world.ask(Kind::Cancel(Cancel { gift: "g3".into(), ..Cancel::default() })).expect("the wish is kept");
@@ -67,9 +67,9 @@ fn taken_back_before_it_is_known_whether_it_is_paid() {
     );
 }
 
-/// Whether it fired or was cancelled is decided by the log: at its millisecond it has fired.
+/// The log decides whether the trigger fired or was cancelled. In its due millisecond it has fired.
 ///
-/// Red when `cancel` looks at the state of the gift alone.
+/// Fails if `cancel` checks only the state of the gift.
 #[test]
 fn too_late_from_the_millisecond_it_is_sent() {
     let mut world = World::default();
@@ -90,7 +90,7 @@ fn too_late_from_the_millisecond_it_is_sent() {
     );
 }
 
-/// Two commands of one entry, either one first: the order of the log decides.
+/// Two commands in one entry, in both orders: their order in the log decides.
 #[test]
 fn of_a_change_and_a_cancel_in_one_entry_the_first_counts() {
     let edit = || Kind::Edit(Edit { gift: "g1".into(), message: Some("!".into()), ..Edit::default() });
@@ -128,7 +128,7 @@ fn changed_until_an_hour_before() {
     assert_eq!(gift.send_at, send_at);
 }
 
-/// Red when the trigger is not moved with the gift.
+/// Fails if the trigger does not move with the gift.
 #[test]
 fn a_new_moment_moves_the_trigger() {
     let mut world = World::default();
@@ -148,7 +148,7 @@ fn a_new_moment_moves_the_trigger() {
         world.pass_to(world.now);
         let edit = Edit { gift: "g1".into(), send_at: moment, local: local.clone(), ..Edit::default() };
         let answer = world.ask(Kind::Edit(edit));
-        // Ten minutes ahead is allowed, and then it cannot be changed any more; so that comes on a gift of its own.
+        // Ten minutes ahead is allowed, but the gift cannot be edited after that. Continue with a new gift.
         if moment == world.now + 10 * MINUTE {
             answer.expect("allowed");
             world = World::default();
@@ -175,13 +175,13 @@ fn versions_and_repeated_requests() {
     let first = world.ask(edit(1, version, "one")).expect("changed");
     let refusal = world.ask(edit(2, version, "two")).expect_err("an old version");
     assert_eq!((refusal.reason(), refusal.version), (Reason::VersionMismatch, world.gift("g1").version));
-    // Asked again, whatever happened since: the receipt of the first time.
+    // A duplicate gets the first receipt, whatever has happened since.
     world.pass(MINUTE);
     world.ask(edit(3, 0, "three")).expect("changed");
     let again = world.ask(edit(1, version, "one")).expect("the same again");
     assert_eq!((again.replayed, again.log_index, again.time), (true, first.log_index, first.time));
     assert_eq!(world.gift("g1").message, "three");
-    // The answer to a change is none to a cancel.
+    // A cancellation must not get the answer to an edit.
     let refusal = world.ask(cancel(1)).expect_err("an id that was used");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "request_id"));
     let short = Edit { gift: "g1".into(), request: Bytes::from_static(b"short"), ..Edit::default() };

@@ -1,4 +1,4 @@
-//! What is known about news, and what becomes of it.
+//! Stored notifications and their results.
 
 use domain::gift::{Accept, Attempt, Party, SendLater, Transfer};
 use domain::notification::{Channel, Fate, News, Notice, Told};
@@ -10,7 +10,7 @@ use scheduler::reply::{Outcome as Outcomes, Reply as Answer};
 
 use crate::world::*;
 
-/// Red when news are kept in the gift, or a report of them saves it.
+/// Fails if notifications are stored in the gift, or their results write it.
 #[test]
 fn what_was_told_is_known_and_the_gift_is_as_it_was() {
     let mut world = World::default();
@@ -33,7 +33,7 @@ fn what_was_told_is_known_and_the_gift_is_as_it_was() {
     assert_eq!(world.gift("g1"), gift, "news never change a gift");
 }
 
-/// Red when a dead letter is not noted, or one that was tried again and told still counts as dead.
+/// Fails if a dead letter is not recorded, or still counts as dead after it was requeued and sent.
 #[test]
 fn what_nobody_could_tell_is_dead_until_it_is_tried_again() {
     let mut world = World::default();
@@ -52,7 +52,7 @@ fn what_nobody_could_tell_is_dead_until_it_is_tried_again() {
     assert_eq!(world.notifications("g1")[0].fate(), Fate::Told);
 }
 
-/// Red when a gift whose link nobody has is forgotten until it expires, or still waits for a human when somebody has it.
+/// Fails if a gift with an undelivered link is not marked for review, or stays marked after the link arrives.
 #[test]
 fn a_link_that_reaches_nobody_waits_for_a_human() {
     for accepted in [false, true] {
@@ -85,7 +85,7 @@ fn a_link_that_reaches_nobody_waits_for_a_human() {
     }
 }
 
-/// Red when a provider that is down for a while loses a gift, whose link is in the news.
+/// Fails if a temporary provider outage loses the notification that has a gift's link.
 #[test]
 fn news_outlast_a_provider_that_is_down() {
     let mut world = World::default();
@@ -117,7 +117,7 @@ fn news_outlast_a_provider_that_is_down() {
     assert!((1..=2).contains(&hours), "{hours}");
 }
 
-/// Red when a report that came twice, or too late, changes what is known.
+/// Fails if a duplicate or late report changes a result.
 #[test]
 fn what_was_told_stays_told() {
     let mut world = World::default();
@@ -148,9 +148,9 @@ fn executors_that_say_nothing_are_understood() {
     assert_eq!(world.notifications("g1")[0].fate(), Fate::Open, "its trigger says that it is done");
 }
 
-/// The sender was answered PENDING_PAYMENT: now it is decided.
+/// The reservation returned PENDING_PAYMENT, and the payment is declined later.
 ///
-/// Red when nobody is told, or whoever was answered at once is told a second time.
+/// Fails if the sender is not notified, or is notified although the reservation already returned the result.
 #[test]
 fn a_payment_that_is_declined_later_is_told() {
     let mut world = World::default();
@@ -175,7 +175,6 @@ fn a_payment_that_is_declined_later_is_told() {
     assert_eq!(world.told(), [], "the money goes back, and that is told");
 }
 
-/// A gift that is withdrawn leaves no news.
 #[test]
 fn a_withdrawn_gift_leaves_no_news() {
     let mut world = World::default();

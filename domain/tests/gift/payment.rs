@@ -1,4 +1,4 @@
-//! What becomes of the money before a gift waits.
+//! The payment of a gift, until the gift is RESERVED or refunded.
 
 use domain::gift::State;
 use domain::notification::News;
@@ -19,9 +19,9 @@ fn declined_is_failed_and_nothing_was_taken() {
     assert_eq!((world.money(), world.live_ids()), ([0; 4], vec![]));
 }
 
-/// A phone bill is given back in its month only, and the gift is to be sent later: what if it cannot be?
+/// A phone-bill payment can be refunded only in the same month, but the gift is due later and might fail.
 ///
-/// Red when the money is kept until nobody can give it back.
+/// Fails if the money is kept until a refund is impossible.
 #[test]
 fn what_cannot_be_given_back_on_the_day_is_given_back_at_once() {
     for (until, state) in [(0, State::Reserved), (1, State::Failed), (u64::MAX, State::Reserved)] {
@@ -40,13 +40,13 @@ fn what_cannot_be_given_back_on_the_day_is_given_back_at_once() {
     }
 }
 
-/// Red when `withdraw` leaves a row, or a trigger's id does not differ from that of the gift before.
+/// Fails if `withdraw` leaves a row, or the new gift's trigger has the same id as the old one's.
 #[test]
 fn a_provider_that_was_not_reached_leaves_nothing_and_the_id_is_free_at_once() {
     let mut world = World::default();
     world.reserved("g1");
     let work = world.work(Purpose::Pay);
-    // Reserved again in the same entry, while the id of the old trigger is kept for its retention.
+    // Reserve again in the same entry, while the old trigger's id is still retained.
     let again = business(Kind::Reserve(world.reserve("g1")));
     let completed = scheduler::command::Complete {
         report: Some(scheduler::command::Report {
@@ -66,14 +66,14 @@ fn a_provider_that_was_not_reached_leaves_nothing_and_the_id_is_free_at_once() {
     let rows = world.store.rows().keys().filter(|key| key[0] >= 0x80).count();
     assert_eq!((rows, world.live_ids()), (0, vec![]), "nothing is left");
 
-    // Asked twice: nothing to be done. But money is never passed over.
+    // A duplicate report changes nothing, but a capture is never ignored.
     assert!(world.ask(settle("g1", Outcome::NotReached, 0)).expect("a repetition").replayed);
     let refusal = world.ask(settle("g1", Outcome::Captured, PRICE)).expect_err("money without a gift");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::NotFound, "payment"));
     world.paid("g1");
 }
 
-/// Red when a pause does not grow, or the thirty-third question is asked.
+/// Fails if the pauses do not grow, or there is a 33rd query.
 #[test]
 fn unknown_is_asked_about_with_growing_pauses_then_a_human_is() {
     let mut world = World::default();
@@ -89,7 +89,7 @@ fn unknown_is_asked_about_with_growing_pauses_then_a_human_is() {
     assert_eq!((pauses.len(), pauses.iter().sum::<u64>() / 3_600), (32, 23));
     assert_eq!((world.told(), world.live_ids()), (vec![News::Attention], vec![]));
     assert_eq!(domain::gift::list_attention(&world.store, SHOP, "", 9).expect("read").len(), 1);
-    // The human finds out; by now its moment has not passed by more than an hour.
+    // An operator finds the capture, less than an hour after the gift's time.
     world.ask(Kind::ResolvePayment(resolve("g1", true, 0))).expect("resolved");
     assert_eq!((world.state("g1"), world.gift("g1").attention), (State::Reserved, false));
 }
@@ -100,7 +100,7 @@ fn unknown_is_found_captured_or_declined() {
         let mut world = World::default();
         world.reserved("g1");
         world.provider(Purpose::Pay, Outcome::Unknown, 0);
-        // A provider that is not reached when it is asked what became of it says nothing about that.
+        // A query that does not reach the provider leaves the result unknown.
         world.provider(Purpose::Query, Outcome::NotReached, 0);
         assert_eq!(world.payment("g1").state(), PaymentState::Unknown);
         world.provider(Purpose::Query, outcome, won);
@@ -108,7 +108,7 @@ fn unknown_is_found_captured_or_declined() {
     }
 }
 
-/// Red when reports that are repeated each begin a chain of questions of their own.
+/// Fails if each duplicate report starts its own chain of queries.
 #[test]
 fn repeated_reports_make_one_chain_of_questions() {
     let mut world = World::default();
@@ -120,7 +120,7 @@ fn repeated_reports_make_one_chain_of_questions() {
     assert_eq!((queries, world.payment("g1").queries), (1, 5));
     world.ask(settle("g1", Outcome::Captured, PRICE)).expect("settled");
     assert!(!world.live_ids().iter().any(|(id, _)| id.contains(".query.")), "{:?}", world.live_ids());
-    // The executor that asked first comes back with the same.
+    // The first executor reports the same result late.
     let work = world.work(Purpose::Pay);
     assert!(matches!(world.done(&work, Some(settle("g1", Outcome::Captured, PRICE))), Answer::Decided(_)));
     assert_eq!(world.money(), [PRICE as i64, 0, 0, 0]);
@@ -138,7 +138,7 @@ fn another_amount_than_the_price_goes_back() {
     }
 }
 
-/// Red when an amount of nothing counts as captured: the next report would be refunded twice.
+/// Fails if an amount of zero counts as captured. The next report would then be refunded twice.
 #[test]
 fn amounts_that_cannot_be_are_refused() {
     let mut world = World::default();
@@ -164,7 +164,7 @@ fn captured_after_it_had_failed_goes_back_once() {
     assert!(world.ask(settle("g1", Outcome::Captured, PRICE)).expect("a repetition").replayed);
 }
 
-/// Red when `paid` schedules a sending however late, or answers the payment as it was before it went back.
+/// Fails if `paid` schedules a gift however late it is, or the reply shows the payment as it was before the refund.
 #[test]
 fn paid_too_late_goes_back_and_paid_a_little_late_is_sent_at_once() {
     for (late, state) in [(HOUR, State::Reserved), (HOUR + 1, State::Failed)] {
@@ -185,21 +185,21 @@ fn paid_too_late_goes_back_and_paid_a_little_late_is_sent_at_once() {
     }
 }
 
-/// Executors died over the question: nobody knows whether it was asked, so the provider is.
+/// The executors crashed and may have called the provider, so it must be queried.
 ///
-/// Red when `dead_lettered` does nothing.
+/// Fails if `dead_lettered` does nothing.
 #[test]
 fn executors_that_die_over_a_payment_make_it_unknown() {
     let mut world = World::default();
     world.reserved("g1");
     world.all_die(Purpose::Pay);
     assert_eq!(world.payment("g1").state(), PaymentState::Unknown);
-    // Those that ask what became of it die too: a human is told.
+    // The executors of the queries crash too, so the operators are notified.
     world.all_die(Purpose::Query);
     assert_eq!((world.gift("g1").attention, world.told()), (true, vec![News::Attention]));
 }
 
-/// Red when `dead_lettered` does not ask whether the gift still waits for that trigger.
+/// Fails if `dead_lettered` does not check that the gift still waits for that trigger.
 #[test]
 fn a_dead_letter_of_an_earlier_time_changes_nothing() {
     let mut world = World::default();

@@ -1,4 +1,4 @@
-//! A store that is asked for the rows of an entry at once, as RocksDB is: nothing may come out differently.
+//! Applies entries over a store that reads their rows in one batch, as RocksDB does. The results must be the same.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -19,7 +19,7 @@ use crate::world::*;
 
 struct Many<'a> {
     rows: &'a MemoryStore,
-    /// Reads of single rows about gifts.
+    /// The number of gift rows that were read one by one.
     single: Cell<usize>,
 }
 
@@ -44,7 +44,7 @@ impl Read for Many<'_> {
     }
 }
 
-/// Applies an entry of any test once more, over such a store. Answers how many rows were read alone.
+/// Applies an entry of any test again over such a store, and returns how many rows were read one by one.
 pub fn check(rows: &MemoryStore, index: u64, entry: &Bytes, applied: &Applied, writes: &[Write]) -> usize {
     let many = Many { rows, single: Cell::new(0) };
     let mut machine = Machine::open(Domains, rows).expect("readable");
@@ -54,7 +54,7 @@ pub fn check(rows: &MemoryStore, index: u64, entry: &Bytes, applied: &Applied, w
     many.single.get()
 }
 
-/// Red when a row that is read for every gift at midnight is not asked for with the others.
+/// Fails if a row that every gift needs at midnight is not prefetched.
 #[test]
 fn sending_reads_no_row_alone() {
     let mut world = World::default();

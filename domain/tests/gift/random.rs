@@ -1,5 +1,5 @@
-//! Any commands in any order, sensible and not, beside executors that work, report twice, die and give up; after every entry the
-//! invariants hold.
+//! Random commands, valid or not, mixed with executors that work, report twice, crash and fail. The invariants must
+//! hold after every entry.
 
 use bytes::Bytes;
 use domain::gift::{
@@ -21,7 +21,7 @@ use scheduler::time::Timestamp;
 
 use crate::world::*;
 
-/// Dice of one step.
+/// The random numbers of one step.
 #[derive(Clone, Debug)]
 struct Step {
     what: u8,
@@ -39,7 +39,7 @@ fn id(number: u8) -> String {
     format!("g{number}")
 }
 
-/// What a business command says of the dice; much of it nonsense.
+/// Returns the command that a step's random numbers select. Many are invalid.
 fn command(world: &mut World, step: &Step) -> Kind {
     let gift = id(step.gift);
     let found = domain::gift::get(&world.store, SHOP, &gift).expect("read");
@@ -145,7 +145,7 @@ fn command(world: &mut World, step: &Step) -> Kind {
     }
 }
 
-/// What somebody who has got a trigger does: well, badly, or not at all.
+/// Lets an executor handle one fired trigger: successfully, badly or not at all.
 fn work(world: &mut World, step: &Step) {
     let fired = world.all_fired();
     if fired.is_empty() {
@@ -181,7 +181,7 @@ fn work(world: &mut World, step: &Step) {
                     };
                     match luck {
                         _ if turn.over => None,
-                        // It dies with the turn begun.
+                        // The executor crashes during its turn.
                         3 => return,
                         4 => Some(Kind::SendUnknown(SendUnknown {
                             gift,
@@ -234,7 +234,7 @@ fn run(steps: &[Step]) -> World {
             }
             90..200 => work(&mut world, step),
             200..220 => {
-                // Several in one entry, so that they see each other.
+                // Put several commands in one entry, so that they see each other's writes.
                 let commands = (0..3_u64).map(|part| {
                     let dice = step.dice.rotate_left(17 * part as u32);
                     let step = Step { dice, ..step.clone() };
@@ -262,7 +262,7 @@ fn run(steps: &[Step]) -> World {
     world
 }
 
-/// The same log on a replica that restarts in the middle of it.
+/// Applies a log on a replica that restarts in the middle of it.
 fn replayed(log: &[Bytes]) -> MemoryStore {
     let mut store = MemoryStore::default();
     let mut machine = Machine::new(Domains);
@@ -278,7 +278,7 @@ fn replayed(log: &[Bytes]) -> MemoryStore {
     store
 }
 
-/// The logs of the first runs, which are the same every time.
+/// Returns the logs of the first runs, which are the same every time.
 pub fn logs(runs: usize) -> Vec<Vec<Bytes>> {
     use proptest::strategy::ValueTree;
     let mut runner = proptest::test_runner::TestRunner::deterministic();
@@ -289,16 +289,16 @@ pub fn logs(runs: usize) -> Vec<Vec<Bytes>> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
-    /// Red when any invariant is broken by any of this; see `invariants.rs`.
+    /// Fails if any sequence breaks an invariant of `invariants.rs`.
     #[test]
     fn anything_in_any_order(steps in steps()) {
         let world = run(&steps);
         prop_assert_eq!(read::digest(&replayed(&world.log)).expect("read"), read::digest(&world.store).expect("read"));
     }
 
-    /// Executors and the node do their work, and nothing else happens: every gift comes to an end of its own, the money with it.
+    /// If executors and the node do their work and nothing else happens, every gift ends and its money is settled.
     ///
-    /// Red when a trigger is forgotten on some way.
+    /// Fails if some path forgets to schedule a trigger.
     #[test]
     fn left_alone_every_gift_comes_to_an_end(steps in steps(), luck: u64) {
         let mut world = run(&steps);
@@ -321,7 +321,7 @@ proptest! {
         }
     }
 
-    /// Red when apply panics or halts over what a field says.
+    /// Fails if any field value makes apply panic or halt.
     #[test]
     fn any_fields_are_applied_or_refused(
         steps in prop::collection::vec((any::<u8>(), any::<u64>(), any::<i32>(), any::<u32>(), "\\PC{0,12}", prop::collection::vec(any::<u8>(), 0..70)), 1..12)
@@ -359,9 +359,9 @@ proptest! {
     }
 }
 
-/// The runs are not empty: they come to every state, to dead letters, to humans, and to transfers. The same runs every time.
+/// The random runs, which are the same every time, reach every state, dead letters, manual review and transfers.
 ///
-/// Red when steps become so much nonsense that little is applied.
+/// Fails if so many steps are invalid that little is applied.
 #[test]
 fn random_runs_come_everywhere() {
     use proptest::strategy::ValueTree;
@@ -381,7 +381,7 @@ fn random_runs_come_everywhere() {
     assert!(attention > 5 && transferred > 0, "{attention} wait for a human, {transferred} were passed on");
 }
 
-/// A trigger is done, as executors do it when they live; what they hear is left to the dice.
+/// Completes a trigger as a healthy executor does, with a random result from the provider.
 fn finish(world: &mut World, work: &Work, dice: u64) {
     let gift = domain::triggers::parse(&work.id).expect("a trigger of a gift").subject;
     let report = match work.purpose() {
@@ -397,7 +397,7 @@ fn finish(world: &mut World, work: &Work, dice: u64) {
         }
         Purpose::Notify => Some(told(work, (dice % 6) as i32, dice.is_multiple_of(3))),
         Purpose::Pay | Purpose::Query => {
-            // A gift may have been withdrawn by a stray report. Money for it would be a dead letter, for a human.
+            // A stray report may have withdrawn the gift. A capture would then become a dead letter for an operator.
             let outcomes = [Outcome::Captured, Outcome::Declined, Outcome::Unknown];
             let outcome = if world.is_there(&gift) { outcomes[(dice % 3) as usize] } else { Outcome::Declined };
             Some(settle(&gift, outcome, PRICE))
@@ -411,7 +411,7 @@ fn finish(world: &mut World, work: &Work, dice: u64) {
         }
         Purpose::Send => {
             let round = work.round();
-            // What was drawn may be taken: it is drawn again, as executors do.
+            // Retry with a new code after a collision, as executors do.
             let turn = loop {
                 let command = world.begin_send(&gift, round);
                 match world.ask(Kind::BeginSend(command)) {

@@ -1,4 +1,4 @@
-//! What recipients and shops do.
+//! Accepting, transferring and redeeming gifts.
 
 use domain::gift::{self, Accept, Party, Redeem, State, Transfer};
 use domain::notification::News;
@@ -19,7 +19,7 @@ fn pass_on(world: &mut World, number: u8) -> Transfer {
     Transfer { link: world.link("g1"), request: request(number), to: Some(to), draw: Some(world.draw()) }
 }
 
-/// Red when the old code still leads to the gift, or the link is not compared with that of the holder.
+/// Fails if the old code still finds the gift, or the link is not compared with the current holder's.
 #[test]
 fn passed_on_once_and_the_old_link_and_code_are_dead() {
     for take_first in [false, true] {
@@ -97,9 +97,9 @@ fn accepted_once_used_once() {
     assert_eq!(world.ask(Kind::Transfer(passed)).expect_err("used").reason(), Reason::WrongState);
 }
 
-/// Validity ends at a moment, whether or not the trigger that tidies up has come.
+/// A gift expires on time, whether or not its expiry trigger has run.
 ///
-/// Red when `in_time` looks at the state.
+/// Fails if `in_time` checks only the state.
 #[test]
 fn nothing_works_from_the_moment_it_expires() {
     let mut world = World::default();

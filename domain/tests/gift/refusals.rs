@@ -1,4 +1,4 @@
-//! Every rule has its refusal, which names the field or both states.
+//! Every rule has a rejection that names the field or both states.
 
 use domain::gift::{Cancel, Edit, Party, Reserve, ResolveSend, SendLater, State};
 use domain::payment::{Ask, Outcome, RefundOutcome};
@@ -91,7 +91,7 @@ fn reservations() {
         assert!(!refusal.expected.is_empty(), "{refusal:?}");
         assert_eq!((rows(&world), world.live().len()), (0, 0), "{field}: nothing is left");
     }
-    // As long as it can be.
+    // Use the longest valid values.
     let largest = with(&|r| {
         r.message = "🎁".repeat(500);
         r.local = local(&"x".repeat(64));
@@ -129,7 +129,7 @@ fn records_that_are_not_there_and_outcomes_that_are_none() {
     }
 }
 
-/// Every state but the one it needs is refused with both names.
+/// A command in the wrong state is rejected with the names of both states.
 #[test]
 fn states_that_do_not_lead_there() {
     let mut world = World::default();
@@ -146,7 +146,7 @@ fn states_that_do_not_lead_there() {
             ),
         ] {
             if (state, wanted) == (State::PendingPayment, State::Cancelled) {
-                // It is kept until the payment is decided.
+                // That cancellation is accepted, and takes effect when the payment has a result.
                 continue;
             }
             let refusal = world.ask(command).expect_err("no way");
@@ -158,7 +158,7 @@ fn states_that_do_not_lead_there() {
     }
 }
 
-/// Red when a name goes into keys as it is: a tenant would write among another's rows.
+/// Fails if a namespace goes into keys unchecked. A tenant could then write among another's rows.
 #[test]
 fn names_of_tenants_are_checked() {
     let mut world = World::default();
@@ -202,7 +202,7 @@ fn products_have_versions() {
     assert_eq!((ids("", 2), ids("b", 9)), (vec!["a".into(), "b".into()], vec!["coffee".into(), "d".into()]));
 }
 
-/// Red when this build takes, at level 1, a text that a node of the first release refuses: their rows would differ.
+/// Fails if this build accepts, at level 1, a text that the first release rejects. Their rows would differ.
 #[test]
 fn texts_may_have_more_code_points_from_level_2_on() {
     for (level, factor, over) in [(1, 1, 0), (1, 1, 1), (2, 4, 0), (2, 4, 1)] {

@@ -1,17 +1,17 @@
-//! Logs that leaders of released builds wrote: today's build applies them to the same rows.
+//! Checks that this build applies the logs of released builds to the same rows.
 //!
-//! `tests/golden/log/` holds them, a line for an entry: its index, its bytes, and the tables that it changed, each with how many rows it
-//! had then and a sum of their hashes. After an empty line another replica begins.
+//! The logs are in `tests/golden/log/`, with one line per entry: its index, its bytes, and the tables that it changed,
+//! each with its row count and a sum of the row hashes. An empty line starts another replica.
 //!
-//! - `triggers`: what `triggers.sh` there did to a node.
-//! - `gifts-…`: the partitions of `bosingak-gift-demo`, over which every node died.
+//! - `triggers`: the result of running `triggers.sh`, in the same folder, against a node.
+//! - `gifts-…`: the partitions of a `bosingak-gift-demo` run in which every node was killed.
 //! - `random`: the first runs of `random.rs`.
 //! - `business-…`: the partitions of release 0.2.0 after `server/tests/golden/record.py`.
 //!
 //! Files named `*.1.txt` are from the first release. In later ones, a line ends with `=>` and a digest of each reply.
 //!
-//! `GOLDEN=write cargo test … released` gives tables to lines that have none; others are never edited. How a log is taken out of a data
-//! directory is said in `server/tests/golden/record.py`.
+//! `GOLDEN=write cargo test … released` adds tables to lines that have none. Other lines are never edited.
+//! `server/tests/golden/record.py` explains how to extract a log from a data directory.
 
 mod replies;
 
@@ -30,15 +30,15 @@ use scheduler::overlay::Overlay;
 use scheduler::store::Write;
 use sha2::{Digest, Sha256};
 
-/// After so many entries the replica starts anew, with what it reads from its rows.
+/// After this many entries the replica restarts from its rows.
 const RESTART_EVERY: usize = 100;
-/// Random runs that are kept.
+/// The number of random runs in the golden log.
 const RUNS: usize = 20;
 
-/// The tables of a store by their tags: how many rows, and the sum of the rows' hashes.
+/// For each table tag, the number of rows and the sum of their hashes.
 type Tables = BTreeMap<u8, (usize, u64)>;
 
-/// Red when apply does something else with an entry of a released build than that build did. The first such entry is named.
+/// Fails, naming the first such entry, if apply treats an entry differently than the released build did.
 #[test]
 fn released_logs_lead_to_the_same_rows_and_replies() {
     let writes = std::env::var("GOLDEN").is_ok_and(|value| value == "write");
@@ -68,7 +68,7 @@ fn released_logs_lead_to_the_same_rows_and_replies() {
     }
 }
 
-/// Logs as they are kept, but for the tables.
+/// Formats logs as golden files, without the tables.
 fn written(logs: Vec<Vec<Bytes>>) -> String {
     let log = |entries: Vec<Bytes>| {
         let lines = entries.iter().enumerate();
@@ -92,7 +92,7 @@ impl Default for Replica {
 }
 
 impl Replica {
-    /// Applies an entry and compares the tables that are kept for it. Answers with the line as it would be kept today.
+    /// Applies an entry and compares the result with its golden tables. Returns the line as this build would write it.
     fn line(&mut self, place: &str, line: &str, has_replies: bool) -> String {
         let [index, entry, kept] = parts(line).unwrap_or_else(|| panic!("{place}: {line}"));
         let bytes = Bytes::from(::golden::unhex(entry).expect("an entry"));
@@ -142,7 +142,7 @@ fn parts(line: &str) -> Option<[&str; 3]> {
     Some([index, entry, tables])
 }
 
-/// The keys that writes may have changed.
+/// Returns the keys that `writes` may change.
 fn touched(store: &MemoryStore, writes: &[Write]) -> BTreeSet<Vec<u8>> {
     let mut keys = BTreeSet::new();
     for write in writes {
@@ -157,7 +157,7 @@ fn touched(store: &MemoryStore, writes: &[Write]) -> BTreeSet<Vec<u8>> {
     keys
 }
 
-/// `TAG:ROWS:SUM` of every table that is not as it was.
+/// Returns `TAG:ROWS:SUM` for every table that has changed.
 fn changed(before: &Tables, after: &Tables) -> String {
     let changed = after.iter().filter(|(tag, table)| before.get(tag).copied().unwrap_or_default() != **table);
     let changed: Vec<String> =
@@ -165,7 +165,7 @@ fn changed(before: &Tables, after: &Tables) -> String {
     changed.join(" ")
 }
 
-/// Today's rows under these keys.
+/// Formats the current rows with these keys.
 fn rows(store: &MemoryStore, keys: &BTreeSet<Vec<u8>>) -> String {
     let mut text = String::new();
     for key in keys {

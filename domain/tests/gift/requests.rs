@@ -1,4 +1,4 @@
-//! Request ids: a repeat never acts twice, and an id with other content is rejected.
+//! Request ids: a duplicate never acts twice, and an id with other content is rejected.
 
 use domain::Kind;
 use domain::gift::{Cancel, Edit, Redeem};
@@ -17,7 +17,7 @@ fn an_old_edit_does_not_undo_newer_ones() {
     let mut world = World::default();
     world.paid("g1");
     (1..=20).for_each(|number| drop(world.ask(Kind::Edit(edit(number))).expect("edited")));
-    // The server fills these in anew for a repeat.
+    // The server computes these fields again for a duplicate.
     let repeat = Edit { expected_version: world.gift("g1").version, draw: Some(world.draw()), ..edit(1) };
     assert!(world.ask(Kind::Edit(repeat)).expect("a repeat").replayed);
     assert_eq!(world.gift("g1").message, "message 20");

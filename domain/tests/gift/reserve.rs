@@ -1,4 +1,4 @@
-//! From the wish to the end, and what a reservation needs.
+//! The normal life of a gift, and the rules of a reservation.
 
 use domain::gift::{self, Accept, Redeem, State};
 use domain::notification::News;
@@ -9,7 +9,7 @@ use scheduler::time::Timestamp;
 
 use crate::world::*;
 
-/// Red when any of the money is not moved with the gift.
+/// Fails if the money does not move through the accounts with the gift.
 #[test]
 fn reserved_paid_sent_accepted_used() {
     let mut world = World::default();
@@ -51,7 +51,7 @@ fn reserved_paid_sent_accepted_used() {
     assert_eq!(passed, [PendingPayment, Reserved, Sending, Sent, Accepted, Used]);
 }
 
-/// Red when `reserve` schedules outside the step: then a refused one leaves its trigger.
+/// Fails if `reserve` schedules outside its command, so that a rejected one leaves its trigger.
 #[test]
 fn a_repeated_request_is_answered_as_the_first_and_another_is_refused() {
     let mut world = World::default();
@@ -68,7 +68,7 @@ fn a_repeated_request_is_answered_as_the_first_and_another_is_refused() {
     assert_eq!(world.live().len(), 1);
 }
 
-/// Red when `list_of_sender` lists by id, or goes on at the last one it listed.
+/// Fails if `list_of_sender` sorts by id, or repeats the last gift on the next page.
 #[test]
 fn lists_of_a_sender_are_the_newest_first_and_go_on() {
     let mut world = World::default();
@@ -85,7 +85,7 @@ fn lists_of_a_sender_are_the_newest_first_and_go_on() {
     assert_eq!(ids(&gift::list_of_sender(&world.store, "other", "kim", 0, 9).expect("read")), [""; 0]);
 }
 
-/// Red when the bounds of [`gift::SEND_AHEAD_MIN`] or [`gift::SEND_AHEAD_MAX`] are off by one.
+/// Fails if [`gift::SEND_AHEAD_MIN`] or [`gift::SEND_AHEAD_MAX`] is off by one.
 #[test]
 fn moments_are_ten_minutes_to_366_days_ahead() {
     let mut world = World::default();
@@ -103,13 +103,13 @@ fn moments_are_ten_minutes_to_366_days_ahead() {
             }
         }
     }
-    // At the end of time nothing overflows.
+    // Extreme timestamps do not overflow.
     for send_at in [0, u64::MAX] {
         world.ask(Kind::Reserve(reserve("g9", send_at))).expect_err("out of range");
     }
 }
 
-/// Red when what a payment, a gift or a report was is judged by rows of today.
+/// Fails if a report for a past time is calculated from the current rows.
 #[test]
 fn a_report_of_a_past_moment_stays_what_it_was() {
     let mut world = World::default();
@@ -121,7 +121,7 @@ fn a_report_of_a_past_moment_stays_what_it_was() {
     assert_ne!(world.report().days.len(), then.1.days.len());
     let again = domain::ledger::report(&world.store, SHOP, Timestamp::from_millis(then.0)).expect("read");
     assert_eq!(again, then.1);
-    // Before anything, and beyond everything.
+    // Report as of the earliest and the latest timestamp.
     let at = |ms| domain::ledger::report(&world.store, SHOP, Timestamp::from_millis(ms)).expect("read");
     assert_eq!(at(0), domain::ledger::Report::default());
     assert_eq!(at(u64::MAX).captured, world.report().captured);

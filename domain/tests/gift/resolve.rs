@@ -1,4 +1,4 @@
-//! What operators do with payments and refunds that wait for them.
+//! Operators' commands for payments and refunds that need manual review.
 
 use domain::gift::State;
 use domain::notification::News;
@@ -13,7 +13,7 @@ use crate::world::*;
 
 const WON: i64 = PRICE as i64;
 
-/// A payment that the provider was asked about for a day, in vain.
+/// Returns a world with a payment that was queried for a day without a result.
 fn unknown() -> World {
     let mut world = World::default();
     let send_at = world.now + 3 * DAY;
@@ -26,7 +26,7 @@ fn unknown() -> World {
     world
 }
 
-/// A gift that was taken back, whose money the provider keeps.
+/// Returns a world with a cancelled gift whose refund the provider has rejected.
 fn refused() -> World {
     let mut world = World::default();
     world.paid("g1");
@@ -67,7 +67,7 @@ fn a_payment_is_said_to_be_captured_or_not() {
     }
 }
 
-/// Red when the books have the price, whatever was taken.
+/// Fails if the ledger records the price instead of the captured amount.
 #[test]
 fn another_amount_that_was_captured_goes_back() {
     let mut world = unknown();
@@ -105,7 +105,7 @@ fn money_that_was_given_back_by_other_means_is_back() {
     );
 }
 
-/// Red when the provider is asked with a key it knows, and answers that it refuses as it did the first time.
+/// Fails if a retry reuses the idempotency key, for which the provider would repeat its rejection.
 #[test]
 fn a_refund_is_tried_again_as_often_as_somebody_asks_for_it() {
     let mut world = refused();
@@ -129,7 +129,7 @@ fn a_refund_is_tried_again_as_often_as_somebody_asks_for_it() {
     assert_eq!(asked.count(), 2);
 }
 
-/// Executors died over it: the dead letter of the first try is left behind, and takes nothing back.
+/// The executors crashed. The dead letter of the first attempt remains, and does not affect the retry.
 #[test]
 fn a_refund_that_was_given_up_is_tried_again() {
     let mut world = World::default();
@@ -142,7 +142,7 @@ fn a_refund_that_was_given_up_is_tried_again() {
     assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, 1]));
 }
 
-/// Red when a repetition changes anything, or is refused for what the first one did.
+/// Fails if a duplicate changes anything, or is rejected because of what the first request did.
 #[test]
 fn a_request_that_is_repeated_is_answered_like_the_first() {
     let mut world = unknown();
@@ -165,7 +165,7 @@ fn a_request_that_is_repeated_is_answered_like_the_first() {
     assert_eq!(world.ask(other).expect_err("used by another command").field, "request_id");
 }
 
-/// Red when an operator can settle what programs are still at, or what is settled.
+/// Fails if an operator can resolve what is still handled automatically, or has ended.
 #[test]
 fn what_waits_for_nobody_is_refused_with_both_states() {
     let mut world = World::default();

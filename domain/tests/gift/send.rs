@@ -1,4 +1,4 @@
-//! Sending: turns, channels, retries, outages, crashes, and not knowing.
+//! Sending: turns, channels, retries, outages, crashes and unknown results.
 
 use domain::gift::{Attempt, BeginSend, Edit, Found, Party, ResolveSend, SendLater, SendUnknown, State};
 use domain::notification::{Channel, News};
@@ -26,7 +26,7 @@ fn refused(channel: Channel) -> Attempt {
     Attempt { channel: channel.into(), error: "not a user".into(), ..Attempt::default() }
 }
 
-/// Paid, and its moment has come.
+/// Returns a world with a paid gift that is due.
 fn due() -> World {
     due_at(World::default())
 }
@@ -72,9 +72,9 @@ fn when_every_channel_refuses_it_failed_and_the_money_goes_back() {
     assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, PRICE as i64]));
 }
 
-/// An account without balance: the gift goes by another channel, or waits until it is mended.
+/// A provider account has no balance. The gift uses another channel, or waits until the account is fixed.
 ///
-/// Red when it fails for what the recipient has nothing to do with.
+/// Fails if the gift fails for a reason that has nothing to do with its recipient.
 #[test]
 fn what_refuses_everybody_is_waited_for() {
     let mut world = due();
@@ -92,12 +92,12 @@ fn what_refuses_everybody_is_waited_for() {
     let turn = turn.expect("an answer").turn.expect("a turn");
     assert!(turn.later && !turn.over, "{turn:?}");
     assert_eq!((world.state("g1"), world.told()), (State::Sending, vec![]));
-    // The executor died before it could say so.
+    // The executor crashes before it reports.
     world.died(&work);
     let work = world.wait_for(Purpose::Send);
     assert!(world.begin("g1", 1).later);
     world.done(&work, Some(later(1, true, 0)));
-    // Mended: the mail box that refused for good is not asked again.
+    // The account is fixed. The mailbox that rejected the gift permanently is not tried again.
     let work = world.wait_for(Purpose::Send);
     assert_eq!(world.begin("g1", 2).channel(), Channel::Kakao);
     let kept: Vec<_> = world.gift("g1").sending.expect("begun").rejected.iter().map(Attempt::channel).collect();
@@ -106,7 +106,7 @@ fn what_refuses_everybody_is_waited_for() {
     assert_eq!(world.state("g1"), State::Sent);
 }
 
-/// Red when the list of channels that refuse takes whatever it is told.
+/// Fails if any reported channel enters the list of rejected channels.
 #[test]
 fn channels_that_the_recipient_does_not_have_are_not_kept() {
     let mut world = due();
@@ -133,7 +133,7 @@ fn whom_no_channel_reaches_the_sender_passes_the_link_on() {
     assert_eq!((world.state("g1"), world.told()), (State::Sent, vec![News::PassOn]));
 }
 
-/// A number of another country: Kakao is not asked for it.
+/// Kakao is not tried for a number outside Korea.
 #[test]
 fn a_friend_abroad_gets_a_text_message() {
     let abroad = Party { phone: "+12125550100".into(), ..Party::default() };
@@ -141,7 +141,7 @@ fn a_friend_abroad_gets_a_text_message() {
     assert_eq!(friend().gift_channels(), [Channel::Kakao, Channel::Sms, Channel::Email]);
 }
 
-/// Red when a pause does not grow, a fourth retry is made, or the sender is not told.
+/// Fails if the pauses do not grow, there is a fourth retry, or the sender is not notified.
 #[test]
 fn three_retries_with_growing_pauses_then_failed_and_refunded() {
     let mut world = due();
@@ -161,9 +161,9 @@ fn three_retries_with_growing_pauses_then_failed_and_refunded() {
     assert_eq!(world.state("g1"), State::Refunded);
 }
 
-/// A gift waits a day for a provider that is down, and all the while its history stays.
+/// A gift waits out a provider outage for a day, without losing its history.
 ///
-/// Red when rounds of an outage count, or each is an event.
+/// Fails if the rounds of an outage count as failures, or each adds an event.
 #[test]
 fn an_outage_is_waited_out_for_a_day_and_does_not_count() {
     for ends in [true, false] {
@@ -184,7 +184,7 @@ fn an_outage_is_waited_out_for_a_day_and_does_not_count() {
         let outcome = if ends { sent("g1", work.round(), 1) } else { later(work.round(), true, 0) };
         world.done(&work, Some(outcome));
         assert_eq!(world.state("g1"), if ends { State::Sent } else { State::Failed });
-        // It is valid for as long as if it had not had to wait.
+        // The wait does not shorten the validity.
         let valid = world.gift("g1").expires_at - world.now;
         assert!(!ends || valid == 30 * DAY, "{valid}");
     }
@@ -203,9 +203,9 @@ fn a_provider_that_says_when_is_not_asked_before() {
     }
 }
 
-/// The executor dies between its turn and its report: the next one is told, and gets the same code.
+/// The executor crashes between its turn and its report. The next one learns of that attempt and gets the same code.
 ///
-/// Red when `begin_send` takes what is drawn for every turn, or forgets the attempt.
+/// Fails if `begin_send` stores a new code in every turn, or forgets the attempt.
 #[test]
 fn a_crash_between_turn_and_report_issues_no_second_code() {
     let mut world = due();
@@ -218,14 +218,13 @@ fn a_crash_between_turn_and_report_issues_no_second_code() {
     assert!(turn.resumed && turn.begun_at == begun && turn.channel() == Channel::Kakao, "{turn:?}");
     assert_eq!(world.code("g1"), code);
     world.done(&work, Some(sent("g1", 1, turn.channel)));
-    // Both come back: the one that was late changes nothing, and whoever asks for a turn gets none.
+    // Both executors come back. Late reports change nothing, and no further turn is given.
     assert!(world.begin("g1", 1).over);
     assert!(world.ask(sent("g1", 1, Channel::Sms.into())).expect("a repetition").replayed);
     assert!(world.ask(later(1, false, 0)).expect("a repetition").replayed);
     assert_eq!(world.gift("g1").sending.expect("sent").sent.expect("sent").channel(), Channel::Kakao);
 }
 
-/// Red when reports of an earlier round count.
 #[test]
 fn reports_of_an_earlier_round_change_nothing() {
     let mut world = due();
@@ -240,12 +239,13 @@ fn reports_of_an_earlier_round_change_nothing() {
     assert_eq!((world.state("g1"), world.gift("g1").sending.expect("begun").round), (State::Sending, 2));
 }
 
-/// An executor lost its work to another, which is sending; now comes what the first one had found out.
+/// An executor has lost its lease to another, which is sending. Then the first one's report arrives.
 ///
-/// Red when that begins a new round, with another key, or passes over the channel on which a message is on its way: the gift is sent twice.
+/// Fails if the report starts a new round with another key, or skips the channel on which a message is in flight. The
+/// gift would be sent twice.
 #[test]
 fn what_is_said_of_an_earlier_turn_does_not_count() {
-    // Executors of the first release say 0.
+    // Executors of the first release report turn 0.
     for (level, turn, counts) in
         [(LEVEL_CORRECTED, 1, false), (LEVEL_CORRECTED, 2, true), (LEVEL_CORRECTED, 0, true), (LEVEL_FIRST, 1, true)]
     {
@@ -262,7 +262,7 @@ fn what_is_said_of_an_earlier_turn_does_not_count() {
             let (work, before) = (world.work(Purpose::Send), world.gift("g1"));
             let answer = world.done(&work, Some(report));
             assert_eq!(matches!(answer, Answer::Decided(_)), counts, "{level} {turn}: {answer:?}");
-            // Refused as a whole: the trigger is still there for whoever sends.
+            // The whole completion is rejected, so the executor that is sending still has its trigger.
             assert!(counts || world.gift("g1") == before && world.work(Purpose::Send) == work);
         }
         let mut world = begun();
@@ -302,7 +302,7 @@ fn unknown_is_asked_about_after_a_minute_and_found() {
     }
 }
 
-/// Red when what was never begun counts as sent: then nobody has a link, and the money is gone.
+/// Fails if a gift counts as sent without an attempt. The recipient would have no link, and the money would be gone.
 #[test]
 fn what_was_not_begun_was_not_sent() {
     let mut world = due();
@@ -315,7 +315,7 @@ fn what_was_not_begun_was_not_sent() {
     }
 }
 
-/// Red when `begin_send` does not look at the moment or the round: a gift arrives early, or its round is nobody's.
+/// Fails if `begin_send` ignores the time or the round. A gift would arrive early, or have a round without a trigger.
 #[test]
 fn a_turn_is_given_when_it_is_due_and_in_the_round_that_is_told() {
     let mut world = World::default();
@@ -341,7 +341,7 @@ fn a_turn_is_given_when_it_is_due_and_in_the_round_that_is_told() {
         let refusal = world.ask(Kind::BeginSend(command)).expect_err("out of range");
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, field));
     }
-    // The longest validity there is can be scheduled.
+    // The expiry can be scheduled even for the longest validity.
     let longest = BeginSend { expires_at: world.now + 3_652 * DAY, remind_at: vec![], ..good };
     world.ask(Kind::BeginSend(longest)).expect("a turn");
     let work = world.work(Purpose::Send);
@@ -364,7 +364,7 @@ fn a_code_that_is_taken_is_drawn_again() {
 
 #[test]
 fn executors_that_die_over_a_gift() {
-    // Before any turn, with a turn begun, and after it was given back.
+    // The executors crash before any turn, during a turn, and (below) after a turn has ended.
     for (begun, state) in [(false, State::Failed), (true, State::SendUnknown)] {
         let mut world = due();
         if begun {
@@ -388,7 +388,7 @@ fn executors_that_die_over_a_gift() {
     assert_eq!(world.state("g1"), State::Failed, "certainly not sent");
 }
 
-/// News are retried and given up on their own.
+/// Notifications have their own retries and dead letters.
 #[test]
 fn news_that_nobody_can_deliver_change_nothing() {
     let mut world = World::default();
@@ -399,9 +399,10 @@ fn news_that_nobody_can_deliver_change_nothing() {
     assert_eq!(world.gift("g1"), before);
 }
 
-/// A full entry has no room for what the dead letters make necessary: nothing halts, nothing is stuck, a human is told.
+/// A full entry has no room for the triggers that its dead letters need. Nothing halts or gets stuck: the gifts are
+/// marked for review.
 ///
-/// Red when `dead_lettered` schedules by the rules of commands: then this entry halts every replica.
+/// Fails if `dead_lettered` schedules by the rules of commands. This entry would then halt every replica.
 #[test]
 fn a_full_entry_of_dead_letters_does_not_halt() {
     let mut world = due();
@@ -419,7 +420,7 @@ fn a_full_entry_of_dead_letters_does_not_halt() {
     assert_eq!(world.state("g1"), State::Refunded);
 }
 
-/// A command that a full entry has no room for says so, and leaves nothing.
+/// A command for which a full entry has no room is rejected with that reason, and leaves nothing behind.
 #[test]
 fn a_full_entry_has_no_room_for_a_reservation() {
     let mut world = World::default();

@@ -1,4 +1,4 @@
-//! Shops and their terminals: who may take codes, and how often one may be wrong.
+//! Shops and their terminals: authentication and the limit on failed attempts.
 
 use bytes::Bytes;
 use domain::gift::{Accept, Redeem, State};
@@ -41,7 +41,7 @@ fn revoke() -> Kind {
     Kind::RevokeTerminal(RevokeTerminal { shop: "jongno".into(), terminal: "till-1".into() })
 }
 
-/// A shop with a terminal.
+/// Returns a world with a shop and a terminal.
 fn open() -> World {
     let mut world = World::default();
     world.ask(put("종로점")).expect("a shop");
@@ -58,7 +58,7 @@ impl World {
         self.till().locked_until(Timestamp::from_millis(self.now)).is_some()
     }
 
-    /// Tries a code: the number of what was counted.
+    /// Tries a code, and returns the number of the counted attempt.
     fn attempt(&mut self, code: u32) -> Result<u64, Refusal> {
         let verdict = self.ask(count(RIGHT, code, Bytes::new()))?.verdict.expect("a verdict");
         assert_eq!(verdict.kind(), VerdictKind::Admitted);
@@ -92,7 +92,7 @@ fn shops_are_made_and_named() {
     assert_eq!(ids("jongno").count(), 0);
 }
 
-/// Red when a secret that may have been lost on its way still opens, or a revoked terminal is known.
+/// Fails if a secret from a lost answer still works, or a revoked terminal can authenticate.
 #[test]
 fn terminals_are_registered_once_and_revoked() {
     let mut world = World::default();
@@ -124,7 +124,7 @@ fn terminals_are_registered_once_and_revoked() {
     assert_eq!(ids, ["till-0", "till-1"]);
 }
 
-/// Red when an attempt is not counted before the answer, or the lock ends too early or too late.
+/// Fails if an attempt is not counted before the answer, or the lock ends too early or too late.
 #[test]
 fn ten_within_an_hour_lock_a_terminal_for_an_hour() {
     let mut world = open();
@@ -161,7 +161,7 @@ fn what_is_an_hour_old_is_not_counted() {
     assert!(!world.is_locked());
 }
 
-/// Red when right codes lock a terminal, or what is forgotten twice takes something else along.
+/// Fails if valid codes lock a terminal, or forgetting an attempt twice removes another one.
 #[test]
 fn a_code_that_was_right_is_forgotten() {
     let mut world = open();
@@ -171,7 +171,7 @@ fn a_code_that_was_right_is_forgotten() {
         assert!(world.ask(forget(number)).expect("again").replayed);
     }
     assert!(world.till().counted.is_empty());
-    // Ten that are being looked up at once lock it until one of them turns out to be right.
+    // Ten concurrent lookups lock the terminal until one of them turns out to be valid.
     let numbers: Vec<u64> = (0..10).map(|code| world.attempt(code).expect("admitted")).collect();
     assert!(world.is_locked());
     world.ask(forget(numbers[4])).expect("forgotten");
@@ -180,7 +180,7 @@ fn a_code_that_was_right_is_forgotten() {
     assert!(world.alerts().is_empty(), "nothing to tell the operators");
 }
 
-/// Red when somebody who repeats a request is counted twice; or once for several codes.
+/// Fails if a duplicate request counts twice, or one request id with several codes counts once.
 #[test]
 fn a_repeated_request_is_counted_once() {
     let mut world = open();
@@ -220,7 +220,7 @@ fn wrong_secrets_are_counted_too() {
     }
 }
 
-/// Red when nobody is told, or somebody is told twice of one lock-out.
+/// Fails if the operators get no alert for a lock, or two.
 #[test]
 fn operators_are_told_of_a_lock_out() {
     let mut world = open();
@@ -267,7 +267,7 @@ fn whoever_is_locked_out_does_not_come_back_by_being_registered_again() {
     assert_eq!(world.attempt(1).expect_err("locked").reason(), Reason::Locked);
 }
 
-/// Red when apply trusts that somebody has asked for the terminal.
+/// Fails if apply relies on the server to require a terminal.
 #[test]
 fn a_code_of_digits_is_not_taken_without_a_terminal() {
     let mut world = World::default();
@@ -298,7 +298,7 @@ enum Step {
         request: u8,
         code: u8,
     },
-    /// The code of one of the attempts was right.
+    /// The code of one of the attempts turns out to be valid.
     Right(usize),
     Pass(u64),
     /// The terminal is revoked and registered again.
@@ -317,13 +317,13 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    /// However one tries: never more than ten within any hour that turn out wrong. (The invariants of `invariants.rs` hold besides.)
+    /// No sequence of attempts gets more than ten failures within any hour. The invariants of `invariants.rs` hold too.
     ///
-    /// Red when anything lets a failure be forgotten too early.
+    /// Fails if anything lets a failure be forgotten too early.
     #[test]
     fn nobody_is_wrong_more_than_ten_times_within_an_hour(steps in steps()) {
         let mut world = open();
-        // By the number of what was counted: when.
+        // The time of each counted attempt, by its number.
         let mut wrong: std::collections::BTreeMap<u64, u64> = Default::default();
         for step in steps {
             match step {
@@ -335,7 +335,7 @@ proptest! {
                         Ok(Reply { verdict: Some(verdict), replayed, .. }) => {
                             prop_assert!(replayed || !was_locked);
                             let before = wrong.insert(verdict.number, world.now);
-                            // What was known is as old as it was.
+                            // A duplicate keeps the time of the first attempt.
                             if let Some(before) = before {
                                 wrong.insert(verdict.number, before);
                             }

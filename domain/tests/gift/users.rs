@@ -1,4 +1,4 @@
-//! Sessions, erasure, and the kept bytes of users and of the audit log.
+//! Sessions, erasure, and the golden bytes of users and of the audit log.
 
 use bytes::Bytes;
 use domain::gift::{Gift, Redeem};

@@ -1,4 +1,4 @@
-//! One partition, its time, and whoever works for it: the tests play executors, providers, shops and the node.
+//! One partition in virtual time. The tests play the executors, the providers, the shops and the node.
 
 use bytes::Bytes;
 use domain::gift::{self, BeginSend, Draw, Gift, Party, Reserve, Secret, SendWork, Sent, State, Turn};
@@ -48,7 +48,7 @@ impl Work {
         triggers::parse(&self.id).expect("a trigger of a gift").purpose
     }
 
-    /// The round it is told to send in.
+    /// Returns the round in the payload of a send trigger.
     pub fn round(&self) -> u32 {
         SendWork::decode(self.payload.clone()).expect("work").round
     }
@@ -60,7 +60,7 @@ pub struct World {
     pub store: MemoryStore,
     pub now: u64,
     pub log: Vec<Bytes>,
-    /// Feature level at which entries are written.
+    /// The feature level at which entries are written.
     pub level: u32,
     drawn: u64,
 }
@@ -79,19 +79,19 @@ pub fn business(kind: Kind) -> Asked {
     Asked::Business(scheduler::command::Business { namespace: SHOP.into(), body: encoded(kind) })
 }
 
-/// A request id.
+/// Returns a request id.
 pub fn request(number: u8) -> Bytes {
     Bytes::from(vec![number; 16])
 }
 
 impl World {
-    /// A partition in which this level is in force.
+    /// Returns a partition in which this level is in force.
     pub fn at_level(level: u32) -> World {
         let (machine, store) = (Machine::new(Domains), MemoryStore::default());
         World { machine, store, now: START, log: Vec::new(), level, drawn: 0 }
     }
 
-    /// Applies the next entry, or tells why the replica halts.
+    /// Applies the next entry, or returns why the replica halts.
     pub fn try_entry(&mut self, commands: Vec<Asked>) -> Result<Applied, Halt> {
         let commands = commands.into_iter().map(|kind| Stored { kind: Some(kind) }).collect();
         let entry = Bytes::from(Entry { time: self.now, commands, level: self.level }.encode_to_vec());
@@ -111,19 +111,19 @@ impl World {
         self.try_entry(commands).expect("no entry of these tests halts").replies
     }
 
-    /// Time passes.
+    /// Advances the time.
     pub fn pass(&mut self, ms: u64) {
         self.now += ms;
         self.entry(Vec::new());
     }
 
-    /// Time passes up to this moment.
+    /// Advances the time to `moment`.
     pub fn pass_to(&mut self, moment: u64) {
         assert!(moment >= self.now, "time does not run backwards");
         self.pass(moment - self.now);
     }
 
-    /// A command of its own entry.
+    /// Applies a command in an entry of its own.
     pub fn ask(&mut self, kind: Kind) -> Result<Reply, Refusal> {
         match self.entry(vec![business(kind)]).remove(0) {
             Answer::Business(body) => Ok(Reply::decode(body).expect("a reply")),
@@ -132,24 +132,24 @@ impl World {
         }
     }
 
-    /// What operators are to be told about shops, when it has fired.
+    /// Returns the fired alerts about shops.
     pub fn alerts(&self) -> Vec<domain::notification::Notice> {
         let (alerts, _) = self.everything_fired().into_iter().partition::<Vec<_>, _>(|work| is_of_shop(&work.id));
         alerts.into_iter().map(|work| Message::decode(work.payload).expect("a notice")).collect()
     }
 
-    /// Everything that has fired and is not done, but news.
+    /// Returns the fired triggers of gifts that are not completed, except notifications.
     pub fn fired(&self) -> Vec<Work> {
         self.all_fired().into_iter().filter(|work| work.purpose() != Purpose::Notify).collect()
     }
 
-    /// News that nobody has been told.
+    /// Returns the notifications that wait for an executor.
     pub fn news(&self) -> Vec<domain::notification::Notice> {
         let notices = self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify);
         notices.map(|work| Message::decode(work.payload).expect("a notice")).collect()
     }
 
-    /// The trigger of the one piece of news that nobody has been told.
+    /// Returns the trigger of the only notification that waits for an executor.
     pub fn notify(&self) -> Work {
         let mut found: Vec<Work> =
             self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify).collect();
@@ -161,7 +161,7 @@ impl World {
         domain::notification::list(&self.store, SHOP, id).expect("read")
     }
 
-    /// The kinds of news since this was last asked, in order; all of them are told.
+    /// Completes all waiting notifications, and returns their kinds in order.
     pub fn told(&mut self) -> Vec<domain::notification::News> {
         let works: Vec<Work> = self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify).collect();
         let mut news = Vec::new();
@@ -173,7 +173,7 @@ impl World {
         news
     }
 
-    /// Everything about gifts that has fired and is not done.
+    /// Returns the fired triggers of gifts that are not completed.
     pub fn all_fired(&self) -> Vec<Work> {
         self.everything_fired().into_iter().filter(|work| !is_of_shop(&work.id)).collect()
     }
@@ -197,12 +197,12 @@ impl World {
         found
     }
 
-    /// Triggers that have not ended.
+    /// Returns the triggers that have not ended.
     pub fn live(&self) -> Vec<TriggerView> {
         invariants::live(&self.store)
     }
 
-    /// The one trigger of this purpose that has fired.
+    /// Returns the only fired trigger with this purpose.
     pub fn work(&self, purpose: Purpose) -> Work {
         let mut found: Vec<Work> = self.fired().into_iter().filter(|work| work.purpose() == purpose).collect();
         assert_eq!(found.len(), 1, "{purpose:?}: {found:?}, live are {:?}", self.live_ids());
@@ -213,7 +213,7 @@ impl World {
         self.live().into_iter().map(|view| (view.id, view.due.as_millis())).collect()
     }
 
-    /// Passes time until a trigger of this purpose fires; the one.
+    /// Advances the time until a trigger with this purpose fires, and returns it.
     pub fn wait_for(&mut self, purpose: Purpose) -> Work {
         let of = |view: &TriggerView| triggers::parse(&view.id).is_some_and(|named| named.purpose == purpose);
         let due = self.live().iter().filter(|view| of(view)).map(|view| view.retry_at.unwrap_or(view.due)).min();
@@ -233,24 +233,24 @@ impl World {
         })
     }
 
-    /// An executor has done it, and says what came of it.
+    /// Completes a trigger with an optional result.
     pub fn done(&mut self, work: &Work, what: Option<Kind>) -> Answer {
         let business = what.map(encoded).unwrap_or_default();
         self.entry(vec![Asked::Complete(Complete { report: World::reported(work), business })]).remove(0)
     }
 
-    /// An executor died over it.
+    /// Lets the lease of a trigger expire, as if its executor had crashed.
     pub fn died(&mut self, work: &Work) -> Answer {
         let retry = Retry { report: World::reported(work), lease_expired: true, ..Retry::default() };
         self.entry(vec![Asked::Retry(retry)]).remove(0)
     }
 
-    /// Nobody can do it.
+    /// Fails a trigger permanently.
     pub fn failed(&mut self, work: &Work) -> Answer {
         self.entry(vec![fail(work)]).remove(0)
     }
 
-    /// Executors die over every attempt at a trigger of this purpose, until it is a dead letter.
+    /// Lets every attempt at a trigger with this purpose crash, until it is a dead letter.
     pub fn all_die(&mut self, purpose: Purpose) {
         loop {
             let work = self.wait_for(purpose);
@@ -262,7 +262,7 @@ impl World {
         }
     }
 
-    /// The node runs a trigger of the internal topic: its payload is the command.
+    /// Runs an internal trigger as the node does: its payload is the command.
     pub fn run_internal(&mut self, work: &Work) -> Answer {
         assert_eq!(work.topic, triggers::INTERNAL);
         let command = Command::decode(work.payload.clone()).expect("a command");
@@ -289,19 +289,19 @@ impl World {
         report(&self.store, SHOP, Timestamp::from_millis(self.now)).expect("read")
     }
 
-    /// Held, in transit, delivered, refunded.
+    /// Returns the balances held, in transit, delivered and refunded.
     pub fn money(&self) -> [i64; 4] {
         let report = self.report();
         [report.held, report.in_transit, report.delivered, report.refunded]
     }
 
-    /// A link and a code that nobody has.
+    /// Returns a new link and code.
     pub fn draw(&mut self) -> Draw {
         self.drawn += 1;
         draw(self.drawn)
     }
 
-    /// Reserved, for a day from now; not paid yet.
+    /// Reserves a gift for a day from now, without paying it. Returns its time.
     pub fn reserved(&mut self, id: &str) -> u64 {
         let command = self.reserve(id);
         let send_at = command.send_at;
@@ -313,14 +313,14 @@ impl World {
         reserve(id, self.now + DAY)
     }
 
-    /// The provider said something about the payment.
+    /// Completes the payment's next trigger with a result from the provider.
     pub fn provider(&mut self, purpose: Purpose, outcome: Outcome, won: u64) -> Answer {
         let work = self.wait_for(purpose);
         let pay = PayWork::decode(work.payload.clone()).expect("work");
         self.done(&work, Some(settle(&pay.payment, outcome, won)))
     }
 
-    /// Reserved and paid.
+    /// Reserves and pays a gift, and returns its time.
     pub fn paid(&mut self, id: &str) -> u64 {
         let send_at = self.reserved(id);
         self.provider(Purpose::Pay, Outcome::Captured, PRICE);
@@ -328,7 +328,7 @@ impl World {
         send_at
     }
 
-    /// An executor asks for its turn.
+    /// Asks for a turn, as an executor does.
     pub fn begin(&mut self, id: &str, round: u32) -> Turn {
         let command = self.begin_send(id, round);
         self.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn")
@@ -340,7 +340,7 @@ impl World {
         BeginSend { gift: id.into(), round, draw, expires_at, remind_at, ..BeginSend::default() }
     }
 
-    /// Reserved, paid and sent.
+    /// Reserves, pays and sends a gift.
     pub fn sent(&mut self, id: &str) {
         let send_at = self.paid(id);
         self.pass_to(send_at);
@@ -350,12 +350,12 @@ impl World {
         assert_eq!(self.state(id), State::Sent);
     }
 
-    /// Hash of the link that is the gift's now.
+    /// Returns the hash of the gift's current link.
     pub fn link(&self, id: &str) -> Bytes {
         self.gift(id).draw.and_then(|draw| draw.link).expect("a link").hash
     }
 
-    /// Hash of the code that is the gift's now.
+    /// Returns the hash of the gift's current code.
     pub fn code(&self, id: &str) -> Bytes {
         self.gift(id).draw.and_then(|draw| draw.code).expect("a code").hash
     }
@@ -366,7 +366,7 @@ impl World {
         self.ask(Kind::Accept(gift::Accept { link, request: Bytes::new() })).expect("accepted");
     }
 
-    /// The provider gives the money back, or does not.
+    /// Completes the refund's trigger with a result from the provider.
     pub fn refund(&mut self, id: &str, outcome: RefundOutcome) {
         let work = self.wait_for(Purpose::Refund);
         let told = RefundWork::decode(work.payload.clone()).expect("work");
@@ -395,7 +395,7 @@ pub fn settle(id: &str, outcome: Outcome, captured_won: u64) -> Kind {
     })
 }
 
-/// What came of telling news.
+/// Returns the result of a notification: sent, or else obsolete.
 pub fn told(work: &Work, channel: i32, told: bool) -> Kind {
     let named = triggers::parse(&work.id).expect("a trigger of a gift");
     let provider_id = if told { "m-1".into() } else { String::new() };
@@ -412,30 +412,30 @@ pub fn settle_refund(id: &str, outcome: RefundOutcome) -> Kind {
     })
 }
 
-/// An operator found out what became of a payment; `won` of 0 is the price.
+/// Returns an operator's decision about a payment. A `won` of 0 stands for the price.
 pub fn resolve(id: &str, captured: bool, won: u64) -> Resolve {
     let payment_key = if captured { format!("key-{id}") } else { String::new() };
     let (payment, by) = (id.to_owned(), "lee".to_owned());
     Resolve { payment, captured, payment_key, captured_won: won, by, request: Bytes::new() }
 }
 
-/// An operator gave the money back by other means.
+/// Returns an operator's report of a manual refund.
 pub fn resolve_refund(id: &str) -> ResolveRefund {
     let (payment, note, by) = (id.to_owned(), "transferred to an account".to_owned(), "lee".to_owned());
     ResolveRefund { payment, note, by, request: Bytes::new() }
 }
 
-/// An operator has the provider asked again.
+/// Returns an operator's request to retry a refund.
 pub fn retry_refund(id: &str) -> RetryRefund {
     RetryRefund { payment: id.into(), by: "lee".into(), request: Bytes::new() }
 }
 
-/// Sent, by an executor that does not know what the provider calls the message: nobody can be asked what becomes of it.
+/// Returns a report of sending without a message id, so that no delivery check follows.
 pub fn sent(id: &str, round: u32, channel: i32) -> Kind {
     Kind::Sent(Sent { gift: id.into(), round, channel, provider_id: String::new() })
 }
 
-/// Sent, as a message that can be asked about.
+/// Returns a report of sending with a message id, whose delivery can be checked.
 pub fn taken(id: &str, round: u32, channel: i32) -> Kind {
     Kind::Sent(Sent { gift: id.into(), round, channel, provider_id: "m-1".into() })
 }
@@ -494,12 +494,12 @@ pub fn reserve(id: &str, send_at: u64) -> Reserve {
     }
 }
 
-/// Every live trigger of a gift in a namespace.
+/// Returns the live triggers of gifts.
 pub fn list(store: &MemoryStore) -> Vec<TriggerView> {
     list_all(store).into_iter().filter(|view| !is_of_shop(&view.id)).collect()
 }
 
-/// Every live trigger of a namespace, in pages.
+/// Returns all live triggers of the namespace.
 pub fn list_all(store: &MemoryStore) -> Vec<TriggerView> {
     let query = ListQuery {
         namespace: SHOP.into(),

@@ -116,7 +116,7 @@ fn a_cancellation_acts_once_and_its_id_takes_no_other_content() {
     let mut world = bought(product(5), 5);
     let one = |request: u8| CancelOrder { units: 1, request: Bytes::from(vec![request; 16]), ..CancelOrder::default() };
     assert_eq!(cancel(&mut world, one(1)), Ok(1_000));
-    // More requests than an order used to list.
+    // Make more requests than an order lists below feature level 3.
     for request in 2..=12 {
         crate::adjustments::refund(&mut world, 1, request).expect("refunded");
     }

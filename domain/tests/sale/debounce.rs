@@ -12,7 +12,7 @@ use scheduler::reply::Outcome;
 
 use crate::world::{OPENS, SHOP, World};
 
-/// Quiet for 10 s, 60 s at most.
+/// Returns a call with a quiet time of 10 s and a maximum wait of 60 s.
 fn command(payload: &str, request: Bytes) -> Own {
     let trigger = Schedule { topic: "index".into(), payload: payload.to_owned().into(), ..Schedule::default() };
     let call = Call { trigger, quiet_ms: 10_000, max_wait_ms: 60_000, request };
@@ -28,7 +28,7 @@ fn call(world: &mut World, at_ms: u64, payload: &str) -> Round {
     ask(world, at_ms, command(payload, Bytes::new())).answer
 }
 
-/// Does all that is due at this time, and returns the payloads of the callers' triggers.
+/// Runs all triggers that are due at this time, and returns the payloads of the callers' triggers.
 fn run(world: &mut World, at_ms: u64) -> Vec<Bytes> {
     world.now = OPENS + at_ms;
     let mut payloads = Vec::new();
@@ -53,13 +53,13 @@ fn it_fires_when_calls_stop_with_the_newest_payload() {
     let rounds = [(0, "a"), (5_000, "b"), (12_000, "c")].map(|(at, payload)| call(&mut world, at, payload));
     assert_eq!((rounds[2].number, rounds[2].calls), (rounds[0].number, 3));
     assert!(run(&mut world, 21_999).is_empty());
-    // In the millisecond in which it fires, a call is too late for it and is not lost.
+    // A call in the millisecond in which the trigger fires is too late for that round, but is not lost.
     assert_eq!(call(&mut world, 22_000, "d").calls, 1);
     assert_eq!(run(&mut world, 22_000), ["c"]);
     assert_eq!(run_all(&mut world, 32_000), ["d"]);
 }
 
-/// As [`run`], and also what the timers make due.
+/// Works like [`run`], and also runs the triggers that the timers make due.
 fn run_all(world: &mut World, at_ms: u64) -> Vec<Bytes> {
     let mut payloads = run(world, at_ms);
     payloads.extend(run(world, at_ms));
@@ -127,7 +127,7 @@ fn calls_that_never_stop_fire_at_max_wait() {
     let next = call(&mut world, 60_001, "next");
     assert_ne!(next.number, rounds[11].number);
     assert_eq!((next.calls, next.deadline), (1, OPENS + 120_001));
-    // The timer of the first round leaves the row of the second, and removes it later.
+    // The first round's timer keeps the row for the second round, and removes it later.
     assert_eq!(run(&mut world, 120_000), ["next"]);
     assert!(has_row(&world));
     run(&mut world, 180_001);

@@ -1,4 +1,4 @@
-//! What the documentation says, compared with the code.
+//! Compares the documentation with the code.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ fn coded<S: TryFrom<i32> + Copy>(
     all().flat_map(|from| all().filter(move |to| leads_to(from, *to)).map(move |to| (name(from), name(to)))).collect()
 }
 
-/// Red when an order or a place can go another way than its diagram shows.
+/// Fails if the transitions of orders or places differ from their diagrams.
 #[test]
 fn the_diagrams_show_every_way_and_no_other() {
     let (sales, tickets) =

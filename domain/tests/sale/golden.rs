@@ -1,4 +1,4 @@
-//! Kept bytes of every key, record, command and answer of sales.
+//! The golden bytes of every key, record, command and answer of sales.
 
 use std::fmt::Debug;
 
@@ -102,7 +102,7 @@ fn message<M: Message + Default + PartialEq + Debug>(golden: &mut Golden, name: 
     golden.value(name, message, Message::encode_to_vec, |kept| M::decode(kept).expect("read"));
 }
 
-/// Red when any field of any key, record or command changes its place, number or width.
+/// Fails if a field of any key, record or command changes its position, number or width.
 #[test]
 fn what_was_written_is_read_and_written_the_same() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/sale"));
@@ -191,7 +191,7 @@ fn what_was_written_is_read_and_written_the_same() {
         ),
         ("return-voucher", Kind::ReturnVoucher(ReturnVoucher { code, request, ..Default::default() })),
     ] {
-        // As a log has it.
+        // Wrap the command as the log stores it.
         let own = Own::of::<Sales>(&Command { kind: Some(kind) });
         message(&mut golden, &format!("command-{name}"), domain::Command { kind: Some(Asked::Own(own)) });
     }

@@ -1,4 +1,4 @@
-//! The waiting line. Users are called by their numbers.
+//! The waiting line. User ids are numbers here.
 
 use domain::payment::Outcome;
 use domain::sale::{self, Answer, CloseSale, Kind, Line, LineTerms, Move, MoveInLine, PlaceState, Sale, Standing};
@@ -17,7 +17,7 @@ pub fn set(world: &mut World, line: Option<LineTerms>) {
     world.put_sale(Sale { line, ..spring() }, sale::Item { user_limit: 5, ..product(100) }).expect("put");
 }
 
-/// So many users joined before the opening, and the first ones entered when it came.
+/// Returns an open sale that `users` users joined before the opening, and that the first `entered` have entered.
 pub fn opened(active_max: u32, users: u32, entered: u32) -> World {
     let mut world = World::default();
     set(&mut world, Some(terms(active_max)));
@@ -61,7 +61,8 @@ fn buy(world: &mut World, user: u32) {
 #[test]
 fn the_worked_example() {
     let mut world = opened(3, 8, 0);
-    // Second, who enters, who has paid; active, offers, admitted with priority and without; positions of 6, 7 and 8.
+    // Each row has the second, the users who enter, and the user who pays. Then it has the expected counters (active,
+    // offers, admitted with and without priority), and the positions of users 6, 7 and 8.
     for (second, enter, paid, counters, positions) in [
         (0, vec![], None, [0, 3, 0, 3], [3, 4, 5]),
         (1, vec![1, 2], None, [2, 1, 0, 3], [3, 4, 5]),
@@ -117,7 +118,7 @@ fn a_place_ends_to_the_millisecond_and_a_new_one_is_at_the_end() {
     world.now += 1;
     assert_eq!(refused(world.place(order("order-2", "2"))), "NOT_ADMITTED");
     all(&mut world, Move::Join, [2]);
-    // Neither the trigger nor the token of the old place touches the new one.
+    // Neither the trigger nor the token of the old place affects the new one.
     world.run_internal();
     assert_eq!(refused(world.ask(Kind::MoveInLine(MoveInLine { made, ..command(Move::Leave, 2) }))), "place");
     assert_eq!((place(&world, 2), line(&world).active), ((PlaceState::Waiting, 2), 1));
@@ -198,7 +199,7 @@ fn offers_end_at_the_second_step_and_who_missed_one_is_next() {
     all(&mut world, Move::Leave, [7]);
     all(&mut world, Move::Enter, [1]);
     assert_eq!((place(&world, 1).0, line(&world).normal.admitted), (PlaceState::Active, 12));
-    // With room, a late user gets in at once. A line at rest has no steps.
+    // If there is room, a late user enters at once. An idle line has no steps.
     world.until(200);
     assert_eq!(line(&world).step_at, 0);
     all(&mut world, Move::Enter, [2]);

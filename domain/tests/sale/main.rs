@@ -1,4 +1,4 @@
-//! The sale domain in a real partition: the scheduler's machine over rows in memory.
+//! Sales, wallets and debounce on the scheduler's state machine, over rows in memory.
 
 mod adjustments;
 mod approval;

@@ -1,4 +1,4 @@
-//! When orders are taken, and how many.
+//! Opening times, stock and user limits.
 
 use domain::Reason;
 use domain::sale::{CloseSale, Item, Kind, OpenSale, Refused, Tally, TallyOfItem};
@@ -75,7 +75,7 @@ fn stock_is_corrected_while_the_sale_is_open() {
         world.put(vec![other.clone(), coupon(stock)]).expect("put");
         assert_eq!(world.place(order(&format!("more-{stock}"), &format!("user-{stock}"))).is_ok(), more, "{stock}");
     }
-    // One without orders can be left out again; the same again changes nothing.
+    // An item without orders can be removed, and a duplicate put changes nothing.
     world.put(vec![coupon(200)]).expect("put");
     assert_eq!(world.stocked().len(), 1);
     assert!(world.put(vec![coupon(200)]).expect("the same").replayed);
@@ -114,7 +114,7 @@ fn a_tally_counts_once() {
     assert_eq!((counts.repeated, counts.refused), (4, vec![Refused { reason: "SOLD_OUT".into(), count: 6 }]));
 }
 
-/// Red when a build of the first release and this one would come to different rows.
+/// Fails if this build applies a command at which the first release halts. Their rows would differ.
 #[test]
 fn before_the_upgrade_is_finished_a_replica_halts() {
     let mut world = World::at_level(LEVEL_FIRST);

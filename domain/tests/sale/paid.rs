@@ -1,4 +1,4 @@
-//! Orders with a price: held, paid, given up, refunded.
+//! Orders with a price: holds, payments, cancellations and refunds.
 
 use domain::payment::{Ask, Outcome, PayWork, PaymentState, RefundOutcome, Resolve, Settle, SettleRefund};
 use domain::sale::{self, CancelOrder, CloseSale, Item, Kind, Order, OrderState, PayOrder};
@@ -25,7 +25,7 @@ pub fn pay(world: &mut World, id: &str, key: &str, won: u64) -> Result<Answered<
     world.ask(Kind::PayOrder(PayOrder { sale: "spring".into(), order: id.into(), payment: Some(payment), codes }))
 }
 
-/// Pays an order, and the provider takes its price.
+/// Pays an order, with a successful capture.
 pub fn capture(world: &mut World, id: &str) {
     let won = world.order(id).price_won;
     pay(world, id, id, won).expect("asked for");
@@ -36,7 +36,7 @@ pub fn cancel(world: &mut World, id: &str) -> Result<Answered<sale::Answer>, Ref
     world.ask(Kind::CancelOrder(CancelOrder { sale: "spring".into(), order: id.into(), ..Default::default() }))
 }
 
-/// The provider says something about the payment that an executor asks for, or after.
+/// Completes the confirmation or query that is due with a result from the provider.
 pub fn provider(world: &mut World, purpose: Purpose, outcome: Outcome, captured_won: u64) {
     let work = world.due(purpose).remove(0);
     let payment = PayWork::decode(work.payload.clone()).expect("work").payment;
@@ -53,7 +53,7 @@ fn refund(world: &mut World, outcome: RefundOutcome) {
     );
 }
 
-/// With an order that is not paid yet.
+/// Returns a world with an unpaid order.
 fn placed(stock: u32) -> World {
     let mut world = World::open(product(stock));
     let answered = world.place(order("order-1", "kim")).expect("placed");
@@ -61,7 +61,7 @@ fn placed(stock: u32) -> World {
     world
 }
 
-/// Whose payment the provider is asked for.
+/// Returns a world with an order whose payment is being confirmed.
 fn paying(stock: u32) -> World {
     let mut world = placed(stock);
     pay(&mut world, "order-1", "key", PRICE).expect("asked for");
@@ -96,7 +96,7 @@ fn a_payment_that_was_captured_completes_the_order() {
     assert!(sale::voucher(&world.store, SHOP, &drawn).expect("read").is_some());
     assert!(pay(&mut world, "order-1", "key", PRICE).expect("the same").replayed);
     assert_eq!(pay(&mut world, "order-1", "other", PRICE).expect_err("paid").name, "WRONG_STATE");
-    // Nothing is left that would end it.
+    // No trigger is left that would end the order.
     world.now += DAY;
     assert!(world.due(Purpose::End).is_empty());
 }
@@ -125,14 +125,14 @@ fn an_order_that_nobody_pays_ends_to_the_millisecond() {
     assert_eq!(world.order("order-1").state_at(Timestamp::from_millis(end)), OrderState::Failed);
     let late = pay(&mut world, "order-1", "key", PRICE).expect_err("over");
     assert_eq!(reason(&late, "expiredAt"), ("TOO_LATE", end.to_string()));
-    // The user is free at once, the unit when the log has got to it.
+    // The user's limit is free at once, but the unit only after the hold's trigger has run.
     assert_eq!(world.place(order("order-2", "kim")).expect_err("still held").name, "SOLD_OUT");
     world.run_internal();
     assert_eq!((units(&world), world.counts().failed), ((0, 0), 1));
     assert!(world.place(order("order-2", "kim")).is_ok());
 }
 
-/// Red when a time that runs out during a payment frees a unit that is then paid for.
+/// Fails if a hold that ends during a payment frees a unit that is then paid for.
 #[test]
 fn what_is_being_paid_does_not_end() {
     let mut world = paying(1);
@@ -221,7 +221,7 @@ fn money_that_shows_up_after_an_operator_gave_it_up_goes_back() {
     assert_eq!((payment.state(), payment.doubted), (PaymentState::Fail, true));
     assert_eq!((world.order("order-1").state(), units(&world)), (OrderState::Failed, (0, 0)));
     assert!(world.place(order("order-2", "lee")).is_ok());
-    // The provider is asked on, whatever it says.
+    // The queries continue, even after a dead letter.
     world.now += 60 * MINUTE;
     let query = world.due(Purpose::Query).remove(0);
     world.fail(&query);
@@ -285,7 +285,7 @@ fn what_programs_cannot_settle_waits_for_a_human() {
     world.fail(&letter);
     assert_eq!((waiting(&world), world.money()), (1, [0, WON, 0, 0]));
 
-    // Who was to confirm it may have done so: it is asked after, and not forgotten.
+    // The executor may have confirmed the payment, so it is queried and not forgotten.
     let mut world = paying(1);
     let letter = world.due(Purpose::Pay).remove(0);
     world.fail(&letter);

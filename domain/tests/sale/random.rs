@@ -1,4 +1,4 @@
-//! Any commands in any order: after every entry the books of a sale agree with its orders.
+//! Random commands: after every entry, the counters, seats and ledger of a sale agree with its orders.
 
 use std::collections::BTreeMap;
 
@@ -93,7 +93,7 @@ fn apply(world: &mut World, step: &Step, has_seats: bool) {
     }
 }
 
-/// One trigger that has fired is done, with whatever came of it.
+/// Completes one fired trigger with this outcome.
 fn act(world: &mut World, purpose: Purpose, outcome: Outcome) {
     let Some(work) = world.due(purpose).into_iter().next() else { return };
     let payment = domain::triggers::parse(&work.id).expect("of an order").subject;
@@ -139,11 +139,12 @@ fn check(world: &World) {
         if order.state() == OrderState::Completed {
             assert_eq!(order.vouchers.len(), order.units as usize);
         }
-        // One whose time is up counts until the log has got to it, but not for its user.
+        // An order whose hold has ended stays in the item's counters until its trigger runs, but no longer counts for
+        // its user.
         let is_live =
             matches!(order.state_at(Timestamp::from_millis(world.now)), OrderState::Pending | OrderState::Completed);
         *of_users.entry(&order.user).or_default() += if is_live { order.units - order.cancelled_units() } else { 0 };
-        // No limit that there ever was is larger.
+        // No step sets a higher limit.
         assert!(of_users[order.user.as_str()] <= 3, "{order:?}");
     }
     for user in of_users.keys() {
@@ -153,7 +154,7 @@ fn check(world: &World) {
     }
 }
 
-/// The plan shows the seats of live orders and no others, and no two of them have one.
+/// Checks that the seat plan shows exactly the seats of live orders, and that no two orders share one.
 fn check_seats(world: &World, orders: &[sale::Order]) {
     let mut plan = crate::seats::plan(world).into_bytes();
     for order in orders {
@@ -181,7 +182,7 @@ fn check_seats(world: &World, orders: &[sale::Order]) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(512))]
 
-    /// Red when a unit is given out twice, or a user gets more than one user can have.
+    /// Fails if a unit is sold twice, or a user exceeds the limit.
     #[test]
     fn the_books_agree_whatever_is_asked(steps in steps(), has_seats: bool) {
         let mut world = World::open(Item { seats: seats(8, has_seats), user_limit: 3, ..product(8) });

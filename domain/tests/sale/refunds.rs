@@ -12,7 +12,7 @@ use crate::world::*;
 
 const HOUR: u64 = 3_600_000;
 
-/// A moment of March 2027 in Seoul.
+/// Returns a timestamp in March 2027, Seoul time.
 pub fn march(day: u64, hour: u64, minute: u64) -> u64 {
     OPENS - 12 * HOUR + (day - 1) * DAY + hour * HOUR + minute * 60_000
 }
@@ -24,7 +24,7 @@ pub fn bought(item: Item, units: u32) -> World {
     world
 }
 
-/// Answers what has become due in all.
+/// Cancels the order, and returns its total refund so far.
 pub fn cancel(world: &mut World, how: CancelOrder) -> Result<u64, Refusal> {
     let answered =
         world.ask(Kind::CancelOrder(CancelOrder { sale: "spring".into(), order: "order-1".into(), ..how }))?;
@@ -35,7 +35,7 @@ pub fn some(units: u32, request: u8) -> CancelOrder {
     CancelOrder { units, request: Bytes::from(vec![request; 16]), ..CancelOrder::default() }
 }
 
-/// The provider answers the one refund that is under way. Returns its number, its amount and the balance that it expects.
+/// Completes the one refund in flight. Returns its number, its amount and the balance that it expects.
 pub fn provider(world: &mut World, outcome: RefundOutcome) -> (u32, u64, u64) {
     let [work] = &world.due(Purpose::Refund)[..] else { panic!("one refund at a time") };
     let RefundWork { payment, part, amount_won, balance_won, .. } =
@@ -148,7 +148,7 @@ pub fn card(price_won: u64, expired_percent: u32) -> World {
     bought(Item { price_won, card, ..product(1) }, 1)
 }
 
-/// Answers the balance. Without an amount the use is undone.
+/// Spends from the gift card, or without an amount undoes the use. Returns the balance.
 pub fn spend(world: &mut World, won: Option<u64>, request: u8) -> Result<u64, Refusal> {
     let Kind::UseVoucher(command) = using(&world.order("order-1"), request) else { panic!("a use") };
     let answered = world.ask(match won {

@@ -1,4 +1,4 @@
-//! What is deleted after a sale, and when.
+//! Deletion of places and orders after a sale.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,4 @@
-//! Vouchers are used once, in time.
+//! A voucher is used once, and only before its expiry.
 
 use bytes::Bytes;
 use domain::Reason;
@@ -23,7 +23,7 @@ fn a_voucher_is_used_once_and_a_repeat_is_known() {
 
 #[test]
 fn a_voucher_is_valid_up_to_its_last_millisecond() {
-    // The end of the 30th day after the first of March, in Korea.
+    // The end of the 30th day after 1 March, in Korea.
     let last_midnight = OPENS + 31 * DAY - DAY / 2;
     for (item, end) in
         [(coupon(2), last_midnight), (Item { valid_days: 0, valid_until: CLOSES + 5, ..coupon(2) }, CLOSES + 5)]
@@ -55,7 +55,7 @@ fn a_use_is_undone_once() {
     assert!(world.ask(back(9)).expect("remembered").answer.is_use_unknown);
     assert!(!world.ask(back(1)).expect("undone").replayed);
     assert!(world.ask(back(1)).expect("undone before").replayed);
-    // The first use stays undone, whoever repeats it; a new one counts.
+    // A duplicate of the first use does not redo it, but a new use counts.
     assert_eq!(refused(world.ask(using(&order, 1))), "USE_RETURNED");
     assert!(!world.ask(using(&order, 2)).expect("used again").replayed);
     assert!(world.ask(back(1)).expect("undone before").replayed);

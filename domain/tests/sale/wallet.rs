@@ -1,4 +1,4 @@
-//! An order in one partition, paid from a wallet in another. The tests carry the steps.
+//! An order in one partition, paid from a wallet in another. The tests carry the cross-partition steps.
 
 use domain::payment::{Ask, RetryRefund};
 use domain::remote::Step;
@@ -22,7 +22,7 @@ fn balance(users: &World) -> u64 {
     wallet::get(&users.store, SHOP, "kim").expect("read").balance_won
 }
 
-/// The partition of a sale in which kim pays 2,000 won.
+/// Returns the partition of a sale in which kim is paying 2,000 won.
 fn paying() -> World {
     let mut world = World::open(Item { user_limit: 2, ..product(2) });
     world.place(PlaceOrder { units: 2, ..order("order-1", "kim") }).expect("placed");
@@ -41,7 +41,7 @@ fn paying() -> World {
     world
 }
 
-/// Carries a step there. Its answer is not brought back yet.
+/// Applies a step in the wallet's partition. Returns its trigger and the result, which is not applied yet.
 fn carry(sales: &mut World, users: &mut World, purpose: Purpose) -> (Work, Option<Asked>) {
     let work = sales.due(purpose).remove(0);
     let step = Step::of(&work.id, &work.payload).expect("a step");

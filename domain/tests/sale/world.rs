@@ -1,4 +1,4 @@
-//! One partition and its time; the tests play users and the node.
+//! One partition in virtual time. The tests play the users and the node.
 
 use bytes::Bytes;
 use domain::sale::{
@@ -51,13 +51,13 @@ pub fn order(id: &str, user: &str) -> PlaceOrder {
 }
 
 impl World {
-    /// Whose entries are written at this feature level.
+    /// Returns a partition whose entries are written at this feature level.
     pub fn at_level(level: u32) -> World {
         let (machine, store) = (Machine::new(Domains), MemoryStore::default());
         World { machine, store, now: OPENS - DAY, level, drawn: 0 }
     }
 
-    /// With a sale of this item, at the moment in which it opens.
+    /// Returns a partition with a sale of this item, at its opening time.
     pub fn open(item: Item) -> World {
         let mut world = World::default();
         world.put(vec![item]).expect("put");
@@ -69,7 +69,7 @@ impl World {
         self.ask(Kind::Put(PutSale { sale: Some(spring()), items, ..Default::default() }))
     }
 
-    /// Applies a command in an entry of its own, at the time that it is now.
+    /// Applies a command of sales in an entry of its own, at the current time.
     pub fn ask(&mut self, kind: Kind) -> Result<Answered<Answer>, Refusal> {
         self.entry(vec![kind]).expect("no entry of these tests halts").remove(0)
     }
@@ -88,7 +88,7 @@ impl World {
         Ok(answers.collect())
     }
 
-    /// Applies a command that is not of sales alone.
+    /// Applies a command of any business.
     pub fn command(&mut self, kind: Asked) -> Result<Reply, Refusal> {
         let business = Proposed::Business(Business { namespace: SHOP.into(), body: encoded(kind) });
         match self.apply(vec![business]).expect("no entry of these tests halts").remove(0) {
@@ -109,7 +109,7 @@ impl World {
         Ok(applied.replies)
     }
 
-    /// Places an order, with codes as a node draws them.
+    /// Places an order with generated codes, as a node does.
     pub fn place(&mut self, mut order: PlaceOrder) -> Result<Answered<Answer>, Refusal> {
         order.codes = (0..order.units).map(|_| self.draw()).collect();
         self.ask(Kind::PlaceOrder(order))
@@ -125,14 +125,14 @@ impl World {
         sale::get(&self.store, SHOP, "spring").expect("read").expect("there").items
     }
 
-    /// Triggers of this purpose that are due and not done.
+    /// Returns the due triggers with this purpose that are not completed.
     pub fn due(&mut self, purpose: Purpose) -> Vec<Work> {
         let mut found = self.all_due();
         found.retain(|work| triggers::parse(&work.id).expect("a trigger of an order").purpose == purpose);
         found
     }
 
-    /// Triggers that are due and not done.
+    /// Returns the due triggers that are not completed.
     pub fn all_due(&mut self) -> Vec<Work> {
         self.apply(Vec::new()).expect("time passes");
         let mut found = Vec::new();
@@ -152,20 +152,20 @@ impl World {
         found
     }
 
-    /// An executor has done it, and says what came of it.
+    /// Completes a trigger with an optional result.
     pub fn done(&mut self, work: &Work, what: Option<Asked>) {
         let complete = Complete { report: work.report(), business: what.map(encoded).unwrap_or_default() };
         let replies = self.apply(vec![Proposed::Complete(complete)]).expect("no entry of these tests halts");
         assert!(matches!(replies[0], Replied::Decided(_)), "{replies:?}");
     }
 
-    /// Nobody can do it: it is a dead letter.
+    /// Fails a trigger permanently, which makes it a dead letter.
     pub fn fail(&mut self, work: &Work) {
         let fail = Fail { report: work.report(), error: "no".into() };
         self.apply(vec![Proposed::Fail(fail)]).expect("no entry of these tests halts");
     }
 
-    /// The node runs what time does to sales.
+    /// Runs the internal triggers of sales that are due, as the node does.
     pub fn run_internal(&mut self) {
         for work in
             [Purpose::Tend, Purpose::End, Purpose::EndPlace, Purpose::Offer].map(|purpose| self.due(purpose)).concat()
@@ -176,7 +176,7 @@ impl World {
         }
     }
 
-    /// Time passes, second by second, until so long after the opening.
+    /// Advances the time, second by second, until `seconds` after the opening.
     pub fn until(&mut self, seconds: u64) {
         while self.now < OPENS + seconds * 1_000 {
             self.now = (self.now + 1_000).max(OPENS);
@@ -188,7 +188,7 @@ impl World {
         self.ask(Kind::Put(PutSale { sale: Some(sale), items: vec![item], ..Default::default() }))
     }
 
-    /// What became of the only item.
+    /// Returns the counters of the only item.
     pub fn counts(&self) -> Counts {
         self.stocked()[0].counts.clone().expect("counted")
     }
@@ -197,14 +197,14 @@ impl World {
         sale::order(&self.store, SHOP, "spring", id).expect("read").expect("there")
     }
 
-    /// Held, in transit, delivered, refunded.
+    /// Returns the balances held, in transit, delivered and refunded.
     pub fn money(&self) -> [i64; 4] {
         let report = domain::ledger::report(&self.store, SHOP, Timestamp::from_millis(self.now)).expect("read");
         assert_eq!(report.difference(), 0);
         [report.held, report.in_transit, report.delivered, report.refunded]
     }
 
-    /// Units given out of the only item.
+    /// Returns the sold units of the only item.
     pub fn sold(&self) -> u32 {
         self.stocked()[0].counts.as_ref().expect("counted").sold
     }
@@ -237,26 +237,26 @@ impl Work {
     }
 }
 
-/// The order in an answer.
+/// Returns the order in an answer.
 pub fn placed(answered: &Answered<Answer>) -> &Order {
     answered.answer.order.as_ref().expect("an order")
 }
 
-/// Uses the first voucher of an order.
+/// Returns a command that uses the first voucher of an order.
 pub fn using(order: &Order, request: u8) -> Kind {
     let code = order.vouchers[0].code.as_ref().expect("a code").hash.clone();
     let request = if request == 0 { Bytes::new() } else { Bytes::from(vec![request; 16]) };
     Kind::UseVoucher(UseVoucher { code, request, shop: "종로점".into(), ..Default::default() })
 }
 
-/// The public reason of a refusal, and the value of a detail of it.
+/// Returns the public reason of a rejection, and the value of one of its details.
 pub fn reason<'a>(refusal: &'a Refusal, detail: &str) -> (&'a str, String) {
     let detail = refusal.details.iter().find(|one| one.name == detail);
     let value = detail.map(|one| if one.at == 0 { one.text.clone() } else { one.at.to_string() });
     (&refusal.name, value.unwrap_or_default())
 }
 
-/// The public reason of a refusal, or the field that is wrong.
+/// Returns the public reason of a rejection, or else its field.
 pub fn refused<T: std::fmt::Debug>(answer: Result<T, Refusal>) -> String {
     let refusal = answer.expect_err("refused");
     if refusal.name.is_empty() { refusal.field } else { refusal.name }
