@@ -39,7 +39,7 @@ pub const POINTS: [&str; 28] = [
     "install-renamed",
     "install-opened",
     "install-current",
-    // Small files: `store::place`.
+    // Small files: `store::group_dir`.
     "file-written",
     "file-renamed",
 ];

@@ -26,11 +26,11 @@ use crate::net::{Host, Lane};
 use crate::node::{CallHandler, Config};
 use crate::progress::lock;
 use crate::replica::{Replica, Start, log_group, open_rows};
-use crate::rhythm::Rhythm;
 use crate::status::Health;
 use crate::store::{Current, Place, Shared};
 use crate::supervisor;
 use crate::threads::Threads;
+use crate::ticker::Rhythm;
 use crate::types::{Member, node_of};
 use crate::wire::frame::Body;
 use crate::wire::{self, Frame, OrderReply, order};
@@ -352,6 +352,6 @@ impl Host for NodeInner {
     }
 
     fn order(self: Arc<Self>, partition: u32, order: order::Order) -> BoxFuture<'static, OrderReply> {
-        crate::orders::carry_out(self, partition, order).boxed()
+        crate::admin::carry_out(self, partition, order).boxed()
     }
 }

@@ -9,10 +9,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, RwLock};
 
+use crate::checksummed;
 use crate::error::Error;
 use crate::progress::lock;
 use crate::replica::partition_of;
-use crate::sealed;
 use crate::store::{Place, make_dir, sync_dir, write_atomic};
 
 /// Format of everything below the directory. A newer one is refused; an older one would be converted here.
@@ -150,7 +150,7 @@ impl Identity {
         if self.has_heard(replica) {
             return Ok(());
         }
-        ledger.write_all(sealed::line(&replica.to_string()).as_bytes())?;
+        ledger.write_all(checksummed::line(&replica.to_string()).as_bytes())?;
         ledger.sync_data()?;
         self.heard.write().unwrap_or_else(std::sync::PoisonError::into_inner).insert(replica);
         Ok(())
@@ -187,7 +187,7 @@ fn whole(found: &str) -> Result<(), String> {
 fn heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
     let whole = text.rfind('\n').map_or(0, |end| end + 1);
     let replica = |line: &str| {
-        let number = sealed::open(line)?.parse().map_err(|_| format!("the line {line:?}"))?;
+        let number = checksummed::open(line)?.parse().map_err(|_| format!("the line {line:?}"))?;
         Ok::<u64, String>(number)
     };
     let heard = text[..whole].lines().map(replica).collect::<Result<_, _>>();

@@ -12,7 +12,7 @@
 //! - [`crash`]: where a test can have the process die.
 //! - `threads`: on which all this runs, apart from the layer above.
 //! - `timing`: time-outs, and openraft's configuration.
-//! - `rhythm`: when the groups of a node look at their clocks.
+//! - `ticker`: when the groups of a node look at their clocks.
 //! - `contact`, `elections`: what was heard of a leader, and whether it is dead or busy.
 //! - [`verify`]: what is wrong with a data directory that no node has open.
 //! - [`backup`], [`restore`]: a copy of a group's rows, and a new data directory made from such copies.
@@ -22,10 +22,12 @@
 mod acks;
 mod adapter;
 mod addresses;
+mod admin;
 mod apply;
 pub mod backup;
 mod balance;
 mod barrier;
+mod checksummed;
 mod contact;
 pub mod crash;
 mod elections;
@@ -46,20 +48,18 @@ mod membership;
 pub mod metrics;
 mod net;
 pub mod node;
-mod orders;
 mod progress;
 mod purge;
 mod replica;
 pub mod restore;
-mod rhythm;
 mod running;
-mod sealed;
 mod skip;
 mod skipped;
 mod status;
 pub mod store;
 mod supervisor;
 mod threads;
+mod ticker;
 pub mod types;
 pub mod verify;
 mod wire;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Precondition, RaftMetrics};
 
+use crate::admin;
 use crate::balance;
 use crate::error::ChangeError;
 use crate::group::{GroupInner, Leader, leads, since};
 use crate::host::NodeInner;
-use crate::orders;
 use crate::replica::Replica;
 use crate::types::{Member, TypeConfig, node_of, replica_id};
 use crate::wire::order::Order;
@@ -130,7 +130,7 @@ async fn begin(
     let sequence = (figures.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
     let reply = node.send_order(member, group.partition, Order::Create(id), AGREE).await;
-    orders::outcome(reply)?;
+    admin::outcome(reply)?;
     Ok(id)
 }
 

@@ -21,9 +21,9 @@ use crate::log::Log;
 use crate::machine::Halt;
 use crate::net::client::Network;
 use crate::progress::{Progress, lock};
-use crate::rhythm::Rhythm;
 use crate::skipped::Skipped;
 use crate::store::{Current, Place, Shared, Store, sync_dir};
+use crate::ticker::Rhythm;
 use crate::types::{LogId, TypeConfig, Vote};
 use raft_tuning::timing::Timing;
 

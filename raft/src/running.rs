@@ -23,13 +23,13 @@ use crate::net::server::Server;
 use crate::node::Config;
 use crate::progress::lock;
 use crate::replica::APPLY_PATIENCE;
-use crate::rhythm::Rhythm;
 use crate::status::Health;
 use crate::store::Shared;
 use crate::threads::Threads;
+use crate::ticker::Rhythm;
 use crate::types::Member;
 use crate::wire::order::Order;
-use crate::{addresses, balance, elections, founding, orders, purge};
+use crate::{addresses, admin, balance, elections, founding, purge};
 
 /// How long a shutdown waits for whoever still reads rows.
 const READERS_END: Duration = Duration::from_secs(5);
@@ -230,7 +230,7 @@ impl NodeInner {
                             endpoint: leader.endpoint,
                             peer_endpoint: leader.peer_endpoint,
                         };
-                        orders::outcome(self.send_order(&to, group.partition, order.clone(), limit).await)
+                        admin::outcome(self.send_order(&to, group.partition, order.clone(), limit).await)
                     }
                     None => Err(ChangeError::NotLeader { leader: None }),
                 };

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::admin;
 use crate::error::ChangeError;
 use crate::group::GroupInner;
 use crate::host::NodeInner;
-use crate::orders;
 use crate::status::Health;
 use crate::types::Member;
 use crate::wire::EntryName;
@@ -127,7 +127,7 @@ async fn ask(node: &Arc<NodeInner>, member: &Member, partition: u32, order: Orde
         Ok(reply) if reply.result == i32::from(Kind::No) => Ok(false),
         Ok(reply) => {
             let refused = |error| ChangeError::Refused(format!("node {} {error}", member.node));
-            orders::outcome(Ok(reply)).map(|()| true).map_err(refused)
+            admin::outcome(Ok(reply)).map(|()| true).map_err(refused)
         }
         Err(error) => Err(ChangeError::Unavailable(format!("node {} does not answer ({error})", member.node))),
     }

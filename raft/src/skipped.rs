@@ -10,9 +10,9 @@ use std::{fs, io};
 
 use openraft::EntryPayload;
 
+use crate::checksummed;
 use crate::error::Error;
 use crate::progress::lock;
-use crate::sealed;
 use crate::store::write_atomic;
 use crate::types::{Entry, Member};
 
@@ -54,7 +54,7 @@ impl Skipped {
             read => read.map_err(|error| Error::io(format!("read {}", path.display()), error))?,
         };
         let entry = |line| {
-            let (index, digest) = sealed::open(line).ok()?.split_once(' ')?;
+            let (index, digest) = checksummed::open(line).ok()?.split_once(' ')?;
             Some((index.parse().ok()?, u32::from_str_radix(digest, 16).ok()?))
         };
         let entries = text.lines().map(entry).collect::<Option<_>>();
@@ -110,7 +110,7 @@ impl Skipped {
         let mut entries = state.entries.clone();
         entries.insert(index, digest);
         let text: String =
-            entries.iter().map(|(index, digest)| sealed::line(&format!("{index} {digest:08x}"))).collect();
+            entries.iter().map(|(index, digest)| checksummed::line(&format!("{index} {digest:08x}"))).collect();
         write_atomic(dir, FILE, text.as_bytes()).map_err(|error| format!("cannot write {FILE}: {error}"))?;
         state.entries = entries;
         Ok(())

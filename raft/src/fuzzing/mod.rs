@@ -12,8 +12,8 @@ use fuzz::Target;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse};
 use prost::Message;
 
+use crate::checksummed;
 use crate::identity::offline;
-use crate::sealed;
 use crate::store::{Place, write_atomic};
 use crate::types::{self, TypeConfig};
 use crate::wire::{self, Malformed, frame::Body};
@@ -126,9 +126,9 @@ fn small_files(input: &[u8]) -> bool {
     let put = |name: &str| std::fs::write(dir.join(name), text).expect("a file can be written");
     if let Ok(line) = std::str::from_utf8(text)
         && let Some(line) = line.strip_suffix('\n')
-        && let Ok(opened) = sealed::open(line)
+        && let Ok(opened) = checksummed::open(line)
     {
-        assert_eq!(sealed::open(sealed::line(opened).trim_end_matches('\n')), Ok(opened));
+        assert_eq!(checksummed::open(checksummed::line(opened).trim_end_matches('\n')), Ok(opened));
     }
     match which % 3 {
         0 => {

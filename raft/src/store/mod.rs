@@ -2,10 +2,10 @@
 
 mod batch;
 mod files;
+mod group_dir;
 mod in_memory;
 mod mark;
 mod options;
-mod place;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -21,9 +21,9 @@ pub use batch::Batch;
 pub use in_memory::InMemory;
 pub use options::StoreConfig;
 
+pub(crate) use group_dir::{Current, Place, make_dir, sync_dir, write_atomic};
 pub(crate) use mark::Mark;
 pub(crate) use options::Shared;
-pub(crate) use place::{Current, Place, make_dir, sync_dir, write_atomic};
 
 use crate::error::StoreError;
 use crate::machine::CompactionFilter;

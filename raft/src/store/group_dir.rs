@@ -8,9 +8,9 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use crate::checksummed;
 use crate::crash;
 use crate::error::Error;
-use crate::sealed;
 
 const CURRENT: &str = "CURRENT";
 const INCOMING: &str = "incoming";
@@ -106,7 +106,7 @@ impl Place {
 
     /// Makes `current` what is here, durably: before this returns the old is, after it the new.
     pub(crate) fn set(&self, current: &Current) -> io::Result<()> {
-        let text = sealed::line(&format!("{} {} {}", current.replica, current.incarnation, current.epoch));
+        let text = checksummed::line(&format!("{} {} {}", current.replica, current.incarnation, current.epoch));
         write_atomic(&self.dir, CURRENT, text.as_bytes())
     }
 
@@ -120,7 +120,7 @@ impl Place {
 fn parse(text: &str) -> Result<Current, String> {
     let odd = || format!("expected \"replica incarnation epoch\", found {text:?}");
     let line = text.strip_suffix('\n').filter(|line| !line.contains('\n')).ok_or_else(odd)?;
-    let mut words = sealed::open(line)?.split(' ').map(|word| word.parse::<u64>().ok());
+    let mut words = checksummed::open(line)?.split(' ').map(|word| word.parse::<u64>().ok());
     let mut number = || words.next().flatten().ok_or_else(odd);
     let (replica, incarnation, epoch) = (number()?, number()?, number()?);
     let incarnation = u32::try_from(incarnation).map_err(|_| odd())?;
