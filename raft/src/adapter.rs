@@ -127,7 +127,7 @@ impl Rows {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!(
-                    "the snapshot was announced up to {:?} and holds rows up to {:?}",
+                    "the snapshot's metadata ends at {:?}, but its rows end at {:?}",
                     meta.last_log_id, mark.applied
                 ),
             ));

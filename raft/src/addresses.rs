@@ -52,12 +52,7 @@ impl Addresses {
         if known.map_or(before.is_empty(), |known| known.now == now && known.before == before) {
             return;
         }
-        tracing::info!(
-            node = now.node,
-            client = now.endpoint,
-            peers = now.peer_endpoint,
-            "a node is at another address"
-        );
+        tracing::info!(node = now.node, client = now.endpoint, peers = now.peer_endpoint, "a node has a new address");
         moved.insert(now.node, Moved { now, before });
         self.changes.fetch_add(1, Ordering::Release);
     }
@@ -121,7 +116,7 @@ impl NodeInner {
             match told {
                 Ok(Body::OrderReply(wire::OrderReply { leader: Some(there), .. })) => self.is_told(there.into()),
                 Ok(_) => {}
-                Err(error) => tracing::debug!(address, %error, "a node was not told where this one is"),
+                Err(error) => tracing::debug!(address, %error, "cannot announce this node's address"),
             }
         }
     }
@@ -161,8 +156,8 @@ async fn renew(node: &NodeInner, group: &GroupInner) {
         return;
     }
     match membership::change(&replica, &figures, ChangeMembers::SetNodes(moved)).await {
-        Ok(()) => tracing::info!(partition = group.partition, "the addresses of members were renewed"),
-        Err(error) => tracing::debug!(partition = group.partition, %error, "the addresses of members are still old"),
+        Ok(()) => tracing::info!(partition = group.partition, "updated the members' addresses"),
+        Err(error) => tracing::debug!(partition = group.partition, %error, "cannot update the members' addresses"),
     }
 }
 

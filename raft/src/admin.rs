@@ -79,6 +79,6 @@ pub(crate) fn outcome(reply: Result<OrderReply, CallError>) -> Result<(), Change
         Ok(Kind::TimedOut) => Err(ChangeError::TimedOut(reply.reason)),
         Ok(Kind::Unavailable) => Err(ChangeError::Unavailable(reply.reason)),
         Ok(Kind::No | Kind::Refused) => Err(ChangeError::Refused(reply.reason)),
-        Err(_) => Err(ChangeError::Refused(format!("an answer of kind {}", reply.result))),
+        Err(_) => Err(ChangeError::Refused(format!("unknown reply kind {}", reply.result))),
     }
 }

@@ -105,7 +105,7 @@ impl Applier {
 
     async fn ask(&self, job: impl FnOnce(Done) -> Job) -> Result<(), Failure> {
         let (done, outcome) = oneshot::channel();
-        let gone = || Halt { index: 0, reason: "the apply thread is gone".into() };
+        let gone = || Halt { index: 0, reason: "the apply thread has stopped".into() };
         self.jobs.send(job(done)).map_err(|_| gone())?;
         outcome.await.map_err(|_| gone())?
     }
@@ -220,7 +220,11 @@ impl Worker {
             if replies.len() != committed.len() {
                 return Err(Halt {
                     index: first.index,
-                    reason: format!("the state machine answered {} of {} entries", replies.len(), committed.len()),
+                    reason: format!(
+                        "the state machine returned {} replies for {} entries",
+                        replies.len(),
+                        committed.len()
+                    ),
                 }
                 .into());
             }

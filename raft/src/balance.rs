@@ -78,7 +78,7 @@ pub(crate) async fn transfer(group: &GroupInner, to: u64) -> Result<(), ChangeEr
     }
     if !ready(group, &figures).iter().any(|(_, member)| member.node == to) {
         return Err(ChangeError::Refused(format!(
-            "node {to} is not ready to lead: it lacks more than {LAG_MAX} entries, does not answer, or only just became a voter"
+            "node {to} is not ready to lead: it is more than {LAG_MAX} entries behind, does not respond, or is still becoming a voter"
         )));
     }
     group.handing_over.fetch_max(figures.vote.leader_id.term, Ordering::SeqCst);
@@ -91,9 +91,9 @@ pub(crate) async fn transfer(group: &GroupInner, to: u64) -> Result<(), ChangeEr
     if !done {
         // openraft knows no way back: a leader that once offered its place takes no writes and sends no heartbeats, until the others have
         // elected somebody. That takes them an election time-out.
-        return Err(ChangeError::TimedOut(format!("node {to} did not lead within {limit:?}")));
+        return Err(ChangeError::TimedOut(format!("node {to} did not become the leader within {limit:?}")));
     }
-    tracing::info!(partition = group.partition, node = to, "leadership was handed over");
+    tracing::info!(partition = group.partition, node = to, "transferred leadership");
     Ok(())
 }
 
@@ -102,7 +102,7 @@ pub(crate) async fn end_term(group: &GroupInner, term: u64) -> Result<(), Change
     let replica = group.replica().map_err(ChangeError::Unavailable)?;
     let figures = replica.figures();
     if leads(&figures) && figures.vote.leader_id.term == term {
-        tracing::warn!(partition = group.partition, term, "the term is to end: the group is opened again");
+        tracing::warn!(partition = group.partition, term, "restarting the replica to end its term");
         // The supervisor sees the core end and does the rest.
         replica.raft.shutdown().await.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
     }
@@ -169,7 +169,7 @@ pub(crate) async fn tend(node: Arc<NodeInner>) {
 
 fn report(group: &GroupInner, outcome: Result<(), ChangeError>) {
     if let Err(error) = outcome {
-        tracing::warn!(partition = group.partition, %error, "leadership could not be handed over");
+        tracing::warn!(partition = group.partition, %error, "cannot transfer leadership");
     }
 }
 

@@ -14,5 +14,5 @@ pub(crate) fn line(text: &str) -> String {
 pub(crate) fn open(line: &str) -> Result<&str, String> {
     let Some((text, said)) = line.rsplit_once(MARK) else { return Ok(line) };
     let is = format!("{:08x}", crc32fast::hash(text.as_bytes()));
-    if is == said { Ok(text) } else { Err(format!("wrong checksum: {line:?} has {is}")) }
+    if is == said { Ok(text) } else { Err(format!("wrong checksum in {line:?}: computed {is}")) }
 }

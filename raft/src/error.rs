@@ -96,7 +96,7 @@ pub enum ChangeError {
         leader: Option<Leader>,
     },
     /// Another change of this group is under way.
-    #[error("another membership change is under way")]
+    #[error("another membership change is in progress")]
     Busy,
     /// No such node among the members.
     #[error("node {0} is not a member")]
@@ -147,7 +147,7 @@ pub enum Error {
     },
     /// The data directory lacks something that was in it: without it the node would have forgotten what it promised the others.
     #[error(
-        "data directory {}: {missing} is missing or empty, and this node has served from here; is a volume not mounted? Bring it back as it was. If it is lost, remove this node from the cluster and add a new one; a node that never served starts with an empty directory",
+        "data directory {}: {missing} is missing or empty, but this node has used the directory before. Check that every volume is mounted. If the data is lost, remove this node from the cluster and add a new one with an empty directory",
         dir.display()
     )]
     Incomplete {
@@ -158,7 +158,7 @@ pub enum Error {
     },
     /// This node's disk is empty although its replica was part of the cluster before: it forgot what it promised.
     #[error(
-        "this node's data directory is empty, but node {peer} has heard from its replica before; remove node {node} from the cluster and add it again"
+        "this node's data directory is empty, but node {peer} knows it as an earlier member, so its data was lost; remove node {node} from the cluster and add it again"
     )]
     Amnesia {
         /// This node.

@@ -87,7 +87,7 @@ fn check(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
         return refuse("two of the members have the same id or the same peer address".into());
     }
     if !members.contains(&node.config.member) {
-        return refuse(format!("this node ({}) is not among them as it is configured", node.config.member));
+        return refuse(format!("this node ({}) is not in the list with the same id and addresses", node.config.member));
     }
     let mut members = members.to_vec();
     members.sort_by_key(|m| m.node);
@@ -105,7 +105,7 @@ async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<(), Error
                 Ok(reply) if reply.result == i32::from(Kind::No) => break,
                 Ok(_) => return Err(Error::Amnesia { node: me, peer: member.node }),
                 Err(error) if !warned => {
-                    tracing::info!(peer = member.node, %error, "waiting for every founder to be reachable once");
+                    tracing::info!(peer = member.node, %error, "bootstrap is waiting until every initial member is reachable");
                     warned = true;
                 }
                 Err(_) => {}
@@ -141,7 +141,7 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, members: &[Member]) ->
     let nodes: BTreeMap<u64, Member> = members.iter().map(|m| (replica_id(m.node, FOUNDING), m.clone())).collect();
     match replica.raft.initialize(nodes).await {
         Ok(()) => {
-            tracing::info!(partition = group.partition, members = members.len(), "a group was founded");
+            tracing::info!(partition = group.partition, members = members.len(), "bootstrapped a partition");
             Ok(())
         }
         // Another life of this node, or another founder, was faster.

@@ -72,7 +72,7 @@ impl<M: StateMachine> Clone for Group<M> {
 }
 
 /// A proposal that is in the leader's queue; await its outcome.
-#[must_use = "the outcome is told nowhere else"]
+#[must_use = "await `outcome` to learn whether the entry was applied"]
 pub struct Pending<R> {
     partition: u32,
     outcome: oneshot::Receiver<ClientWriteResult<TypeConfig>>,
@@ -301,7 +301,7 @@ impl GroupInner {
             None => Err(match &slot.health {
                 Health::Vacant => format!("partition {} has no replica here", self.partition),
                 Health::Running | Health::Rebuilding => {
-                    format!("partition {} is being opened again", self.partition)
+                    format!("partition {} is restarting", self.partition)
                 }
                 Health::Halted(reason) => format!("partition {} {reason}", self.partition),
                 Health::Stopped => "shutting down".into(),

@@ -91,7 +91,7 @@ impl NodeInner {
 
     /// Asks for the process to end. The first reason stays.
     pub(crate) fn die(&self, reason: String) {
-        tracing::error!(reason, "this node cannot go on");
+        tracing::error!(reason, "fatal error; this node must stop");
         self.fatal.send_if_modified(|known| {
             let first = known.is_none();
             if first {
@@ -182,7 +182,10 @@ impl NodeInner {
                 return Ok(());
             }
             if found.replica >= replica {
-                return refuse(format!("replica {:#x} was here, which is not older than {replica:#x}", found.replica));
+                return refuse(format!(
+                    "cannot create replica {replica:#x}: this node already had replica {:#x}, which is not older",
+                    found.replica
+                ));
             }
             self.close(group, found).await?;
         }
@@ -192,7 +195,7 @@ impl NodeInner {
             epoch: found.as_ref().map_or(0, |c| c.epoch) + 1,
         };
         place.set(&current).map_err(|e| Error::io("write CURRENT", e))?;
-        tracing::info!(partition = group.partition, replica = format!("{replica:#x}"), "a replica begins here");
+        tracing::info!(partition = group.partition, replica = format!("{replica:#x}"), "created a replica");
         self.open_replica(group, place, current).await
     }
 
@@ -205,7 +208,7 @@ impl NodeInner {
         if found.replica != replica {
             return Ok(());
         }
-        tracing::info!(partition = group.partition, replica = format!("{replica:#x}"), "a replica ends here");
+        tracing::info!(partition = group.partition, replica = format!("{replica:#x}"), "deleting a removed replica");
         self.close(group, &found).await?;
         self.place(group.partition).vacate(&found).map_err(|e| Error::io("write CURRENT", e))
     }
@@ -266,7 +269,7 @@ impl NodeInner {
         answer
             .map_err(|e| CallError::Unreachable(e.0))?
             .body
-            .ok_or_else(|| CallError::Unreachable("an empty answer".into()))
+            .ok_or_else(|| CallError::Unreachable("empty reply".into()))
     }
 
     /// Gives an order to another node, or to this one.
@@ -283,7 +286,7 @@ impl NodeInner {
         let order = Body::Order(wire::Order { order: Some(order) });
         match self.ask(to.node, &self.whereabouts(to).peer_endpoint, partition, order, deadline).await? {
             Body::OrderReply(reply) => Ok(reply),
-            _ => Err(CallError::Unreachable("an answer to something else".into())),
+            _ => Err(CallError::Unreachable("unexpected reply type".into())),
         }
     }
 
@@ -309,7 +312,7 @@ impl NodeInner {
                 wire::call_reply::Outcome::Reply(reply) => Ok(reply),
                 wire::call_reply::Outcome::Refused(reason) => Err(CallError::Refused(reason)),
             },
-            _ => Err(CallError::Unreachable("an answer to something else".into())),
+            _ => Err(CallError::Unreachable("unexpected reply type".into())),
         }
     }
 }
@@ -333,7 +336,7 @@ impl Host for NodeInner {
         self.identity.hear(replica).map_err(|e| {
             // Not remembering is forgetting: what the peer said may not be used, and the disk is in trouble.
             self.die(format!("cannot write HEARD: {e}"));
-            format!("cannot remember the peer: {e}")
+            format!("cannot record the peer in HEARD: {e}")
         })
     }
 

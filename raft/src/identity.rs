@@ -77,7 +77,7 @@ impl Identity {
         };
         let (heard, whole) = heard(&text).map_err(foreign)?;
         let ledger = OpenOptions::new().create(true).append(true).open(&path).map_err(io("open HEARD"))?;
-        ledger.set_len(whole as u64).map_err(io("cut HEARD"))?;
+        ledger.set_len(whole as u64).map_err(io("truncate HEARD"))?;
         sync_dir(dir).map_err(io("sync the data directory"))?;
         let (heard, ledger) = (RwLock::new(heard), Mutex::new(ledger));
         let identity = Identity { dir: dir.to_owned(), partitions, unwritten, heard, ledger, _lock: held };
@@ -96,7 +96,7 @@ impl Identity {
             };
         };
         if !groups.is_empty() {
-            let reason = "it has a log and no file NODE that says whose".into();
+            let reason = "it has a log, but the file NODE that names its owner is missing".into();
             return Err(Error::Foreign { dir: self.dir.clone(), reason });
         }
         let io = |what: &'static str| move |e| Error::io(what, e);
@@ -179,7 +179,7 @@ fn whole(found: &str) -> Result<(), String> {
     if is == said {
         Ok(())
     } else {
-        Err(format!("its file NODE is damaged: it says the checksum {said:?} and has {is}"))
+        Err(format!("its file NODE is damaged: the stored checksum is {said:?}, but the computed one is {is}"))
     }
 }
 
@@ -187,11 +187,11 @@ fn whole(found: &str) -> Result<(), String> {
 fn heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
     let whole = text.rfind('\n').map_or(0, |end| end + 1);
     let replica = |line: &str| {
-        let number = checksummed::open(line)?.parse().map_err(|_| format!("the line {line:?}"))?;
+        let number = checksummed::open(line)?.parse().map_err(|_| format!("an invalid line {line:?}"))?;
         Ok::<u64, String>(number)
     };
     let heard = text[..whole].lines().map(replica).collect::<Result<_, _>>();
-    Ok((heard.map_err(|reason| format!("HEARD has {reason}"))?, whole))
+    Ok((heard.map_err(|reason| format!("its file HEARD is damaged: {reason}"))?, whole))
 }
 
 /// What the files about a data directory say, without opening it for a node.
@@ -229,16 +229,16 @@ pub(crate) mod offline {
         whole(&text)?;
         let field = |name: &str| {
             let found = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-            found.ok_or_else(|| format!("its file NODE does not say which {name}"))
+            found.ok_or_else(|| format!("its file NODE has no line for {name}"))
         };
         let number =
-            |name: &str| field(name)?.parse::<u64>().map_err(|_| format!("its file NODE says no number of {name}"));
+            |name: &str| field(name)?.parse::<u64>().map_err(|_| format!("{name} in its file NODE is not a number"));
         if number("format")? != u64::from(FORMAT) {
-            return Err(format!("it is of format {}, this program knows {FORMAT}", number("format")?));
+            return Err(format!("it has format {}, but this version supports format {FORMAT}", number("format")?));
         }
         let partitions =
             u32::try_from(number("partitions")?).ok().filter(|n| (1..=crate::replica::PARTITIONS_MAX).contains(n));
-        let partitions = partitions.ok_or("its file NODE says no possible number of partitions")?;
+        let partitions = partitions.ok_or("its file NODE has an invalid number of partitions")?;
         Ok(Owner { cluster: field("cluster")?.to_owned(), node: number("node")?, partitions })
     }
 
@@ -255,11 +255,11 @@ fn compare(found: &str, ours: &str) -> Result<(), String> {
         let theirs = found
             .lines()
             .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))
-            .ok_or_else(|| format!("its file NODE does not say which {name}"))?;
+            .ok_or_else(|| format!("its file NODE has no line for {name}"))?;
         if theirs != value {
             let newer = name == "format" && theirs.parse::<u32>().is_ok_and(|theirs| theirs > FORMAT);
-            let hint = if newer { ", written by a newer version" } else { "" };
-            return Err(format!("it is of {name} {theirs:?}{hint}, and this is {name} {value:?}"));
+            let hint = if newer { " by a newer version" } else { "" };
+            return Err(format!("it was created with {name} {theirs:?}{hint}, but this node has {name} {value:?}"));
         }
     }
     Ok(())
@@ -348,7 +348,7 @@ pub(crate) mod tests {
         assert!(refused(dir.path(), "berlin", 1, 4).contains("middle of a line"));
         fs::remove_file(at(NODE)).unwrap();
         let unowned = open(dir.path(), ("berlin", 1, 4), &[1 << 10]).map(drop).unwrap_err();
-        assert!(unowned.to_string().contains("says whose"), "{unowned}");
+        assert!(unowned.to_string().contains("names its owner"), "{unowned}");
         // A log without anything in it is what a first start that was cut off leaves behind.
         open(dir.path(), ("berlin", 1, 4), &[]).unwrap();
     }

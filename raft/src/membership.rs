@@ -48,7 +48,7 @@ fn changed<T>(outcome: Result<T, RaftError<TypeConfig, ClientWriteError<TypeConf
             | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)),
         ) => ChangeError::Busy,
         RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) => {
-            ChangeError::TimedOut("the leader changed meanwhile".into())
+            ChangeError::TimedOut("the leader changed during the operation".into())
         }
         RaftError::APIError(other) => ChangeError::Refused(other.to_string()),
         RaftError::Fatal(fatal) => ChangeError::Unavailable(fatal.to_string()),
@@ -69,7 +69,7 @@ pub(crate) async fn change(
 ) -> Result<(), ChangeError> {
     let guard = Precondition::LastMembershipLogId { last_membership_log_id: *figures.membership_config.log_id() };
     let change = replica.raft.change_membership_if(members, false, [guard]);
-    changed(in_time("agreeing on the members", AGREE, change).await?)?;
+    changed(in_time("committing the membership change", AGREE, change).await?)?;
     Ok(())
 }
 
@@ -86,7 +86,7 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
     let id = match present {
         Some((_, known)) if known.peer_endpoint != member.peer_endpoint => {
             return Err(ChangeError::Refused(format!(
-                "node {} is a member at {} already; remove it before adding it at {}",
+                "node {} is already a member at {}; remove it before adding it at {}",
                 member.node, known.peer_endpoint, member.peer_endpoint
             )));
         }
@@ -113,7 +113,7 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
     caught_up.await.map_err(|e| ChangeError::TimedOut(e.to_string()))?;
     let (replica, figures) = led(group)?;
     change(&replica, &figures, ChangeMembers::AddVoterIds([id].into())).await?;
-    tracing::info!(partition = group.partition, node = member.node, "a node votes");
+    tracing::info!(partition = group.partition, node = member.node, "promoted a node to voter");
     Ok(())
 }
 
@@ -155,7 +155,7 @@ pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone:
     let alive = left.iter().filter(|id| is_alive(group, &figures, **id)).count();
     if alive * 2 <= left.len() {
         return Err(ChangeError::Refused(format!(
-            "of the {} voters that stay only {alive} answer, which is no majority",
+            "only {alive} of the {} remaining voters respond, which is not a majority",
             left.len()
         )));
     }
@@ -176,7 +176,7 @@ pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone:
         node.tasks.spawn(async move {
             let told = node_.send_order(&member, partition, Order::Destroy(id), AGREE).await;
             if let Err(error) = told {
-                tracing::warn!(partition, node = member.node, %error, "a removed node was not told");
+                tracing::warn!(partition, node = member.node, %error, "cannot notify a removed node");
             }
         });
     }
@@ -200,9 +200,9 @@ pub(crate) async fn finish_joint(group: &GroupInner) {
     let [_, last] = effective.membership().get_joint_config().as_slice() else {
         return;
     };
-    tracing::warn!(partition = group.partition, voters = ?last, "finishing a membership change that was left half done");
+    tracing::warn!(partition = group.partition, voters = ?last, "finishing an interrupted membership change");
     let members = ChangeMembers::ReplaceAllVoters(last.clone());
     if let Err(error) = change(&replica, &figures, members).await {
-        tracing::warn!(partition = group.partition, %error, "the change is still half done");
+        tracing::warn!(partition = group.partition, %error, "cannot finish the interrupted membership change");
     }
 }

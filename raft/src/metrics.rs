@@ -33,32 +33,32 @@ const WRITE_BUFFER: &str = "bosingak_raft_store_write_buffer_bytes";
 /// Registers the descriptions with the recorder installed, those of the log too.
 pub fn describe() {
     crate::log::metrics::describe();
-    describe_gauge!(IS_LEADER, "1 if this node leads the partition and a majority says so");
+    describe_gauge!(IS_LEADER, "1 if this node leads the partition and a majority has recently confirmed it");
     describe_gauge!(TERM, "newest term seen");
     describe_gauge!(LAST, "last entry in this node's log");
     describe_gauge!(COMMITTED, "last entry known to be committed");
     describe_gauge!(APPLIED, "last entry applied here");
     describe_gauge!(CHECKPOINT, "last entry in the newest durable checkpoint");
-    describe_gauge!(PURGED, "last entry no longer in the log");
+    describe_gauge!(PURGED, "last entry purged from the log");
     describe_counter!(PROPOSALS, "proposals by outcome: applied, refused, unknown");
     describe_counter!(READS, "read barriers by outcome: ok, failed; many readers share one");
     describe_counter!(APPLIED_TOTAL, "entries applied");
-    describe_histogram!(APPLY_SECONDS, "time of one apply, its write included");
-    describe_histogram!(CHECKPOINT_SECONDS, "time of one checkpoint");
+    describe_histogram!(APPLY_SECONDS, "duration of one apply, including its write");
+    describe_histogram!(CHECKPOINT_SECONDS, "duration of one checkpoint");
     describe_counter!(SNAPSHOTS, "snapshots by event: sent, installed, failed");
     describe_counter!(SNAPSHOT_BYTES, "bytes of snapshots sent");
-    describe_counter!(REBUILDS, "groups opened again from disk after their core died");
-    describe_gauge!(HALTED, "1 if the partition's replica here stopped for good");
-    describe_counter!(TRANSFERS, "leadership handed over by outcome: done, failed");
-    describe_gauge!(LAG, "entries a follower lacks, as its leader sees it; label peer");
+    describe_counter!(REBUILDS, "restarts of a replica after its Raft core died");
+    describe_gauge!(HALTED, "1 if this node's replica of the partition has halted");
+    describe_counter!(TRANSFERS, "leadership transfers by outcome: done, failed");
+    describe_gauge!(LAG, "entries that a follower (label peer) is behind its leader");
     describe_gauge!(
         SNAPSHOT_AGE,
         "seconds since the newest durable checkpoint, or since the replica was opened if that is later"
     );
-    describe_gauge!(BLOCK_CACHE, "bytes in the block cache, write buffers among them, all partitions");
+    describe_gauge!(BLOCK_CACHE, "bytes in the block cache, including write buffers, for all partitions");
     describe_gauge!(COMPACTION_PENDING, "bytes RocksDB estimates it still has to compact, all partitions");
-    describe_gauge!(WRITE_STOPPED, "1 while RocksDB takes no writes in some partition");
-    describe_gauge!(WRITE_BUFFER, "bytes written and not yet in files, all partitions");
+    describe_gauge!(WRITE_STOPPED, "1 while RocksDB has stopped writes in any partition");
+    describe_gauge!(WRITE_BUFFER, "bytes in write buffers that are not flushed yet, for all partitions");
 }
 
 fn label(partition: u32) -> [(&'static str, String); 1] {

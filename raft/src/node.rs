@@ -108,7 +108,7 @@ fn check_timing(timing: &Timing) -> Result<(), Error> {
     let least_election = timing.lease() + timing.heartbeat * 5 / 2;
     if timing.election_min < least_election {
         let reason = format!(
-            "{:?} is below half of timing.election_max and two and a half heartbeats, {least_election:?}",
+            "{:?} is below {least_election:?}, which is half of timing.election_max plus 2.5 heartbeats",
             timing.election_min
         );
         return refuse("timing.election_min", reason);
@@ -155,7 +155,7 @@ impl Checkpoints {
     fn check(&self) -> Result<(), Error> {
         let refuse = |field, reason| Err(Error::Config { field, reason });
         if self.log_bytes == 0 {
-            return refuse("checkpoints.log_bytes", "0 is below the least of 1".into());
+            return refuse("checkpoints.log_bytes", "0 is below the minimum of 1".into());
         }
         if self.log_bytes_max < self.log_bytes {
             let reason = format!("{} is below checkpoints.log_bytes, {}", self.log_bytes_max, self.log_bytes);

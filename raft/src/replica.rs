@@ -177,7 +177,7 @@ impl Replica {
     /// Stops the core and waits until the last apply is done, however long that takes: two that write the same rows would spoil them.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(partition = self.rows.partition, %error, "the core ended badly");
+            tracing::warn!(partition = self.rows.partition, %error, "the Raft core did not shut down cleanly");
         }
         ended(self.rows.partition, self.applies.clone()).await;
     }
@@ -238,7 +238,7 @@ impl Replica {
 async fn ended(partition: u32, mut applies: watch::Receiver<()>) {
     // Nothing is ever sent.
     while tokio::time::timeout(APPLY_PATIENCE, applies.changed()).await.is_err() {
-        tracing::error!(partition, "an apply does not end; the replica is not opened again before it does");
+        tracing::error!(partition, "applying entries is stuck; the replica cannot restart until that finishes");
     }
 }
 
@@ -248,14 +248,14 @@ fn out_of_reach(applied: Option<LogId>, purged: Option<LogId>) -> Option<Halt> {
     let (applied, purged) = (applied.map_or(0, |id| id.index), purged?.index);
     (applied < purged).then(|| Halt {
         index: purged,
-        reason: format!("the rows are as of entry {applied}, and the log begins behind entry {purged}"),
+        reason: format!("the rows end at entry {applied}, but the log begins after entry {purged}"),
     })
 }
 
 /// Whoever applied an entry had acknowledged a leader before, and that is in the log.
 fn forgotten(applied: Option<LogId>, promised: bool) -> Option<Halt> {
     let index = applied.filter(|_| !promised)?.index;
-    let reason = "the log knows nothing of this replica: its votes and what it acknowledged are lost";
+    let reason = "the log has no record of this replica: its votes and acknowledged entries are lost";
     Some(Halt { index, reason: reason.to_owned() })
 }
 

@@ -256,7 +256,10 @@ impl NodeInner {
                 group.set(None, Health::Stopped);
                 if let Some(replica) = replica {
                     if tokio::time::timeout(APPLY_PATIENCE, replica.stop()).await.is_err() {
-                        tracing::error!(partition = group.partition, "stops in the middle of an apply");
+                        tracing::error!(
+                            partition = group.partition,
+                            "shutting down while entries are still being applied"
+                        );
                     }
                     closing.push(replica.rows.slot.get().closed());
                 }
@@ -268,7 +271,7 @@ impl NodeInner {
             let _ = tokio::task::spawn_blocking(move || drop(log)).await;
             // Connections that end now still hold the rows they served; the directory is the caller's when nothing is open in it.
             if tokio::time::timeout(READERS_END, futures::future::join_all(closing)).await.is_err() {
-                tracing::warn!("somebody still reads the rows of a node that is shut down");
+                tracing::warn!("a store is still being read after shutdown");
             }
         }
         .boxed()

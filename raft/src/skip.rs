@@ -60,7 +60,7 @@ pub(crate) async fn skip(
 /// Records a skip on this node.
 pub(crate) fn record(node: &NodeInner, group: &GroupInner, entry: EntryName) -> Result<(), String> {
     group.skipped.add(&node.identity.state_dir(group.partition), entry.index, entry.digest)?;
-    tracing::warn!(partition = group.partition, index = entry.index, "an entry is skipped on an operator's order");
+    tracing::warn!(partition = group.partition, index = entry.index, "skipping an entry at an operator's request");
     Ok(())
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn watch(node: &Arc<NodeInner>, group: &Arc<GroupInner>) {
             if is_skipped {
                 // It fails while a reader still holds the old rows.
                 let Err(error) = reopen(&node, &group, entry).await else { return };
-                tracing::warn!(partition = group.partition, error, "the replica cannot be opened again yet");
+                tracing::warn!(partition = group.partition, error, "cannot restart the replica yet");
             }
         }
     });

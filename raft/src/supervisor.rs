@@ -59,7 +59,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Repl
         if node.log_failed() {
             return;
         }
-        tracing::error!(partition = group.partition, reason, "a group's core died; opening it again from disk");
+        tracing::error!(partition = group.partition, reason, "a partition's Raft core died; restarting it from disk");
         let rows = replica.rows.clone();
         drop(replica);
         replica = loop {
@@ -81,7 +81,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Repl
                 Ok(replica) => break replica,
                 Err(error @ (Error::Halt(_) | Error::Store(_))) => return end(&node, &group, error),
                 Err(error) => {
-                    tracing::error!(partition = group.partition, %error, "a group could not be opened again");
+                    tracing::error!(partition = group.partition, %error, "cannot restart the replica");
                 }
             }
             tokio::select! {
@@ -107,7 +107,7 @@ pub(crate) fn end(node: &Arc<NodeInner>, group: &Arc<GroupInner>, error: Error) 
                 partition = group.partition,
                 index = halt.index,
                 reason = halt.reason,
-                "this replica halts: it may not skip what it cannot apply"
+                "this replica has halted: it cannot apply an entry or read its data"
             );
             metrics::halted(group.partition);
             group.set(None, Health::Halted(halt.to_string()));
@@ -125,7 +125,7 @@ pub(crate) async fn halt(group: &GroupInner, reason: &str) {
     replica.rows.progress.fail(&Failure::Halt(Halt { index, reason }));
     // The supervisor sees the core end and does the rest.
     if let Err(error) = replica.raft.shutdown().await {
-        tracing::warn!(partition = group.partition, %error, "the core ended badly");
+        tracing::warn!(partition = group.partition, %error, "the Raft core did not shut down cleanly");
     }
 }
 

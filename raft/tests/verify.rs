@@ -63,11 +63,11 @@ async fn rows_and_log_must_meet() {
         copy(with, &rows(&dir));
     };
     swap(early.path());
-    only(&dir, Some(Damage::Behind), "the log begins behind entry");
+    only(&dir, Some(Damage::Behind), "the log begins after entry");
     // A node that starts on it anyway says the same and does not answer from the past.
     cluster.start(0).await;
     match cluster.node(0).status().remove(0).health {
-        Health::Halted(reason) => assert!(reason.contains("the log begins behind entry"), "{reason}"),
+        Health::Halted(reason) => assert!(reason.contains("the log begins after entry"), "{reason}"),
         other => panic!("{other:?}"),
     }
     cluster.stop(0).await;

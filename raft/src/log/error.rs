@@ -32,7 +32,7 @@ pub enum Error {
     },
 
     /// The segments are readable, but entries that must be among them are not.
-    #[error("log: group {gid} misses entry {index} (purged up to {purged:?}, last {last:?})")]
+    #[error("log: group {gid} is missing entry {index} (purged up to {purged:?}, last {last:?})")]
     Missing {
         /// The group.
         gid: u32,
@@ -45,7 +45,7 @@ pub enum Error {
     },
 
     /// A segment file between others is gone.
-    #[error("log: segment {seq} is missing from {}, though later ones are there", dir.display())]
+    #[error("log: segment {seq} is missing from {}, although later segments exist", dir.display())]
     MissingSegment {
         /// The directory.
         dir: PathBuf,
@@ -54,7 +54,7 @@ pub enum Error {
     },
 
     /// Written by a later version of this program.
-    #[error("log: {} has format {found}, this program knows formats up to {known}: start it with a newer version", path.display())]
+    #[error("log: {} has format {found}, but this version supports formats up to {known}: start the node with a newer version", path.display())]
     NewerFormat {
         /// The segment.
         path: PathBuf,

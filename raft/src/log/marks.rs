@@ -131,7 +131,7 @@ impl MarksRecord {
         let header = HeaderRecord::decode(bytes).map_err(|e| format!("header: {e}"))?;
         let mut ids = header.groups.iter().flat_map(|g| [g.committed, g.purged, g.last]).flatten();
         if ids.any(|id| id.index == u64::MAX) {
-            return Err("header: an index that has no next one".to_owned());
+            return Err("header: an index is out of range".to_owned());
         }
         let groups = header.groups.into_iter().map(|g| {
             let vote = g

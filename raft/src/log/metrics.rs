@@ -16,11 +16,11 @@ const CACHE_BYTES: &str = "bosingak_log_cache_bytes";
 pub fn describe() {
     describe_histogram!(SYNC_SECONDS, Unit::Seconds, "How long one sync of the node's log took.");
     describe_histogram!(BATCH_BYTES, Unit::Bytes, "Bytes written to the log at once, for all groups together.");
-    describe_histogram!(BATCH_REQUESTS, Unit::Count, "Requests of groups answered by one write of the log.");
+    describe_histogram!(BATCH_REQUESTS, Unit::Count, "Requests served by one write of the log.");
     describe_counter!(BYTES, Unit::Bytes, "Bytes written to the log.");
-    describe_counter!(REWRITTEN, Unit::Bytes, "Of these, bytes copied from old segments to free them.");
-    describe_gauge!(SEGMENTS, Unit::Count, "Segment files the log consists of.");
-    describe_gauge!(CACHE_BYTES, Unit::Bytes, "Log entries kept in memory.");
+    describe_counter!(REWRITTEN, Unit::Bytes, "Bytes copied from old log segments to free them.");
+    describe_gauge!(SEGMENTS, Unit::Count, "Segment files in the log.");
+    describe_gauge!(CACHE_BYTES, Unit::Bytes, "Bytes of log entries cached in memory.");
     counter!(REWRITTEN).increment(0);
 }
 

@@ -243,7 +243,7 @@ impl Drop for Log {
         if let Some(writer) = self.writer.take()
             && writer.join().is_err()
         {
-            tracing::error!("the writer of the log panicked");
+            tracing::error!("the log writer panicked");
         }
     }
 }

@@ -130,10 +130,10 @@ impl Replay {
             Err(Error::Corrupt { path: segment.path.clone(), offset: offset as u64, reason })
         };
         if sealed_at.is_some_and(|end| end > segment.bytes) {
-            return corrupt(0, "shorter than the next segment says".to_owned());
+            return corrupt(0, "the file is shorter than the end recorded in the next segment".to_owned());
         }
         if sealed_at.is_some_and(|end| end <= PREAMBLE_BYTES) {
-            return corrupt(0, "the next segment says that it has no header".to_owned());
+            return corrupt(0, "the end recorded in the next segment lies before this one's header".to_owned());
         }
         let mut bytes = vec![0; sealed_at.unwrap_or(segment.bytes) as usize];
         segment.file.read_exact_at(&mut bytes, 0).map_err(Error::io("read", &segment.path))?;
@@ -173,7 +173,7 @@ impl Replay {
     ) -> Result<(), String> {
         match record {
             Record::Header(groups) if is_header => return self.header(groups),
-            Record::Header(_) => return Err("a header in the middle".to_owned()),
+            Record::Header(_) => return Err("unexpected header in the middle of the segment".to_owned()),
             _ if is_header => return Err("no header".to_owned()),
             Record::Batch(before) => {
                 *durable = (*durable).max(before);
@@ -210,7 +210,10 @@ impl Replay {
             let named = |marks: &Marks| marks.next().saturating_sub(marks.first);
             let named = groups.iter().map(|(_, marks)| named(marks)).fold(0, u64::saturating_add);
             if named > self.entries_max {
-                return Err(format!("a header that names {named} entries, of which {} have room", self.entries_max));
+                return Err(format!(
+                    "the header claims {named} entries, but the log can hold only {}",
+                    self.entries_max
+                ));
             }
             let known = |marks: Marks| {
                 let places = Places::unknown(marks.first, marks.next());
@@ -222,7 +225,7 @@ impl Replay {
         let replayed = self.groups.iter().map(|(gid, (marks, _))| (*gid, marks));
         match replayed.eq(groups.iter().map(|(gid, marks)| (*gid, marks))) {
             true => Ok(()),
-            false => Err("the header does not agree with the segments before it".to_owned()),
+            false => Err("the header does not match the earlier segments".to_owned()),
         }
     }
 }
@@ -242,7 +245,7 @@ fn settle(segment: &Segment, read: &Read) -> Result<(), Error> {
     }
     let torn = read.torn();
     if torn > 0 {
-        tracing::warn!(segment = %segment.path.display(), offset = end, bytes = torn, "dropping the torn end of the log");
+        tracing::warn!(segment = %segment.path.display(), offset = end, bytes = torn, "discarding an incomplete write at the end of the log");
         write(&vec![0; torn], end)?;
     }
     segment.file.sync().map_err(Error::io("sync", &segment.path))

@@ -119,7 +119,7 @@ impl Segment {
         let mut preamble = [0; PREAMBLE_BYTES as usize];
         file.read_exact_at(&mut preamble, 0).map_err(Error::io("read", &path))?;
         if &preamble[..8] != MAGIC {
-            return Err(corrupt("not a segment of a log"));
+            return Err(corrupt("not a log segment"));
         }
         let word = |at: usize| u32::from_le_bytes(preamble[at..at + 4].try_into().expect("four bytes"));
         let long = |at: usize| u64::from_le_bytes(preamble[at..at + 8].try_into().expect("eight bytes"));
@@ -131,10 +131,10 @@ impl Segment {
         let mut crc = Hasher::new();
         crc.update(&preamble[..40]);
         if crc.finalize() != word(40) {
-            return Err(corrupt("wrong checksum of the preamble"));
+            return Err(corrupt("wrong checksum in the preamble"));
         }
         if word(12) != seq {
-            return Err(corrupt("the file has the name of another segment"));
+            return Err(corrupt("the file name does not match the segment's sequence number"));
         }
         if long(32) != bytes {
             return Err(corrupt(&format!("the file has {bytes} bytes instead of {}", long(32))));
@@ -149,7 +149,7 @@ impl Segment {
         self.file.read_exact_at(&mut buf, u64::from(location.offset))?;
         let parsed = frame::parse(&buf, &self.seed).map(|f| (f.gid, f.size()));
         if parsed != Ok((gid, buf.len())) {
-            let reason = parsed.err().unwrap_or("another record is there");
+            let reason = parsed.err().unwrap_or("found a different record");
             let what = format!("{} is damaged at offset {}: {reason}", self.path.display(), location.offset);
             return Err(io::Error::new(io::ErrorKind::InvalidData, what));
         }

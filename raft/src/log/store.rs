@@ -157,7 +157,7 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         let plan = self.plan(start, end, usize::MAX);
         let gone = plan.start > start && start < end && self.group.lock().marks.purged.is_some();
         let purged = gone.then(|| {
-            let what = format!("entries from {start} were asked for, but they are purged before {}", plan.start);
+            let what = format!("entries from {start} were requested, but those before {} are purged", plan.start);
             Err(io::Error::new(io::ErrorKind::NotFound, what))
         });
         let read_bytes = self.shared.config.read_bytes;

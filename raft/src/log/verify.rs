@@ -57,7 +57,7 @@ impl Reader {
 
     /// One entry of a group.
     pub fn entry(&self, gid: u32, index: u64) -> io::Result<Entry> {
-        let missing = || io::Error::other("the log does not have it");
+        let missing = || io::Error::other("the entry is not in the log");
         let place = self.replay.groups.get(&gid).and_then(|(_, places)| places.get(index)).ok_or_else(missing)?;
         let segment = self.segments.iter().find(|segment| segment.seq == place.seq).ok_or_else(missing)?;
         frame::entry(segment.read(gid, place)?).map_err(io::Error::other)

@@ -309,7 +309,7 @@ impl Writer {
             }
         }
         metrics::rewrote(bytes);
-        tracing::debug!(segment = seq, bytes, "copied what was live in an old segment of the log");
+        tracing::debug!(segment = seq, bytes, "copied the live entries of an old log segment");
         Ok(())
     }
 
@@ -342,7 +342,7 @@ impl Writer {
 
     /// Nothing is written any more: tells everybody.
     fn fail(self, error: Error, batch: Vec<Request>) {
-        tracing::error!(%error, "the log stops");
+        tracing::error!(%error, "the log has failed and accepts no more writes");
         let error = Arc::new(error);
         self.shared.queue.close(error.clone());
         self.shared.failed.send_replace(Some(error.clone()));

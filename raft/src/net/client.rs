@@ -163,7 +163,7 @@ fn accept(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
             host.heard(frame.from).map_err(odd)?;
             Ok(body)
         }
-        None => Err(odd("an empty answer")),
+        None => Err(odd("empty reply")),
     }
 }
 
@@ -191,7 +191,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.ask(Body::Append(request.into()), RPCTypes::AppendEntries, &option).await? {
             Body::Appended(answer) => answer.try_into().map_err(odd),
-            _ => Err(odd("an answer to something else")),
+            _ => Err(odd("unexpected reply type")),
         }
     }
 
@@ -225,7 +225,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
                         }),
                     };
                     let begun = match self.silent.load(Ordering::Relaxed) {
-                        true => Err(Unreachable("a leader without a majority is silent for a while".into())),
+                        true => Err(Unreachable("this leader has no majority and has paused its appends".into())),
                         false => begun,
                     };
                     // Made before the request is on its way: had this process stood still in between, the lease would begin after the promise.
@@ -251,11 +251,11 @@ impl RaftNetworkV2<TypeConfig> for Client {
                             Body::Appended(answer) => {
                                 let answer: AppendEntriesResponse<TypeConfig> = answer.try_into().map_err(odd)?;
                                 if prev.is_none() && answer.is_conflict() {
-                                    return Err(odd("a conflict with the beginning of the log"));
+                                    return Err(odd("conflict reported at the start of the log"));
                                 }
                                 Ok(answer.into_stream_result(prev, last))
                             }
-                            _ => Err(odd("an answer to something else")),
+                            _ => Err(odd("unexpected reply type")),
                         }
                     }
                 })
@@ -273,7 +273,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.ask(Body::Vote(request.into()), RPCTypes::Vote, &option).await? {
             Body::BallotReply(reply) => reply.try_into().map_err(odd),
-            _ => Err(odd("an answer to something else")),
+            _ => Err(odd("unexpected reply type")),
         }
     }
 
@@ -284,7 +284,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.ask(Body::PreVote(request.into()), RPCTypes::Vote, &option).await? {
             Body::BallotReply(reply) => reply.try_into().map_err(odd),
-            _ => Err(odd("an answer to something else")),
+            _ => Err(odd("unexpected reply type")),
         }
     }
 
@@ -308,7 +308,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             Ok(Ok(vote)) => Ok(SnapshotResponse::new(vote)),
             Ok(Err(reason)) => {
                 crate::metrics::snapshot_failed(self.partition);
-                tracing::warn!(partition = self.partition, peer = self.address, reason, "a snapshot was not delivered");
+                tracing::warn!(partition = self.partition, peer = self.address, reason, "cannot send a snapshot");
                 Err(StreamingError::Unreachable(RaftUnreachable::from_string(reason)))
             }
             Err(_) => Err(StreamingError::Timeout(Timeout {
@@ -327,7 +327,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         match self.ask(Body::Transfer(request.clone().into()), RPCTypes::TransferLeader, &option).await? {
             Body::TransferReply(reply) => Ok(reply.into_result(&request)),
-            _ => Err(odd("an answer to something else")),
+            _ => Err(odd("unexpected reply type")),
         }
     }
 }

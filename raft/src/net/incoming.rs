@@ -63,7 +63,7 @@ impl Acceptor {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     if self.refusals.allows("accept", Instant::now()) {
-                        tracing::warn!(%error, "the peers' port cannot accept a connection");
+                        tracing::warn!(%error, "the peer port cannot accept a connection");
                     }
                     tokio::time::sleep(PAUSE).await;
                     continue;
@@ -80,7 +80,7 @@ impl Acceptor {
                     Err(error) => {
                         let refused = error.kind() == io::ErrorKind::InvalidData;
                         if refused && this.refusals.allows(&from.ip().to_string(), Instant::now()) {
-                            tracing::warn!(%from, %error, "the peers' port refused a connection");
+                            tracing::warn!(%from, %error, "the peer port rejected a connection");
                         }
                     }
                 }
@@ -99,8 +99,12 @@ impl Acceptor {
     fn permit(&self, node: u64) -> io::Result<OwnedSemaphorePermit> {
         let most = self.connections_max;
         let permits = lock(&self.permits).entry(node).or_insert_with(|| Arc::new(Semaphore::new(most))).clone();
-        let full =
-            |_| io::Error::new(io::ErrorKind::InvalidData, format!("node {node} has {most} connections already"));
+        let full = |_| {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("node {node} has reached its limit of {most} connections"),
+            )
+        };
         permits.try_acquire_owned().map_err(full)
     }
 }

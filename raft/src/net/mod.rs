@@ -59,6 +59,6 @@ pub(crate) trait Host: Send + Sync + 'static {
 fn check_sender(node: u64, replica: u64) -> Result<(), String> {
     match crate::types::node_of(replica) {
         owner if owner == node => Ok(()),
-        owner => Err(format!("node {node} speaks for a replica of node {owner}")),
+        owner => Err(format!("node {node} sent a message for a replica of node {owner}")),
     }
 }

@@ -48,7 +48,7 @@ impl<H: Host> Server<H> {
         let cluster = request.metadata().get_bin(link::CLUSTER).and_then(|v| v.to_bytes().ok()).unwrap_or_default();
         if cluster != self.host.cluster().as_bytes() {
             return Err(Status::failed_precondition(format!(
-                "this node is of cluster {:?}, the caller of {:?}",
+                "this node belongs to cluster {:?}, but the caller to cluster {:?}",
                 self.host.cluster(),
                 String::from_utf8_lossy(&cluster)
             )));
@@ -57,12 +57,12 @@ impl<H: Host> Server<H> {
             .metadata()
             .get(link::NODE)
             .and_then(|v| v.to_str().ok()?.parse().ok())
-            .ok_or_else(|| Status::invalid_argument("the caller does not say which node it is"))?;
+            .ok_or_else(|| Status::invalid_argument("the caller sent no node id"))?;
         match request.extensions().get() {
             Some(&Proven(Some(proven))) if proven != node => {
-                let reason = format!("the caller has the certificate of node {proven} and says it is node {node}");
+                let reason = format!("the caller has the certificate of node {proven} but claims to be node {node}");
                 if self.refusals.allows(&reason, Instant::now()) {
-                    tracing::warn!(reason, "a peer was refused");
+                    tracing::warn!(reason, "rejected a peer");
                 }
                 Err(Status::permission_denied(reason))
             }
@@ -177,7 +177,7 @@ async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out
             },
         };
         session.contact.note(request.vote.leader_id.term, node);
-        let late = answer(&frame, refusal("the session is over"));
+        let late = answer(&frame, refusal("the session has ended"));
         // The frame first: the session's task pairs the two in order.
         if session.frames.send(frame).is_err() {
             sessions.remove(&key);
@@ -192,7 +192,7 @@ async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out
             }
             Err(mpsc::error::TrySendError::Full(_)) => {
                 // A sender that ignores the limit would make everybody on this connection wait.
-                tracing::warn!(group = key.0, "a peer sends more than was agreed; closing its connection");
+                tracing::warn!(group = key.0, "a peer has too many appends in flight; closing its connection");
                 return;
             }
         }

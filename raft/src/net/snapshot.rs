@@ -54,7 +54,7 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
     crash::point("snapshot-made");
     // The rows may have moved on under another leader since this replica led; no receiver may take them for what `vote` owns.
     if mark.applied.is_some_and(|id| id.leader_id.term > vote.leader_id.term) {
-        return Err("the leadership ended".into());
+        return Err("this replica is no longer the leader".into());
     }
     let total: u64 = files.iter().map(|f| f.size).sum();
     tracing::info!(partition, files = files.len(), bytes = total, applied = ?mark.applied, "sending a snapshot");
@@ -76,7 +76,7 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
 
     let have = match tokio::time::timeout(IDLE, next(&mut answers)).await {
         Ok(Ok(Body::Have(have))) if have.bytes.len() == files.len() => have.bytes,
-        Ok(Ok(_)) => return Err("an answer to something else".into()),
+        Ok(Ok(_)) => return Err("unexpected reply type".into()),
         Ok(Err(reason)) => return Err(reason),
         Err(_) => return Err(format!("no answer within {IDLE:?}")),
     };
@@ -92,7 +92,7 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
     let sent = sending.await;
     let vote = match next(&mut answers).await {
         Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) })) => vote.into(),
-        Ok(_) => return Err("an answer to something else".into()),
+        Ok(_) => return Err("unexpected reply type".into()),
         Err(reason) => return Err(sent.err().map_or(reason.clone(), |e| format!("{e}: {reason}"))),
     };
     let bytes = sent?;
@@ -105,8 +105,8 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
 async fn push(out: &mpsc::Sender<SnapshotFrame>, body: Body) -> Result<(), String> {
     match tokio::time::timeout(IDLE, out.send(frame(body))).await {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => Err("the receiver hung up".into()),
-        Err(_) => Err(format!("the receiver took nothing for {IDLE:?}")),
+        Ok(Err(_)) => Err("the receiver closed the connection".into()),
+        Err(_) => Err(format!("the receiver accepted no data for {IDLE:?}")),
     }
 }
 
@@ -204,7 +204,7 @@ pub(super) async fn receive<H: Host>(host: Arc<H>, node: u64, mut frames: Stream
     let body = match take(&*host, node, &mut frames, &out).await {
         Ok(vote) => Body::Installed(SnapshotInstalled { vote: Some(vote.into()) }),
         Err(reason) => {
-            tracing::warn!(reason, "a snapshot was not taken");
+            tracing::warn!(reason, "cannot receive a snapshot");
             Body::Refusal(Refusal { reason })
         }
     };
@@ -237,7 +237,7 @@ async fn take<H: Host>(
     out: &Outgoing,
 ) -> Result<Vote, String> {
     let Ok(Body::Begin(begin)) = within(frames).await? else {
-        return Err("a transfer begins with its list of files".into());
+        return Err("a transfer must begin with its list of files".into());
     };
     super::check_sender(node, begin.from)?;
     let vote: Vote = begin.vote.ok_or("no vote")?.into();
@@ -262,11 +262,7 @@ async fn take<H: Host>(
         return Ok(replica.current_vote());
     }
     if replica.holds(&vote, &last) {
-        tracing::info!(
-            partition = begin.group,
-            ?last,
-            "a snapshot of entries that are here already; nothing to install"
-        );
+        tracing::info!(partition = begin.group, ?last, "ignoring a snapshot of entries that this replica already has");
         return Ok(vote);
     }
 
@@ -280,7 +276,7 @@ async fn take<H: Host>(
             .map_err(|e| format!("prepare for a snapshot: {e}"))?
     };
     let reply = Body::Have(SnapshotHave { bytes: have });
-    out.send(Ok(frame(reply))).await.map_err(|_| "the sender hung up")?;
+    out.send(Ok(frame(reply))).await.map_err(|_| "the sender closed the connection")?;
 
     let (chunks, inbox) = mpsc::channel(8);
     let writing = tokio::task::spawn_blocking(move || writer.run(inbox));
@@ -292,7 +288,7 @@ async fn take<H: Host>(
                 }
             }
             Ok(Body::End(_)) => break true,
-            Ok(_) => return Err("neither data nor the end".into()),
+            Ok(_) => return Err("unexpected frame during the transfer".into()),
             Err(reason) => return Err(reason),
         }
     };

@@ -39,7 +39,7 @@ impl StoreConfig {
     pub fn check(&self) -> Result<(), Error> {
         let refuse = |field, reason| Err(Error::Config { field, reason });
         if self.memory_bytes < 8 << 20 {
-            return refuse("store.memory_bytes", format!("{} is below the least of {}", self.memory_bytes, 8 << 20));
+            return refuse("store.memory_bytes", format!("{} is below the minimum of {}", self.memory_bytes, 8 << 20));
         }
         let most = self.memory_bytes / 2;
         if !(1 << 20..=most).contains(&self.write_buffer_bytes) {
@@ -89,7 +89,7 @@ impl Shared {
             tracing::warn!(
                 limit,
                 wanted,
-                "few files may be open: reads get slow as data grow; raise the hard limit (ulimit -Hn, LimitNOFILE= of systemd)"
+                "the open-file limit is low, so reads will slow down as data grows; raise the hard limit (ulimit -Hn, or LimitNOFILE= in systemd)"
             );
         }
         Ok(Shared { config: config.clone(), cache, buffers, env, stores, files: files::per_store(limit, stores) })

@@ -16,7 +16,8 @@ impl Look<'_> {
         match offline::heard_is_whole(dir) {
             Ok(0) => {}
             Ok(torn) => {
-                let what = format!("its last line is torn: a start drops its {torn} bytes, which were never relied on");
+                let what =
+                    format!("its last line is torn: the next start discards these {torn} bytes, which were never used");
                 self.found(&dir.join("HEARD"), None, what, None);
             }
             Err(reason) => self.found(&dir.join("HEARD"), None, reason, Some(Damage::Identity)),
@@ -26,7 +27,7 @@ impl Look<'_> {
             let name = name.to_string_lossy();
             if !["NODE", "HEARD", "LOCK", "DRAINED", "PINS", "log", "state"].contains(&&*name) {
                 let written = name.ends_with(".tmp");
-                let what = if written { "left over from a write that was cut off" } else { "not of this program" };
+                let what = if written { "left over from an interrupted write" } else { "not a Bosingak file" };
                 self.found(&entry.path(), None, what, None);
             }
         }
@@ -43,7 +44,7 @@ impl Look<'_> {
                     let name = entry.file_name().to_string_lossy().into_owned();
                     match name.parse::<u32>() {
                         Ok(number) if partitions.is_none_or(|partitions| number < partitions) => numbers.push(number),
-                        _ => self.found(&entry.path(), None, "is no partition of this cluster", None),
+                        _ => self.found(&entry.path(), None, "not a partition of this cluster", None),
                     }
                 }
             }
@@ -63,7 +64,7 @@ impl Look<'_> {
             Ok(current) => {
                 let rows = place.all_rows();
                 if current.is_none() && !rows.is_empty() {
-                    let what = "there are rows and no file that says which count: a start deletes them";
+                    let what = "is missing, but rows directories exist: the next start would delete them";
                     self.found(&place.current_file(), None, what, Some(Damage::Identity));
                 }
                 current.filter(|current| current.replica > 0)
@@ -84,18 +85,23 @@ impl Look<'_> {
         let rows = place.rows(current);
         let others: Vec<_> = place.all_rows().into_iter().filter(|dir| *dir != rows).collect();
         for dir in &others {
-            self.found(dir, None, "rows that do not count any more: a start deletes them", None);
+            self.found(dir, None, "obsolete rows: the next start deletes them", None);
         }
         let incoming = place.incoming();
         if incoming.exists() {
             let files = fs::read_dir(&incoming).map_or(0, |entries| entries.count());
             let what = format!(
-                "{files} files of a snapshot on its way: its sender compares their checksums before it goes on"
+                "{files} files of a partly received snapshot: their checksums are verified if the transfer resumes"
             );
             self.found(&incoming, None, what, None);
         }
         if place.outgoing_dir().exists() {
-            self.found(&place.outgoing_dir(), None, "a checkpoint that was being sent: a start deletes it", None);
+            self.found(
+                &place.outgoing_dir(),
+                None,
+                "a checkpoint that was being sent: the next start deletes it",
+                None,
+            );
         }
         !others.is_empty()
     }

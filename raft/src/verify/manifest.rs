@@ -31,7 +31,7 @@ pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, Bad> {
     };
     let path = dir.join(name);
     let bytes =
-        fs::read(&path).map_err(|e| bad(&path, None, format!("CURRENT names it, and it cannot be read: {e}")))?;
+        fs::read(&path).map_err(|e| bad(&path, None, format!("is named in CURRENT, but cannot be read: {e}")))?;
     match records(&bytes) {
         Ok(end) if end == bytes.len() => Ok(None),
         Ok(end) => Ok(Some((path, end as u64, (bytes.len() - end) as u64))),
@@ -50,7 +50,7 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
         if left < HEAD {
             let padding = &bytes[at..bytes.len().min(at + left)];
             if padding.iter().any(|byte| *byte != 0) {
-                return Err((at, "the end of a block is not empty"));
+                return Err((at, "the padding at the end of a block is not zero"));
             }
             at += padding.len();
             continue;
@@ -59,7 +59,7 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
         let (length, kind) = (usize::from(u16::from_le_bytes([head[4], head[5]])), head[6]);
         let size = HEAD + length + if RECYCLABLE.contains(&kind) { 4 } else { 0 };
         if !(1..=8).contains(&kind) {
-            return Err((at, "no record is there"));
+            return Err((at, "invalid record type"));
         }
         if size > left {
             return Err((at, "a record is longer than its block"));
@@ -71,7 +71,7 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
         }
         let (begins, ends) = (matches!(kind, 1 | 2 | 5 | 6), matches!(kind, 1 | 4 | 5 | 8));
         if begins == inside {
-            return Err((at, "a piece of a record is missing"));
+            return Err((at, "a fragment of a record is missing"));
         }
         inside = !ends;
         at += size;

@@ -59,13 +59,15 @@ impl Damage {
     pub fn means(self) -> &'static str {
         match self {
             Damage::Identity => {
-                "a node does not start on it, or must not: it could take up another replica's votes or delete rows"
+                "a node will not or must not start on this directory: it could use another replica's votes or delete rows"
             }
-            Damage::Log => "votes or entries that this node acknowledged may be lost; a node refuses to start on it",
+            Damage::Log => {
+                "votes or entries that this node acknowledged may be lost; a node will not start on this directory"
+            }
             Damage::Rows => "a replica that reads it halts; the other partitions are not affected",
-            Damage::Behind => "the entries in between are gone here; only another replica has them",
+            Damage::Behind => "this node has lost the entries in between; only other replicas have them",
             Damage::Backup => "this backup cannot be restored",
-            Damage::Unreadable => "nothing is known of what it holds",
+            Damage::Unreadable => "its content could not be checked",
         }
     }
 
@@ -73,10 +75,10 @@ impl Damage {
     pub fn remedy(self) -> &'static str {
         match self {
             Damage::Identity | Damage::Log | Damage::Rows | Damage::Behind => {
-                "keep the directory, remove the node from the cluster, and add one under a new number on an empty directory"
+                "keep the directory, remove the node from the cluster, and add a node with a new id and an empty directory"
             }
             Damage::Backup => "use another copy of it, or take a new backup",
-            Damage::Unreadable => "look at the disk and at permissions; if the file is gone for good, replace the node",
+            Damage::Unreadable => "check the disk and the permissions; if the file is lost, replace the node",
         }
     }
 }
@@ -105,7 +107,7 @@ pub enum Error {
     #[error("{} is in use: stop the node first, or verify a copy", .0.display())]
     InUse(PathBuf),
     /// Nothing in it is what a node writes.
-    #[error("{} is no data directory of a node", .0.display())]
+    #[error("{} is not a node's data directory", .0.display())]
     Foreign(PathBuf),
     /// It cannot be read at all.
     #[error("cannot read {}: {source}", dir.display())]
@@ -181,7 +183,9 @@ impl Look<'_> {
         };
         (self.summary.log_segments, self.summary.log_records) = (looked.segments, looked.records);
         if let Some((path, offset, bytes)) = &looked.torn {
-            let what = format!("the last write is torn: a start drops its {bytes} bytes, which nobody was told of");
+            let what = format!(
+                "the last write is torn: the next start discards these {bytes} bytes, which were never acknowledged"
+            );
             self.found(path, Some(*offset), what, None);
         }
         for error in &looked.damage {
@@ -225,7 +229,7 @@ impl Look<'_> {
                 let path = dir.strip_prefix(self.dir).unwrap_or(&dir);
                 rows(Partition { number, path, store: &store, applied });
             }
-            Err(error) => self.found(&dir, None, format!("does not open: {}", error.0), Some(Damage::Rows)),
+            Err(error) => self.found(&dir, None, format!("cannot be opened: {}", error.0), Some(Damage::Rows)),
         }
     }
 
@@ -235,12 +239,12 @@ impl Look<'_> {
         match groups.get(&log_group(number, current.incarnation)) {
             None if applied > 0 => {
                 let what = format!(
-                    "has applied entry {applied}, and the log knows nothing of this replica: its votes are lost"
+                    "has applied entry {applied}, but the log has no record of this replica: its votes are lost"
                 );
                 self.found(dir, None, what, Some(Damage::Log));
             }
             Some(marks) if marks.purged > applied => {
-                let what = format!("has applied entry {applied}, and the log begins behind entry {}", marks.purged);
+                let what = format!("has applied entry {applied}, but the log begins after entry {}", marks.purged);
                 self.found(dir, None, what, Some(Damage::Behind));
             }
             _ => {}
@@ -253,7 +257,7 @@ impl Look<'_> {
             Ok(None) => {}
             Ok(Some((path, offset, bytes))) => {
                 let what = format!(
-                    "its last {bytes} bytes are torn; the rows are as of the flush before, which the log brings forward"
+                    "its last {bytes} bytes are torn; the rows return to the previous flush, and the log replays the rest"
                 );
                 self.found(&path, Some(offset), what, None);
             }

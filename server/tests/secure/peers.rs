@@ -81,8 +81,15 @@ async fn a_peer_is_the_node_that_its_certificate_names() {
     }
     let second = with(files.authority.node(2, &[]));
     for lane in ["Log", "Control", "Snapshot"] {
-        assert_says(send(second.clone(), lane, 3, 3).await.unwrap_err(), &["certificate of node 2", "is node 3"]);
-        assert_eq!(send(second.clone(), lane, 2, 3).await.unwrap(), "node 2 speaks for a replica of node 3", "{lane}");
+        assert_says(
+            send(second.clone(), lane, 3, 3).await.unwrap_err(),
+            &["certificate of node 2", "claims to be node 3"],
+        );
+        assert_eq!(
+            send(second.clone(), lane, 2, 3).await.unwrap(),
+            "node 2 sent a message for a replica of node 3",
+            "{lane}"
+        );
     }
     assert_eq!(state(), before);
 
