@@ -1,7 +1,7 @@
-//! The load of openraft issue 2116 on the real parts: three nodes in one process over loopback, each with its log and its rows on disk,
-//! checkpoints, purges and snapshots under way, and, if asked, leaders and followers that are stopped on the way.
+//! Runs the load of openraft issue 2116 on real nodes: three in one process over loopback, each with its log and rows
+//! on disk. Checkpoints, purges and snapshots run throughout, and nodes can be restarted.
 //!
-//! The run fails when a core died, when replicas end up different, or when an acknowledged entry is missing.
+//! The run fails if a core dies, if replicas diverge, or if an acknowledged entry is missing.
 //!
 //! ```text
 //! cargo run --release -p raft --example stress_cluster -- --seconds 600 --rate 16000 --bytes 1024
@@ -58,7 +58,7 @@ fn options() -> Result<Options, String> {
     Ok(options)
 }
 
-/// Keeps how many entries there were and a digest of them; overwrites one of 100,000 rows with each.
+/// A state machine that keeps a count and a digest of its entries. Each entry overwrites one of 100,000 rows.
 #[derive(Default)]
 struct Ring {
     count: u64,
@@ -127,7 +127,7 @@ struct Tally {
     slowest_micros: AtomicU64,
 }
 
-/// Proposes at its share of the rate to whoever leads.
+/// Proposes to the current leader at one caller's share of the rate.
 async fn call(nodes: Arc<Nodes>, tally: Arc<Tally>, options: Arc<Options>, number: u64) {
     let partition = u32::try_from(number).unwrap_or(0) % options.partitions;
     let mut beat = tokio::time::interval(Duration::from_secs_f64(options.callers as f64 / options.rate as f64));
@@ -211,7 +211,7 @@ async fn run(options: Arc<Options>) -> Result<bool, Box<dyn std::error::Error>> 
                     );
                 }
             }
-            // A restart takes a while, so that beats come late.
+            // Use the measured time, because a restart delays this loop.
             let rate = (acknowledged - last) as f64 / last_at.elapsed().as_secs_f64();
             println!("{:>4} s  {rate:>7.0}/s{marks}", begun.elapsed().as_secs());
             (last, last_at) = (acknowledged, Instant::now());
@@ -220,7 +220,7 @@ async fn run(options: Arc<Options>) -> Result<bool, Box<dyn std::error::Error>> 
     tally.stop.store(true, Ordering::Relaxed);
     futures::future::join_all(callers).await;
 
-    // Everything that is anywhere must be everywhere.
+    // All replicas must have the same state.
     let mut same = true;
     let mut found = 0;
     for partition in 0..options.partitions {

@@ -1,8 +1,9 @@
-//! Since when a leader is certain of its followers: when what each of them answered last was sent.
+//! Tracks, for each follower, the send time of the latest append that it acknowledged. The leader lease is based on it.
 //!
-//! openraft keeps such a time too, and it may be too late: it takes an answer to an append for one to every append under way
-//! that ends at the same entry, and so to heartbeats and empty appends that never arrived. A leader that was cut off and then
-//! received an old answer was sure to lead while another one did (`tests/sim`, seed 205 with openraft).
+//! openraft tracks such a time too, but its value can be too recent. It counts the reply to one append for every
+//! in-flight append that ends at the same entry, including heartbeats and empty appends that never arrived. With that
+//! value, an isolated leader that receives an old reply can believe in its lease while another node leads (`tests/sim`,
+//! seed 205 with openraft).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -10,17 +11,17 @@ use std::sync::Mutex;
 use openraft::RaftMetrics;
 
 use crate::group::leads;
-use crate::lease::Moment;
+use crate::lease::BootTime;
 use crate::progress::lock;
 use crate::types::TypeConfig;
 
-/// What one replica was answered, in the newest term in which it was answered at all.
+/// The newest term in which this replica was acknowledged, and the acknowledged send time of each follower in it.
 #[derive(Debug, Default)]
-pub(crate) struct Acks(Mutex<(u64, BTreeMap<u64, Moment>)>);
+pub(crate) struct Acks(Mutex<(u64, BTreeMap<u64, BootTime>)>);
 
 impl Acks {
-    /// A replica took this one for the leader of a term, in answer to what was sent at that moment.
-    pub(crate) fn note(&self, replica: u64, term: u64, sent: Moment) {
+    /// Records that `replica` acknowledged this leader in `term`, in reply to a request sent at `sent`.
+    pub(crate) fn note(&self, replica: u64, term: u64, sent: BootTime) {
         let mut acks = lock(&self.0);
         if term > acks.0 {
             *acks = (term, BTreeMap::new());
@@ -31,24 +32,24 @@ impl Acks {
         }
     }
 
-    /// The moment at which a majority took the replica with these figures for the leader of its term; `None` when it does not lead, or was never
-    /// acknowledged.
-    pub(crate) fn quorum_of(&self, figures: &RaftMetrics<TypeConfig>, now: Moment) -> Option<Moment> {
-        if !leads(figures) {
+    /// Returns the latest time at which a majority acknowledged this replica as the leader of its term. Returns `None`
+    /// if it is not the leader or was never acknowledged.
+    pub(crate) fn quorum_of(&self, raft_metrics: &RaftMetrics<TypeConfig>, now: BootTime) -> Option<BootTime> {
+        if !leads(raft_metrics) {
             return None;
         }
-        let config = figures.membership_config.membership().get_joint_config();
-        let term = figures.vote.leader_id.term;
-        // Of every half of a joint membership; a missing one counts as never.
-        config.iter().map(|voters| self.quorum_at(figures.id, voters, term, now)).min()?
+        let config = raft_metrics.membership_config.membership().get_joint_config();
+        let term = raft_metrics.vote.leader_id.term;
+        // A joint membership needs a majority in both halves. `None` (never) sorts first.
+        config.iter().map(|voters| self.quorum_at(raft_metrics.id, voters, term, now)).min()?
     }
 
-    /// The moment at which a majority of these took `me` for the leader of a term, `me` itself `now`.
-    fn quorum_at(&self, me: u64, voters: &BTreeSet<u64>, term: u64, now: Moment) -> Option<Moment> {
+    /// Returns the latest time at which a majority of `voters` acknowledged `me` in `term`. `me` counts as `now`.
+    fn quorum_at(&self, me: u64, voters: &BTreeSet<u64>, term: u64, now: BootTime) -> Option<BootTime> {
         let acks = lock(&self.0);
         let of_term = acks.0 == term;
         let acked = |voter: &u64| if *voter == me { Some(now) } else { acks.1.get(voter).copied().filter(|_| of_term) };
-        let mut at: Vec<Option<Moment>> = voters.iter().map(acked).collect();
+        let mut at: Vec<Option<BootTime>> = voters.iter().map(acked).collect();
         at.sort_unstable();
         at.get(at.len().checked_sub(at.len() / 2 + 1)?).copied().flatten()
     }
@@ -60,12 +61,12 @@ mod tests {
 
     use super::*;
 
-    /// Turns red when an answer of another term counts, or the newest answer is taken for that of a majority.
+    /// Fails if a reply from another term counts, or if the newest reply is used as the time of the majority.
     #[test]
     fn a_majority_is_as_old_as_its_oldest_answer() {
         let (acks, voters) = (Acks::default(), BTreeSet::from([1, 2, 3, 4, 5]));
-        let now = Moment::after(Duration::from_secs(60));
-        let ago = |seconds: u64| Moment::after(Duration::from_secs(60 - seconds));
+        let now = BootTime::after(Duration::from_secs(60));
+        let ago = |seconds: u64| BootTime::after(Duration::from_secs(60 - seconds));
         assert_eq!(acks.quorum_at(1, &voters, 7, now), None);
         assert_eq!(acks.quorum_at(1, &BTreeSet::from([1]), 7, now), Some(now));
         acks.note(2, 7, ago(3));

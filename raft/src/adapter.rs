@@ -1,4 +1,4 @@
-//! The state machine as openraft sees it: a stream of entries in, a store that is its own snapshot.
+//! Implements openraft's `RaftStateMachine` on top of the apply thread. The store also serves as the snapshot.
 
 use std::io;
 use std::path::PathBuf;
@@ -15,14 +15,14 @@ use crate::machine::CompactionFilter;
 use crate::metrics;
 use crate::progress::{Hold, Progress, lock};
 use crate::store::Current;
-use crate::store::{Mark, Place, Shared, Store};
+use crate::store::{GroupDir, Mark, Shared, Store};
 use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
 
-/// At most so many entries, and about so many bytes, go down in one write.
+/// Limits of one write: an exact number of entries, and an approximate number of bytes.
 const CHUNK_ENTRIES: usize = 256;
 const CHUNK_BYTES: usize = 8 << 20;
 
-/// The store that is current, for readers.
+/// The store that readers use. Installing a snapshot replaces it.
 pub(crate) struct StoreSlot(RwLock<Store>);
 
 impl StoreSlot {
@@ -40,7 +40,7 @@ impl StoreSlot {
     }
 }
 
-/// The filter of the machine that runs now; a store outlives the machine it was opened for when a group is rebuilt.
+/// The compaction filter of the current state machine. A rebuild replaces the state machine but keeps the store open.
 #[derive(Clone, Default)]
 pub(crate) struct FilterSlot(Arc<RwLock<Option<CompactionFilter>>>);
 
@@ -49,7 +49,7 @@ impl FilterSlot {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = filter;
     }
 
-    /// What a store is opened with; `None` when the machine has no filter.
+    /// Returns the filter to open a store with, or `None` if the state machine has none.
     pub(crate) fn get(&self) -> Option<CompactionFilter> {
         let present = self.0.read().unwrap_or_else(PoisonError::into_inner).is_some();
         let slot = self.0.clone();
@@ -62,10 +62,10 @@ impl FilterSlot {
     }
 }
 
-/// A replica's rows and where they lie; shared by its adapter, its snapshots and its readers.
+/// A replica's store and its directory, shared by the adapter, snapshots and readers.
 pub(crate) struct Rows {
     pub(crate) partition: u32,
-    pub(crate) place: Place,
+    pub(crate) place: GroupDir,
     pub(crate) current: Mutex<Current>,
     pub(crate) slot: StoreSlot,
     pub(crate) shared: Shared,
@@ -77,7 +77,7 @@ pub(crate) struct Rows {
 impl Rows {
     pub(crate) fn new(
         partition: u32,
-        place: Place,
+        place: GroupDir,
         current: Current,
         store: Store,
         shared: Shared,
@@ -96,24 +96,24 @@ impl Rows {
         }
     }
 
-    /// A directory with the rows as they are now, deleted when dropped; blocks.
+    /// Creates a checkpoint of the current rows, which is deleted when dropped. Blocks.
     pub(crate) fn checkpoint(self: &Arc<Self>) -> io::Result<MarkedCheckpoint> {
         let serial = self.serial.fetch_add(1, Ordering::Relaxed);
         let dir = self.place.outgoing(serial)?;
         self.slot.get().checkpoint(&dir).map_err(io::Error::other)?;
         let checkpoint = Checkpoint { dir };
-        // The meta data are read from the files themselves: what travels and what is said of it cannot differ.
+        // Read the metadata from the checkpoint itself, so that it always matches the files that are sent.
         let mark = Store::mark_of(&checkpoint.dir, &self.shared).map_err(io::Error::other)?;
         Ok(MarkedCheckpoint { checkpoint, mark })
     }
 
-    /// Makes the files in `dir` the rows; blocks. The caller has synced them.
+    /// Replaces the rows with the files in `dir`, which the caller has synced. Blocks.
     fn install(&self, dir: &std::path::Path, meta: &SnapshotMeta) -> io::Result<Store> {
         let mut current = lock(&self.current).clone();
         current.epoch += 1;
         let rows = self.place.rows(&current);
         if rows.exists() {
-            // An earlier attempt that failed after its files were in place.
+            // Left by an earlier attempt that failed after the rename.
             std::fs::remove_dir_all(&rows)?;
         }
         std::fs::rename(dir, &rows)?;
@@ -145,7 +145,7 @@ pub(crate) struct Checkpoint {
     pub(crate) dir: PathBuf,
 }
 
-/// A checkpoint and what it holds.
+/// A checkpoint with its applied index and membership.
 pub(crate) struct MarkedCheckpoint {
     pub(crate) checkpoint: Checkpoint,
     pub(crate) mark: Mark,
@@ -153,28 +153,24 @@ pub(crate) struct MarkedCheckpoint {
 
 impl Drop for Checkpoint {
     fn drop(&mut self) {
-        // A leftover is deleted at the next start.
+        // If this fails, the next start deletes the directory.
         let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
-/// What openraft carries as "the snapshot".
+/// The snapshot type that openraft passes around.
 pub(crate) enum SnapshotData {
-    /// This replica's own rows; a checkpoint is made of them only when one has to travel.
+    /// This replica's own rows. A checkpoint is created only when they must be sent.
     Own {
-        /// The rows.
         rows: Arc<Rows>,
-        /// Keeps the log that the receiver will need next.
+        /// Keeps the log entries that the receiver needs after the snapshot.
         hold: Hold,
     },
     /// Files received from the leader, complete and synced.
-    Received {
-        /// Where they are.
-        dir: PathBuf,
-    },
+    Received { dir: PathBuf },
 }
 
-/// See the module.
+/// The state machine that openraft drives.
 pub(crate) struct Adapter {
     rows: Arc<Rows>,
     applier: Applier,
@@ -233,15 +229,15 @@ impl RaftStateMachine<TypeConfig> for Adapter {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotData) -> Result<(), io::Error> {
         let SnapshotData::Received { dir } = snapshot else {
-            // openraft offers a replica its own rows only at start, and only when they are behind themselves.
+            // openraft would do this only at startup, if the snapshot were ahead of the rows. Here they are the same.
             return Err(io::Error::other("a replica cannot install its own rows"));
         };
         let (rows, announced) = (self.rows.clone(), meta.clone());
         let store =
             tokio::task::spawn_blocking(move || rows.install(&dir, &announced)).await.map_err(io::Error::other)??;
         self.applier.restored(store.clone()).await.map_err(|e| self.failed(e))?;
-        self.rows.slot.replace(store).doom();
-        // Only now: whoever waits for the index reads the store next.
+        self.rows.slot.replace(store).delete_on_close();
+        // Publish only now, because a task that waits for the index reads the store next.
         self.applier.publish(meta.last_log_id.map_or(0, |id| id.index));
         let mark = Mark { applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.rows.progress.durable(mark, self.rows.progress.bytes());
@@ -264,7 +260,7 @@ impl RaftStateMachine<TypeConfig> for Adapter {
     }
 }
 
-/// Makes a checkpoint: what was applied is brought into files, so that the log below can go.
+/// Flushes the applied rows to disk, so that the log entries before them can be purged.
 pub(crate) struct Builder {
     rows: Arc<Rows>,
     applier: Applier,
@@ -280,7 +276,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let rows = self.rows.clone();
         let (view, mark, bytes) = tokio::task::spawn_blocking(move || {
             let store = rows.slot.get();
-            // Taken before the flush: everything in the view is in files once the flush returns.
+            // Take the view before the flush, so that all of it is on disk when the flush returns.
             let bytes = rows.progress.bytes();
             let view = store.snapshot();
             let mark = view.mark()?;
@@ -297,7 +293,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             io::Error::other(failure)
         })?;
         let last = mark.applied.map_or(0, |id| id.index);
-        // A snapshot installed meanwhile is further; what is durable never steps back.
+        // A snapshot installed in the meantime may be ahead. The durable mark never moves back.
         if last >= self.rows.progress.durable_mark().applied.map_or(0, |id| id.index) {
             self.rows.progress.durable(mark.clone(), bytes);
         }

@@ -1,6 +1,8 @@
-//! Where the nodes are. One that is started on another address says so to the others, and leaders write it into the members of their groups.
+//! Address changes. A node that starts at a new address announces it, and leaders write it into their groups'
+//! memberships.
 //!
-//! Until that is done the members say where nodes were, and maybe none of them is where it was: so what was said counts before what is written.
+//! Until then the memberships hold old addresses, possibly for every node. An announced address therefore overrides the
+//! stored one.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,14 +18,14 @@ use crate::types::Member;
 use crate::wire::frame::Body;
 use crate::wire::{self, order};
 
-/// Between the first looks, and later.
+/// Shortest and longest interval between checks. It doubles while no address changes.
 const SOON: Duration = Duration::from_millis(200);
 const LATER: Duration = Duration::from_secs(2);
 
-/// How long another node may take to hear it.
+/// Timeout of an announcement to one node.
 const TELL: Duration = Duration::from_millis(500);
 
-/// What other nodes said.
+/// The addresses that other nodes have announced.
 #[derive(Default)]
 pub(crate) struct Addresses {
     moved: RwLock<BTreeMap<u64, Moved>>,
@@ -32,16 +34,16 @@ pub(crate) struct Addresses {
 
 struct Moved {
     now: Member,
-    /// What the members said by then. What they say otherwise is newer.
+    /// The addresses that this announcement overrides. Any other address in a membership is newer.
     before: Vec<Member>,
 }
 
 impl Addresses {
-    /// A node is here now, and `written` is what groups say of it.
+    /// Records that a node is at `now`. `written` holds its addresses in the current memberships.
     pub(crate) fn tell(&self, now: Member, written: impl IntoIterator<Item = Member>) {
         let mut moved = self.moved.write().unwrap_or_else(PoisonError::into_inner);
         let known = moved.get(&now.node);
-        // Whoever was told an earlier address, by whichever entry, is to find it too.
+        // Also override addresses from earlier announcements, which may have reached a membership since.
         let earlier = known.into_iter().flat_map(|known| known.before.iter().chain([&known.now])).cloned();
         let mut before: Vec<Member> = Vec::new();
         for member in earlier.chain(written) {
@@ -57,22 +59,22 @@ impl Addresses {
         self.changes.fetch_add(1, Ordering::Release);
     }
 
-    /// Where a member is now.
+    /// Returns the member with its current addresses.
     pub(crate) fn of(&self, member: &Member) -> Member {
         let moved = self.moved.read().unwrap_or_else(PoisonError::into_inner);
         let found = moved.get(&member.node).filter(|moved| moved.before.contains(member));
         found.map_or(member, |moved| &moved.now).clone()
     }
 
-    /// Grows with everything that is said.
+    /// Returns a counter that grows with every recorded change.
     pub(crate) fn changes(&self) -> u64 {
         self.changes.load(Ordering::Acquire)
     }
 }
 
 impl NodeInner {
-    /// Where a member is now.
-    pub(crate) fn whereabouts(&self, member: &Member) -> Member {
+    /// Returns the member with its current addresses.
+    pub(crate) fn current_address(&self, member: &Member) -> Member {
         match member.node == self.me() {
             true if self.config.announce => self.config.member.clone(),
             true => member.clone(),
@@ -80,18 +82,18 @@ impl NodeInner {
         }
     }
 
-    /// Another node says where it is.
-    pub(crate) fn is_told(&self, now: Member) {
+    /// Records another node's announcement.
+    pub(crate) fn note_address(&self, now: Member) {
         let node = now.node;
         let written = self.written().into_iter().filter(|member| member.node == node);
         self.links.addresses.tell(now, written);
     }
 
-    /// What the groups here say of their members, as it is written.
+    /// Returns the members as stored in the memberships of this node's groups, without duplicates.
     fn written(&self) -> Vec<Member> {
         let mut all: Vec<Member> = Vec::new();
-        for figures in self.groups.iter().filter_map(|group| group.metrics()) {
-            for (_, member) in figures.membership_config.membership().nodes() {
+        for raft_metrics in self.groups.iter().filter_map(|group| group.metrics()) {
+            for (_, member) in raft_metrics.membership_config.membership().nodes() {
                 if !all.contains(member) {
                     all.push(member.clone());
                 }
@@ -100,10 +102,10 @@ impl NodeInner {
         all
     }
 
-    /// Says where this node is, wherever the others may be.
+    /// Announces this node's addresses at every known address of the other nodes.
     async fn announce(&self, written: &[Member]) {
         let founders = self.founders.read().unwrap_or_else(PoisonError::into_inner).clone();
-        let others = written.iter().map(|member| self.whereabouts(member)).chain(founders);
+        let others = written.iter().map(|member| self.current_address(member)).chain(founders);
         let others = others.filter(|member| member.node != self.me());
         let mut others: Vec<_> = others.map(|member| (member.node, member.peer_endpoint)).collect();
         others.sort_unstable();
@@ -114,7 +116,7 @@ impl NodeInner {
         });
         for ((_, address), told) in others.iter().zip(futures::future::join_all(told).await) {
             match told {
-                Ok(Body::OrderReply(wire::OrderReply { leader: Some(there), .. })) => self.is_told(there.into()),
+                Ok(Body::OrderReply(wire::OrderReply { leader: Some(there), .. })) => self.note_address(there.into()),
                 Ok(_) => {}
                 Err(error) => tracing::debug!(address, %error, "cannot announce this node's address"),
             }
@@ -122,15 +124,15 @@ impl NodeInner {
     }
 }
 
-/// Keeps the addresses of members true for as long as the node runs.
-pub(crate) async fn tend(node: Arc<NodeInner>) {
+/// Keeps the members' addresses up to date until the node stops.
+pub(crate) async fn run(node: Arc<NodeInner>) {
     let (mut pause, mut seen) = (SOON, 0);
     loop {
         for group in &node.groups {
             renew(&node, group).await;
         }
         let written = node.written();
-        let outdated = written.iter().any(|member| member.node == node.me() && *member != node.whereabouts(member));
+        let outdated = written.iter().any(|member| member.node == node.me() && *member != node.current_address(member));
         if outdated {
             node.announce(&written).await;
         }
@@ -144,18 +146,18 @@ pub(crate) async fn tend(node: Arc<NodeInner>) {
     }
 }
 
-/// Writes into the members of a group led here where they are.
+/// Writes changed addresses into the group's membership, if this node leads the group.
 async fn renew(node: &NodeInner, group: &GroupInner) {
     let Ok(_turn) = group.changing.try_lock() else { return };
-    let Ok((replica, figures)) = membership::led(group) else { return };
-    let members = figures.membership_config.membership();
-    let moved = members.nodes().map(|(id, member)| (*id, member, node.whereabouts(member)));
+    let Ok((replica, raft_metrics)) = membership::led(group) else { return };
+    let members = raft_metrics.membership_config.membership();
+    let moved = members.nodes().map(|(id, member)| (*id, member, node.current_address(member)));
     let moved: BTreeMap<u64, Member> =
         moved.filter(|(_, written, now)| *written != now).map(|(id, _, now)| (id, now)).collect();
     if moved.is_empty() || members.get_joint_config().len() > 1 {
         return;
     }
-    match membership::change(&replica, &figures, ChangeMembers::SetNodes(moved)).await {
+    match membership::change(&replica, &raft_metrics, ChangeMembers::SetNodes(moved)).await {
         Ok(()) => tracing::info!(partition = group.partition, "updated the members' addresses"),
         Err(error) => tracing::debug!(partition = group.partition, %error, "cannot update the members' addresses"),
     }
@@ -169,7 +171,8 @@ mod tests {
         Member { node: 2, endpoint: address.into(), peer_endpoint: address.into() }
     }
 
-    /// Red when what was said once counts for ever: a node that was removed and added elsewhere would not be found.
+    /// Fails if an announcement applies forever: a node that was removed and added at another address would be
+    /// unreachable.
     #[test]
     fn what_is_said_replaces_what_was_written_by_then() {
         let addresses = Addresses::default();

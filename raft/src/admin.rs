@@ -1,4 +1,4 @@
-//! What nodes ask of each other, and the answers as errors.
+//! Admin requests between nodes (`Order` in `peer.proto`), and the conversion between their replies and errors.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ fn reply(kind: Kind, reason: impl ToString) -> OrderReply {
     OrderReply { result: kind.into(), reason: reason.to_string(), leader: None }
 }
 
-/// Carries out another node's order.
-pub(crate) async fn carry_out(node: Arc<NodeInner>, partition: u32, order: Order) -> OrderReply {
+/// Handles an admin request.
+pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, order: Order) -> OrderReply {
     let Some(group) = node.groups.get(partition as usize).cloned() else {
         return reply(Kind::Refused, format!("there is no partition {partition} here"));
     };
@@ -25,7 +25,7 @@ pub(crate) async fn carry_out(node: Arc<NodeInner>, partition: u32, order: Order
     match order {
         Order::Heard(replica) => yes_no(node.identity.has_heard(replica)),
         Order::MayLead(_) => {
-            yes_no(!node.leaves_to_others() && group.replica().is_ok_and(|replica| replica.may_be_elected()))
+            yes_no(!node.avoids_leadership() && group.replica().is_ok_and(|replica| replica.may_be_elected()))
         }
         Order::Create(replica) => match node.create(&group, replica).await {
             Ok(()) => reply(Kind::Ok, ""),
@@ -38,7 +38,7 @@ pub(crate) async fn carry_out(node: Arc<NodeInner>, partition: u32, order: Order
         Order::Add(member) => into_reply(membership::add(&node, &group, member.into()).await),
         Order::Remove(id) => into_reply(membership::remove(&node, &group, id).await),
         Order::Here(member) => {
-            node.is_told(member.into());
+            node.note_address(member.into());
             let here = node.config.announce.then(|| node.config.member.clone().into());
             OrderReply { leader: here, ..reply(Kind::Ok, "") }
         }
@@ -66,7 +66,7 @@ fn into_reply(outcome: Result<(), ChangeError>) -> OrderReply {
     }
 }
 
-/// The answer as the error it was.
+/// Converts a reply back into the result that the peer had.
 pub(crate) fn outcome(reply: Result<OrderReply, CallError>) -> Result<(), ChangeError> {
     let reply = reply.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
     match Kind::try_from(reply.result) {

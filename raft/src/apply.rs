@@ -1,6 +1,6 @@
-//! The thread that applies one group's entries: the state machine lives on it and nowhere else.
+//! The thread that owns one group's state machine and applies its entries.
 //!
-//! Apply is computing and RocksDB; a thread of its own keeps it from holding up the Raft core, the log and the peers.
+//! Applying is CPU and RocksDB work. A separate thread keeps it from blocking the Raft core, the log and the network.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,7 +21,7 @@ use crate::types::{AnyReply, StoredMembership, TypeConfig};
 
 type Reply = Box<dyn Any + Send + Sync>;
 
-/// A state machine whose kind of reply is known to the proposer only.
+/// A [`StateMachine`] with its reply type erased. The proposer downcasts the reply.
 pub(crate) trait Machine: Send {
     fn apply(&mut self, store: &Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<Reply>, Halt>;
     fn applied(&mut self, store: &Store);
@@ -58,7 +58,7 @@ impl<M: StateMachine> Machine for Typed<M> {
 /// Why an apply failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
-    /// The machine cannot go on; only this group stops.
+    /// The state machine cannot continue. Only this group stops.
     #[error(transparent)]
     Halt(#[from] Halt),
     /// The rows cannot be written or read.
@@ -74,7 +74,7 @@ enum Job {
     Flushed(Snapshot),
 }
 
-/// Hands work to the thread; the thread ends when the last of these is gone.
+/// A handle that sends work to the apply thread. The thread ends when the last handle is dropped.
 #[derive(Clone)]
 pub(crate) struct Applier {
     jobs: Sender<Job>,
@@ -82,7 +82,7 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    /// Starts the thread; [`restored`](Self::restored) must come first. What is returned with it ends with the thread.
+    /// Starts the thread. Call [`restored`](Self::restored) first. The returned receiver closes when the thread ends.
     pub(crate) fn spawn(
         partition: u32,
         machine: Box<dyn Machine>,
@@ -96,7 +96,7 @@ impl Applier {
         let worker = Worker { partition, machine, store, progress, applied, skipped };
         let (runs, ends) = watch::channel(());
         std::thread::Builder::new().name(format!("apply-{partition}")).spawn(move || {
-            // Dropped after the worker, and with it the last write.
+            // Dropped after the worker, so after the last write.
             let _runs = runs;
             worker.run(inbox);
         })?;
@@ -115,19 +115,19 @@ impl Applier {
         self.ask(|done| Job::Apply(entries, done)).await
     }
 
-    /// Tells everybody how far the store that readers get is.
+    /// Publishes the applied index of the store that readers see.
     pub(crate) fn publish(&self, index: u64) {
         self.applied.send_replace(index);
     }
 
-    /// The rows are in another store from now on. The caller shows it to readers and then publishes how far it is.
+    /// Switches to another store. The caller then exposes it to readers and publishes its applied index.
     pub(crate) async fn restored(&self, store: Store) -> Result<(), Failure> {
         self.ask(|done| Job::Restored(store, done)).await
     }
 
-    /// What is in `durable` is in files.
+    /// Notifies the state machine that everything in `durable` is on disk.
     pub(crate) fn flushed(&self, durable: Snapshot) {
-        // A thread that ended needs not know.
+        // The thread may have ended.
         let _ = self.jobs.send(Job::Flushed(durable));
     }
 }
@@ -168,7 +168,8 @@ impl Worker {
         Ok(())
     }
 
-    /// Notes the entry that a halt names, so that an operator can have it skipped. `newer` are members that are not in the store yet.
+    /// Records the entry that caused a halt, so that an operator can skip it. `newer` is a membership that is not in
+    /// the store yet.
     fn poisoned(&self, halt: Halt, entries: &[Committed], newer: Option<&StoredMembership>) -> Halt {
         let (Some(entry), Ok(mark)) = (entries.iter().find(|entry| entry.index == halt.index), self.store.mark())
         else {
@@ -214,7 +215,7 @@ impl Worker {
         let mut replies = Vec::new();
         if let (Some(first), Some(end)) = (committed.first(), committed.last()) {
             let (machine, store, batch) = (&mut self.machine, &self.store, &mut batch);
-            // A panic does not say which entry caused it, so none of them can be skipped.
+            // A panic does not identify the entry that caused it, so none of these entries can be skipped.
             let applied = guard(first.index, end.index, || Ok(machine.apply(store, &committed, batch)))?;
             replies = applied.map_err(|halt| self.poisoned(halt, &committed, membership.as_ref()))?;
             if replies.len() != committed.len() {
@@ -258,7 +259,8 @@ impl Worker {
     }
 }
 
-/// Runs the machine's code; a panic halts the group and names the entries, instead of being met again after every rebuild.
+/// Runs state machine code and turns a panic into a halt that names the entries. Otherwise every rebuild would panic
+/// again.
 fn guard<T>(first: u64, last: u64, run: impl FnOnce() -> Result<T, Halt>) -> Result<T, Halt> {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let what = panic

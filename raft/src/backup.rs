@@ -12,16 +12,16 @@ use crate::store::Store;
 /// The folder of a backup that holds the rows of its partitions. No node starts on a directory that has it.
 pub const PARTITIONS: &str = "partitions";
 
-/// The rows of a replica as of one entry: hard links in its data directory, deleted when this is dropped.
+/// A replica's rows as of one log entry. The files are hard links in the data directory, deleted on drop.
 pub struct Checkpoint(MarkedCheckpoint);
 
 impl Checkpoint {
-    /// The last entry that it contains.
+    /// Returns the index of the last entry that it contains.
     pub fn index(&self) -> u64 {
         self.0.mark.applied.map_or(0, |id| id.index)
     }
 
-    /// Its files, sorted by name.
+    /// Returns its files, sorted by name.
     pub fn files(&self) -> io::Result<Vec<PathBuf>> {
         files(&self.0.checkpoint.dir)
     }
@@ -39,13 +39,13 @@ impl<M: StateMachine> Group<M> {
     }
 }
 
-/// Checks every block of a copied checkpoint, and opens it for reading. No file changes.
+/// Verifies every block of a copied checkpoint and opens it read-only.
 pub fn open_checked(dir: &Path) -> Result<Store, StoreError> {
     crate::verify::tables::check(dir).map_err(StoreError)?;
     Store::open_for_reading(dir)
 }
 
-/// The files that make up a store, without RocksDB's lock and text log.
+/// Lists the files of a store, without RocksDB's lock file and diagnostic log.
 pub(crate) fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {

@@ -1,5 +1,6 @@
-//! Read barriers: one confirmation serves everybody who asked before it began. While a majority's promise lasts it is the leader's own;
-//! else a majority is asked.
+//! Read barriers for linearizable reads. One leadership check serves all readers that arrived before it began.
+//!
+//! While the leader lease is valid, the check is local. Otherwise it takes a round trip to a majority.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use openraft_rt::WatchReceiver;
 use tokio::sync::oneshot;
 
 use crate::error::ReadError;
-use crate::lease::{Lease, Moment};
+use crate::lease::{BootTime, Lease};
 use crate::progress::lock;
 use crate::types::TypeConfig;
 
@@ -19,19 +20,19 @@ type Waiter = oneshot::Sender<Result<u64, ReadError>>;
 
 #[derive(Default)]
 struct Queue {
-    /// Those who came too late for the confirmation under way.
+    /// Readers that arrived after the current check began.
     next: Vec<Waiter>,
     running: bool,
 }
 
-/// See the module.
+/// Batches the read barriers of one replica.
 #[derive(Default)]
 pub(crate) struct Barrier {
     queue: Arc<Mutex<Queue>>,
 }
 
 impl Barrier {
-    /// Waits until a confirmation that began after this call has passed.
+    /// Waits for a leadership check that began after this call. Returns the read index.
     pub(crate) async fn pass(&self, partition: u32, lease: &Lease, deadline: Duration) -> Result<u64, ReadError> {
         let (tx, rx) = oneshot::channel();
         let begin = {
@@ -40,7 +41,7 @@ impl Barrier {
             !std::mem::replace(&mut queue.running, true)
         };
         if begin {
-            // A task of its own: the caller may be dropped, the others still want their answer.
+            // Spawn a task, because this caller may be cancelled while others still wait.
             tokio::spawn(run(partition, self.queue.clone(), lease.clone(), deadline));
         }
         rx.await.unwrap_or(Err(ReadError::ShuttingDown))
@@ -74,11 +75,12 @@ async fn run(partition: u32, queue: Arc<Mutex<Queue>>, lease: Lease, deadline: D
     }
 }
 
-/// What was committed anywhere before the call is applied here.
+/// Waits until everything committed before the call is applied on this replica.
 async fn confirm(lease: &Lease) -> Result<u64, Refused> {
     if lease.is_valid()
         && let Ok(read) = lease.raft.ensure_linearizable(ReadPolicy::LeaseRead).await
-        // Nobody else led when the core said what is committed: openraft's own lease is not to be relied on (`acks`).
+        // Check again that no other replica led when the core read the commit index. openraft's own lease is unsafe
+        // (see `acks`).
         && lease.is_valid()
     {
         return Ok(read.log_id().index);
@@ -86,15 +88,15 @@ async fn confirm(lease: &Lease) -> Result<u64, Refused> {
     ask(lease).await
 }
 
-/// A majority takes this replica for the leader, in answer to what was sent after the call.
+/// Waits until a majority acknowledges this leader in reply to a request sent after the call.
 ///
-/// openraft alone is not enough: it may count an answer from before for a question that never arrived (`acks`), and a leader that was cut off
-/// would read what another one has changed.
+/// openraft's check alone is not enough. It may count an older reply for a request that never arrived (see `acks`), and
+/// an isolated leader would then serve stale reads.
 async fn ask(lease: &Lease) -> Result<u64, Refused> {
-    let began = Moment::now();
+    let began = BootTime::now();
     loop {
         let read = lease.raft.ensure_linearizable(ReadPolicy::ReadIndex).await?;
-        let at = lease.acks.quorum_of(&lease.raft.metrics().borrow_watched(), Moment::now());
+        let at = lease.acks.quorum_of(&lease.raft.metrics().borrow_watched(), BootTime::now());
         if at.is_some_and(|at| at >= began) {
             return Ok(read.log_id().index);
         }

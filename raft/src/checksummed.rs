@@ -1,18 +1,18 @@
-//! Lines of small text files that say their own checksum, so that a flipped digit is refused instead of believed.
+//! Checksummed lines for small text files, so that a flipped digit is detected.
 //!
-//! A line without one is taken as it is: that is how such files were written before. Damage cannot make a line with a checksum look like
-//! one without, because what follows the text then is part of the text, and is no number and no name.
+//! A line without a checksum is accepted, because older versions wrote such lines. Damage to the checksum's marker does
+//! not go unnoticed: the rest of the line then becomes part of the text, which fails to parse.
 
 const MARK: &str = " crc=";
 
-/// The text as a line with its checksum.
+/// Returns `text` with its checksum and a line break.
 pub(crate) fn line(text: &str) -> String {
     format!("{text}{MARK}{:08x}\n", crc32fast::hash(text.as_bytes()))
 }
 
-/// The text of a line, which has lost its end.
+/// Verifies a line, given without its line break, and returns its text.
 pub(crate) fn open(line: &str) -> Result<&str, String> {
-    let Some((text, said)) = line.rsplit_once(MARK) else { return Ok(line) };
-    let is = format!("{:08x}", crc32fast::hash(text.as_bytes()));
-    if is == said { Ok(text) } else { Err(format!("wrong checksum in {line:?}: computed {is}")) }
+    let Some((text, stored)) = line.rsplit_once(MARK) else { return Ok(line) };
+    let computed = format!("{:08x}", crc32fast::hash(text.as_bytes()));
+    if computed == stored { Ok(text) } else { Err(format!("wrong checksum in {line:?}: computed {computed}")) }
 }

@@ -1,4 +1,4 @@
-//! What a replica has heard of its leader: when something of it arrived, whether or not the core has come to it.
+//! Detects a failed leader. Messages count when they arrive, even if the Raft core has not processed them yet.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use crate::progress::lock;
 use raft_tuning::timing::Timing;
 
-/// The longest pause of a leader is remembered for this long, and up to as long again.
+/// The longest gap between a leader's messages is remembered for one to two times this long.
 const REMEMBERED: Duration = Duration::from_secs(10);
 
-/// See the module. Of the newest term in which anything arrived.
+/// A replica's last contact with the leader of the newest term that it has seen.
 #[derive(Debug, Default)]
 pub(crate) struct Contact(Mutex<Option<Heard>>);
 
@@ -18,14 +18,15 @@ struct Heard {
     term: u64,
     node: u64,
     at: Instant,
-    /// The connection it came over has ended since.
-    parted: bool,
-    /// The longest pause between two signs of life: of the time since then, and of the time before.
+    /// Whether the leader's connection has closed since then.
+    disconnected: bool,
+    /// The start of the current window, the longest gap between messages in it, and the longest gap in the window
+    /// before.
     pauses: (Instant, Duration, Duration),
 }
 
 impl Contact {
-    /// Something arrived of the leader of a term, which is on `node`.
+    /// Records a message from the leader of `term`, which runs on `node`.
     pub(crate) fn note(&self, term: u64, node: u64) {
         self.note_at(term, node, Instant::now());
     }
@@ -40,47 +41,53 @@ impl Contact {
                     heard.pauses = (now, Duration::ZERO, longest);
                 }
                 heard.pauses.1 = heard.pauses.1.max(now.saturating_duration_since(heard.at));
-                (heard.at, heard.parted) = (now, false);
+                (heard.at, heard.disconnected) = (now, false);
             }
             _ => {
-                *heard =
-                    Some(Heard { term, node, at: now, parted: false, pauses: (now, Duration::ZERO, Duration::ZERO) });
+                *heard = Some(Heard {
+                    term,
+                    node,
+                    at: now,
+                    disconnected: false,
+                    pauses: (now, Duration::ZERO, Duration::ZERO),
+                });
             }
         }
     }
 
-    /// A connection from `node` has ended: a process that dies closes its own at once.
+    /// Records that a connection from `node` closed. This happens at once when its process dies.
     pub(crate) fn part(&self, node: u64) {
         if let Some(heard) = lock(&self.0).as_mut().filter(|heard| heard.node == node) {
-            heard.parted = true;
+            heard.disconnected = true;
         }
     }
 
-    /// This node could not hear anybody for so long, up to now: that was not the leader's silence.
-    pub(crate) fn excuse(&self, deaf: Duration) {
+    /// Discounts a stall of this node that lasted `stall` and has just ended, so that it does not count as the leader's
+    /// silence.
+    pub(crate) fn excuse(&self, stall: Duration) {
         if let Some(heard) = &mut *lock(&self.0) {
-            heard.at = (heard.at + deaf).min(Instant::now());
+            heard.at = (heard.at + stall).min(Instant::now());
         }
     }
 
-    /// How long the leader of a term has been silent; `None` when it was never heard in this life of the replica.
+    /// Returns how long the leader of `term` has been silent, or `None` if it sent nothing since this replica started.
     pub(crate) fn silence(&self, term: u64) -> Option<Duration> {
         lock(&self.0).as_ref().filter(|heard| heard.term == term).map(|heard| heard.at.elapsed())
     }
 
-    /// Whether the newest leader heard has been silent for so long that it is dead and not busy; `None` when there was none in this life of the
-    /// replica. After `longer` than that, if it is so given.
+    /// Returns whether the newest leader has been silent long enough, plus `longer`, to count as dead. Returns `None`
+    /// if no leader made contact since this replica started.
     pub(crate) fn is_over(&self, timing: &Timing, longer: Duration) -> Option<bool> {
         lock(&self.0).as_ref().map(|heard| heard.is_over(timing, longer, Instant::now()))
     }
 }
 
 impl Heard {
-    /// A leader that paused before may do so again, for twice as long; unless its process has ended.
+    /// Allows a gap twice as long as the longest recent one, unless the leader's connection has closed.
     fn is_over(&self, timing: &Timing, longer: Duration, now: Instant) -> bool {
-        // openraft waits for its own time-out besides, which is at least this and a heartbeat.
+        // openraft also waits for its own timeout, which is at least this plus one heartbeat.
         let least = timing.election_min - timing.heartbeat;
-        let pause = if self.parted { Duration::ZERO } else { self.pauses.1.max(self.pauses.2) };
+        let pause = if self.disconnected { Duration::ZERO } else { self.pauses.1.max(self.pauses.2) };
         now.saturating_duration_since(self.at) >= (pause * 2).clamp(least, timing.election_max * 3) + longer
     }
 }
@@ -91,7 +98,7 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// Turns red when a leader that was replaced is taken for the one that leads.
+    /// Fails if a replaced leader is mistaken for the current one.
     #[test]
     fn only_the_leader_of_the_term_counts() {
         let contact = Contact::default();
@@ -101,7 +108,7 @@ mod tests {
         assert!(contact.silence(2).is_some() && contact.silence(1).is_none() && contact.silence(3).is_none());
     }
 
-    /// After which silence a leader that was heard at these moments is given up, in milliseconds.
+    /// Returns the silence, in milliseconds, after which a leader with messages at `heard_at` counts as dead.
     fn patience(heard_at: &[u32], change: impl Fn(&Contact)) -> u32 {
         let (contact, timing, begin) = (Contact::default(), Timing::default(), Instant::now());
         heard_at.iter().for_each(|at| contact.note_at(3, 7, begin + *at * MS));
@@ -110,7 +117,7 @@ mod tests {
         (0..10_000).find(|ms| heard.is_over(&timing, Duration::ZERO, heard.at + *ms * MS)).unwrap()
     }
 
-    /// Turns red when a leader that is busy is taken for a dead one, or a dead one is waited for as if it were busy.
+    /// Fails if a busy leader counts as dead, or a dead one gets the extra time of a busy one.
     #[test]
     fn patience_follows_what_was_measured() {
         let steady: Vec<u32> = (0..50).map(|beat| beat * 100).collect();
@@ -125,7 +132,7 @@ mod tests {
         assert_eq!(patience(&long_ago, |_| ()), 600);
     }
 
-    /// Turns red when a node that had no processor blames its leader for it.
+    /// Fails if a node counts its own stall as the leader's silence.
     #[test]
     fn a_node_that_was_deaf_excuses_the_silence() {
         let contact = Contact::default();

@@ -1,14 +1,18 @@
-//! Places where a test can have the process die: between a write and its sync, a sync and its answer, a flush and the mark that it is done.
+//! Crash points: places where a test can kill the process, such as between a write and its sync, a sync and its reply,
+//! or a flush and its mark.
 //!
-//! They do nothing, and cost nothing, in a build without the feature `crash-points`, which no server that is meant to serve has. With it, the file that
-//! `BOSINGAK_CRASH_FILE` names is looked at each time such a place is reached; it says `POINT kill` or `POINT stop`. Killed means
-//! that the process is gone and what it wrote is with the system; stopped, that it stands still right there, until somebody takes
-//! its power away. `tests/chaos` walks through all of them.
+//! Without the feature `crash-points` they compile to nothing, and production builds never enable it. With the feature,
+//! each point reads the file named by `BOSINGAK_CRASH_FILE`, which holds one of:
+//!
+//! - `POINT kill`: the process gets SIGKILL. Its unsynced writes stay in the page cache.
+//! - `POINT stop`: the process freezes at the point until the test simulates a power failure.
+//!
+//! `tests/chaos` exercises every point.
 
-/// The variable of the environment that names the file.
+/// The environment variable that names the file.
 pub const FILE: &str = "BOSINGAK_CRASH_FILE";
 
-/// Every place, in about the order in which an entry comes by.
+/// Every crash point, roughly in the order in which an entry passes them.
 pub const POINTS: [&str; 28] = [
     // The log: `log::writer`.
     "log-encoded",
@@ -23,14 +27,14 @@ pub const POINTS: [&str; 28] = [
     "purge-written",
     "segment-condemned",
     "segment-dropped",
-    // Rows: `apply`, and `adapter` for what brings them into files.
+    // Rows: `apply`, and `adapter` for the flush.
     "apply-begun",
     "apply-decided",
     "apply-written",
     "checkpoint-begun",
     "checkpoint-flushed",
     "checkpoint-marked",
-    // A snapshot: `net::snapshot` on either side, then `adapter`.
+    // Snapshots: the sender and receiver in `net::snapshot`, then `adapter`.
     "snapshot-made",
     "snapshot-half-sent",
     "snapshot-half-received",
@@ -46,11 +50,9 @@ pub const POINTS: [&str; 28] = [
 
 #[cfg(not(feature = "crash-points"))]
 mod armed {
-    /// Nothing, in this build.
     #[inline(always)]
     pub(crate) fn point(_name: &'static str) {}
 
-    /// Never, in this build.
     #[inline(always)]
     pub(crate) fn is_armed(_name: &'static str) -> bool {
         false
@@ -61,7 +63,7 @@ mod armed {
 mod armed {
     use super::POINTS;
 
-    /// Does not return if the file says that this is the place.
+    /// Kills or stops the process if the file names this point.
     pub(crate) fn point(name: &'static str) {
         debug_assert!(POINTS.contains(&name));
         let Some(order) = order() else { return };
@@ -76,13 +78,13 @@ mod armed {
         unsafe {
             libc::kill(libc::getpid(), signal);
         }
-        // The signal stops the process as a whole; this thread may be the last it reaches.
+        // The signal stops the whole process, but may reach this thread last.
         loop {
             std::thread::park();
         }
     }
 
-    /// Whether the next [`point`] of that name will not return.
+    /// Returns whether the file names this point, so that the next [`point`] call for it will not return.
     pub(crate) fn is_armed(name: &'static str) -> bool {
         order().is_some_and(|order| order.split(' ').next() == Some(name))
     }
@@ -98,7 +100,7 @@ pub(crate) use armed::{is_armed, point};
 mod tests {
     use super::*;
 
-    /// Red when a place is renamed in one of the two, or is listed and nowhere in the code: no test could reach it.
+    /// Fails if `POINTS` and the calls in the code differ: tests could not reach every point.
     #[test]
     fn every_place_is_somewhere_in_the_code_once_and_no_other_is() {
         let mut called = Vec::new();

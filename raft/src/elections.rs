@@ -1,7 +1,9 @@
-//! When the replicas of this node stand for election: once the leader is dead, not while it is busy, nor because this node was.
+//! Decides when this node's replicas may start an election: when the leader is dead, but not when it or this node is
+//! only busy.
 //!
-//! openraft looks at how long the leader has been silent when its core comes to it. A core that had no processor for a second finds that time is
-//! up before it looks at what has arrived. So it may stand only where the leader is over by what was noted on arrival ([`crate::contact`]).
+//! openraft measures the leader's silence inside its core. A core that got no CPU for a second sees the timeout before
+//! it sees the messages that arrived. So elections are enabled only when the arrival times ([`crate::contact`]) also
+//! show that the leader is dead.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,15 +12,15 @@ use std::time::Duration;
 use crate::host::NodeInner;
 use raft_tuning::timing::Timing;
 
-/// Looks after the replicas of a node at every beat, until it stops.
-pub(crate) async fn tend(node: Arc<NodeInner>) {
+/// Enables or disables elections for each replica at every tick, until the node stops.
+pub(crate) async fn run(node: Arc<NodeInner>) {
     let timing = &node.config.timing;
     loop {
         let late = tokio::select! {
-            late = node.rhythm.beat() => late,
+            late = node.ticker.tick() => late,
             () = node.stop.cancelled() => return,
         };
-        let reluctant = node.leaves_to_others();
+        let reluctant = node.avoids_leadership();
         for group in &node.groups {
             let Ok(replica) = group.replica() else { continue };
             if late >= timing.heartbeat {
@@ -30,15 +32,19 @@ pub(crate) async fn tend(node: Arc<NodeInner>) {
     }
 }
 
-/// Whether a leader without a majority is silent for a while. Those who hear it elect nobody, and whoever does not hear it needs them; a leader
-/// that is only busy hears its majority again before.
+/// Returns whether a leader that has had no majority for `alone` should pause its appends. Pauses and sending
+/// alternate.
+///
+/// Followers that still receive its appends grant no votes, which blocks an election among the others. A leader that is
+/// only busy regains its majority before the first pause.
 fn steps_aside(timing: &Timing, alone: Duration) -> bool {
     let turn = timing.election_max * 2;
     let turns = alone.saturating_sub(timing.election_max * 2).as_nanos() / turn.as_nanos();
     alone > turn && turns.is_multiple_of(2)
 }
 
-/// For how much longer than another one a replica waits whose node leaves the lead to others: it leads when nobody else does.
+/// Returns the extra election delay of a replica whose node avoids leadership. It then leads only if no other replica
+/// can.
 pub(crate) fn reluctance(timing: &Timing, reluctant: bool) -> Duration {
     if reluctant { timing.election_max * 2 } else { Duration::ZERO }
 }
@@ -47,7 +53,7 @@ pub(crate) fn reluctance(timing: &Timing, reluctant: bool) -> Duration {
 mod tests {
     use super::*;
 
-    /// Turns red when a leader that is busy falls silent, or one that nobody answers never does, or for good.
+    /// Fails if a busy leader pauses, or if a leader without a majority never pauses or never resumes.
     #[test]
     fn a_leader_without_a_majority_steps_aside_in_turns() {
         let silent = |ms| steps_aside(&Timing::default(), Duration::from_millis(ms));

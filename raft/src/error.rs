@@ -1,10 +1,10 @@
-//! What can go wrong, sorted by what the caller may do about it.
+//! Error types. Their variants differ in what the caller can do next.
 
 use std::path::PathBuf;
 
 use crate::group::Leader;
 
-/// The rows could not be read or written: the disk, or damage. The replica halts; it may not guess.
+/// The rows could not be read or written, because of a disk error or corruption. The replica must stop.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("store: {0}")]
 pub struct StoreError(pub String);
@@ -15,42 +15,35 @@ impl From<rocksdb::Error> for StoreError {
     }
 }
 
-/// Why a proposal has no reply.
+/// Why a proposal failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ProposeError {
-    /// This node does not lead the group, or no longer in the term named. Not proposed.
+    /// This node does not lead the group in the given term. The entry was not proposed.
     #[error("not the leader")]
     NotLeader {
-        /// Who leads, as far as this node knows.
+        /// The leader, if this node knows it.
         leader: Option<Leader>,
     },
-    /// This node leads but has not heard from a majority for longer than its lease, or is handing leadership over. Not proposed.
+    /// This leader's lease has expired, or it is transferring leadership. The entry was not proposed.
     #[error("no majority")]
     NoQuorum,
-    /// The group has no replica here that serves: not created yet, being rebuilt, or halted. Not proposed.
+    /// The local replica is not created yet, being rebuilt, or halted. The entry was not proposed.
     #[error("unavailable: {reason}")]
-    Unavailable {
-        /// For a human.
-        reason: String,
-    },
-    /// The node is shutting down. Not proposed.
+    Unavailable { reason: String },
+    /// The node is shutting down. The entry was not proposed.
     #[error("shutting down")]
     ShuttingDown,
-    /// The entry is larger than the log takes. Not proposed.
+    /// The entry exceeds the log's size limit and was not proposed.
     #[error("entry of {bytes} bytes is over the limit of {limit} bytes")]
-    TooLarge {
-        /// Its size.
-        bytes: usize,
-        /// The limit.
-        limit: usize,
-    },
-    /// It was proposed, and leadership or the replica was lost before its fate was known here: it may be applied, now or later, or never.
+    TooLarge { bytes: usize, limit: usize },
+    /// The entry was proposed, but leadership or the replica was lost before the result was known. It may or may not be
+    /// applied.
     #[error("outcome unknown")]
     OutcomeUnknown,
 }
 
 impl ProposeError {
-    /// Whether the entry is certain never to be applied, so that proposing it again cannot apply it twice.
+    /// Returns whether the entry will certainly never be applied, so that a retry cannot apply it twice.
     pub fn is_definite(&self) -> bool {
         match self {
             ProposeError::NotLeader { .. }
@@ -63,65 +56,62 @@ impl ProposeError {
     }
 }
 
-/// Why a read barrier could not be passed. A read has no effects, so trying again is always safe.
+/// Why a read barrier failed. A retry is always safe.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
     /// This node does not lead the group.
     #[error("not the leader")]
     NotLeader {
-        /// Who leads, as far as this node knows.
+        /// The leader, if this node knows it.
         leader: Option<Leader>,
     },
     /// No majority confirmed the leadership in time.
     #[error("no majority")]
     NoQuorum,
-    /// The group has no replica here that serves.
+    /// The group has no running replica on this node.
     #[error("unavailable: {reason}")]
-    Unavailable {
-        /// For a human.
-        reason: String,
-    },
+    Unavailable { reason: String },
     /// The node is shutting down.
     #[error("shutting down")]
     ShuttingDown,
 }
 
-/// Why a change of members or of leader was refused or did not finish.
+/// Why a membership change or a leadership transfer was rejected or did not finish.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ChangeError {
     /// This node does not lead the group.
     #[error("not the leader")]
     NotLeader {
-        /// Who leads, as far as this node knows.
+        /// The leader, if this node knows it.
         leader: Option<Leader>,
     },
-    /// Another change of this group is under way.
+    /// Another membership change of this group is in progress.
     #[error("another membership change is in progress")]
     Busy,
     /// No such node among the members.
     #[error("node {0} is not a member")]
     UnknownNode(u64),
-    /// The change makes no sense in the present state; the text says why.
+    /// The change is not possible in the current state. The text gives the reason.
     #[error("{0}")]
     Refused(String),
-    /// It did not finish in time; it may still take effect. Look at the status and repeat.
+    /// The change did not finish in time and may still take effect. Check the status and retry.
     #[error("timed out: {0}")]
     TimedOut(String),
-    /// The group has no replica here that serves.
+    /// The group has no running replica on this node.
     #[error("unavailable: {0}")]
     Unavailable(String),
 }
 
-/// Why a peer did not answer a [`Node::call`](crate::Node::call).
+/// Why a [`Node::call`](crate::Node::call) failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CallError {
     /// No member has that node id.
     #[error("node {0} is not a member")]
     UnknownNode(u64),
-    /// The peer cannot be reached, or answered too late.
+    /// The peer is unreachable or did not reply in time.
     #[error("peer: {0}")]
     Unreachable(String),
-    /// The peer answered that it refuses.
+    /// The peer rejected the call.
     #[error("refused by the peer: {0}")]
     Refused(String),
 }
@@ -129,49 +119,38 @@ pub enum CallError {
 /// Why a node cannot be opened or bootstrapped.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A setting makes no sense; the text names it, its value and its bounds.
+    /// A setting is invalid. The text gives its name, value and bounds.
     #[error("setting {field}: {reason}")]
-    Config {
-        /// Name of the setting.
-        field: &'static str,
-        /// What is wrong.
-        reason: String,
-    },
-    /// The data directory belongs to something else, or to a newer version of this program.
+    Config { field: &'static str, reason: String },
+    /// The data directory cannot be used: for example, it belongs to another node or a newer version, is locked, or is
+    /// damaged.
     #[error("data directory {}: {reason}", dir.display())]
-    Foreign {
-        /// The directory.
-        dir: PathBuf,
-        /// What differs, with both values.
-        reason: String,
-    },
-    /// The data directory lacks something that was in it: without it the node would have forgotten what it promised the others.
+    Foreign { dir: PathBuf, reason: String },
+    /// Part of the data directory is missing. Starting without it would lose the node's votes and acknowledged entries.
     #[error(
         "data directory {}: {missing} is missing or empty, but this node has used the directory before. Check that every volume is mounted. If the data is lost, remove this node from the cluster and add a new one with an empty directory",
         dir.display()
     )]
     Incomplete {
-        /// The directory.
         dir: PathBuf,
-        /// What is not there, below it.
+        /// The missing path, relative to `dir`.
         missing: String,
     },
-    /// This node's disk is empty although its replica was part of the cluster before: it forgot what it promised.
+    /// The data directory is empty, but this node was in the cluster before. Its votes and acknowledged entries are
+    /// lost.
     #[error(
         "this node's data directory is empty, but node {peer} knows it as an earlier member, so its data was lost; remove node {node} from the cluster and add it again"
     )]
     Amnesia {
-        /// This node.
         node: u64,
-        /// Who remembers.
+        /// The peer that remembers this node's replica.
         peer: u64,
     },
     /// Reading or writing the data directory failed.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: String,
-        /// The cause.
         source: std::io::Error,
     },
     /// The log could not be opened.
@@ -180,10 +159,10 @@ pub enum Error {
     /// The rows could not be opened or read.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// A state machine refused the state it was given.
+    /// A state machine halted on its stored state.
     #[error(transparent)]
     Halt(#[from] crate::machine::Halt),
-    /// openraft refused to start; a bug or damage.
+    /// openraft failed to start, because of a bug or corruption.
     #[error("raft: {0}")]
     Raft(String),
 }

@@ -1,4 +1,5 @@
-//! How a cluster begins: every founder makes its replicas, and one per group, a different one where there are several groups, starts it.
+//! Cluster bootstrap. Every initial member creates its replicas, and one member per group initializes that group. The
+//! members take turns by partition number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
@@ -17,17 +18,18 @@ use crate::wire::order_reply::Result as Kind;
 const ASK: Duration = Duration::from_secs(1);
 const AGAIN: Duration = Duration::from_millis(50);
 
-/// How long the starter waits for the others' replicas. Without them the group begins later, by an election time-out or two.
+/// How long the initializing node waits for the other replicas. Without them, the group starts one or two election
+/// timeouts later.
 const GATHER: Duration = Duration::from_secs(5);
 
-/// Sequence number of founding replicas. Later ones are log indexes above it.
+/// Sequence number of the initial replicas. Later replicas use log indexes, which are higher.
 const FOUNDING: u32 = 1;
 
-/// Founds what is not there yet.
+/// Creates and initializes the groups that do not exist yet.
 pub(crate) async fn found(node: &Arc<NodeInner>, members: &[Member]) -> Result<(), Error> {
     let members = match check(node, members) {
         Ok(members) => members,
-        // What the list says of a cluster that is there may be as old as that: it only says where others may be found.
+        // For an existing cluster the list may be outdated. It then serves only to find the other nodes.
         Err(_) if is_founded(node).await => members.to_vec(),
         Err(refused) => return Err(refused),
     };
@@ -44,7 +46,7 @@ pub(crate) async fn found(node: &Arc<NodeInner>, members: &[Member]) -> Result<(
         } else if node.place(group.partition).open()?.is_none() {
             missing.push(group.clone());
         } else {
-            // It was a member once and was removed; who wants it back adds it.
+            // This node was removed from the group. Only adding it again brings it back.
             empty = false;
         }
     }
@@ -63,12 +65,13 @@ pub(crate) async fn found(node: &Arc<NodeInner>, members: &[Member]) -> Result<(
     Ok(())
 }
 
-/// Whether every group has its members, as far as this node serves it. A core that has just started is given time to read them.
+/// Returns whether every group has a replica here, and every running one knows its members. Waits briefly for cores
+/// that have just started.
 async fn is_founded(node: &NodeInner) -> bool {
     let until = Instant::now() + ASK;
     let is_vacant = |group: &Arc<GroupInner>| group.health() == Health::Vacant;
     let knows_members = |group: &Arc<GroupInner>| {
-        group.metrics().is_none_or(|figures| figures.membership_config.membership().nodes().next().is_some())
+        group.metrics().is_none_or(|raft_metrics| raft_metrics.membership_config.membership().nodes().next().is_some())
     };
     while !node.groups.iter().any(is_vacant) && Instant::now() < until {
         if node.groups.iter().all(knows_members) {
@@ -94,7 +97,8 @@ fn check(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Error> {
     Ok(members)
 }
 
-/// Asks all others whether they ever heard from this node: then its disk, which is empty, was lost, and with it the votes it cast.
+/// Asks every other member whether it knows this node's replica, and fails if one does: the empty disk then means that
+/// the node lost its data and its votes.
 async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<(), Error> {
     let me = node.me();
     for member in members.iter().filter(|m| m.node != me) {
@@ -121,7 +125,7 @@ async fn remember(node: &Arc<NodeInner>, members: &[Member]) -> Result<(), Error
 
 async fn start(node: &Arc<NodeInner>, group: &GroupInner, members: &[Member]) -> Result<(), Error> {
     let Ok(replica) = group.replica() else {
-        // Halted or removed; there is nothing to start.
+        // The replica is halted or removed, so there is nothing to start.
         return Ok(());
     };
     let fatal = |e: &dyn std::fmt::Display| Error::Raft(e.to_string());
@@ -144,7 +148,7 @@ async fn start(node: &Arc<NodeInner>, group: &GroupInner, members: &[Member]) ->
             tracing::info!(partition = group.partition, members = members.len(), "bootstrapped a partition");
             Ok(())
         }
-        // Another life of this node, or another founder, was faster.
+        // An earlier run of this node, or another member, initialized the group first.
         Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
         Err(e) => Err(fatal(&e)),
     }

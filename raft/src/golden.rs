@@ -1,5 +1,6 @@
-//! Kept bytes of everything this crate writes to disk or sends to another version of itself; those of the log are in `log::golden`.
-//! How they are kept and how a new format is added is said in `tests/golden/src/lib.rs`.
+//! Golden-file tests for everything that this crate stores or sends to peers. Those of the log are in `log::golden`.
+//!
+//! `tests/golden/src/lib.rs` explains the files and how to add a format.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -9,12 +10,12 @@ use golden::Golden;
 use openraft::raft::AppendEntriesResponse;
 use prost::Message;
 
-use crate::store::{Batch, Current, Place, ReadRows, Store, StoreConfig};
+use crate::store::{Batch, Current, GroupDir, ReadRows, Store, StoreConfig};
 use crate::types;
 use crate::wire::order_reply::Result as Answer;
 use crate::wire::{self, frame::Body, order};
 
-/// The kept files of one area.
+/// Returns the golden files of one folder.
 pub(crate) fn area(name: &str) -> Golden {
     Golden::of(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name))
 }
@@ -28,13 +29,13 @@ pub(crate) fn membership() -> types::Membership {
     types::Membership::new(configs, nodes).unwrap()
 }
 
-/// Red when `CURRENT`, `NODE` or `HEARD` is written otherwise.
+/// Fails if the format of `CURRENT`, `NODE` or `HEARD` changes.
 #[test]
 fn small_files_are_read_and_written_the_same() {
     let mut golden = area("files");
     let dir = tempfile::tempdir().unwrap();
     let current = Current { replica: 7 << 32 | 1, incarnation: 2, epoch: 13 };
-    let place = Place::new(dir.path().join("0"));
+    let place = GroupDir::new(dir.path().join("0"));
     std::fs::create_dir(dir.path().join("0")).unwrap();
     place.set(&current).unwrap();
     let kept = golden.bytes("current", &std::fs::read(place.current_file()).unwrap());
@@ -54,7 +55,7 @@ fn small_files_are_read_and_written_the_same() {
     golden.done();
 }
 
-/// Red when a mark or a counter of a store is written otherwise, or under another key.
+/// Fails if the key or the encoding of a mark or a counter changes.
 #[test]
 fn rows_of_this_crate_are_read_and_written_the_same() {
     let mut golden = area("store");
@@ -74,7 +75,7 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
 
     let dir = tempfile::tempdir().unwrap();
     {
-        // Past the batch, which keeps others away from these keys.
+        // Write directly, because `Batch` rejects these reserved keys.
         let database = rocksdb::DB::open_default(dir.path()).unwrap();
         database.put([0, 1], &kept[0]).unwrap();
         database.put([0, 2], &kept[1]).unwrap();
@@ -180,7 +181,7 @@ fn snapshot_bodies() -> Vec<(&'static str, wire::snapshot_frame::Body)> {
     ]
 }
 
-/// Red when a field of a peer message changes its number or type: nodes of two versions would misunderstand each other.
+/// Fails if a field of a peer message changes its number or type, which would break mixed-version clusters.
 #[test]
 fn peer_messages_are_read_and_written_the_same() {
     let mut golden = area("peer");

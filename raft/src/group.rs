@@ -25,41 +25,40 @@ use crate::node::Timing;
 use crate::replica::Replica;
 use crate::skipped::Skipped;
 use crate::status::{GroupStatus, Health};
-use crate::store::{Store, Strain};
+use crate::store::{Backlog, Store};
 use crate::types::{Member, Payload, TypeConfig, node_of};
 
-/// Who leads a group.
+/// The leader of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// The node.
     pub node: u64,
-    /// Where clients reach it, as `host:port`.
+    /// The address for clients, as `host:port`.
     pub endpoint: String,
-    /// Where peers reach it, as `host:port`.
+    /// The address for peers, as `host:port`.
     pub peer_endpoint: String,
 }
 
-/// What this node knows about a group's leadership.
+/// This node's view of a group's leadership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
     /// The newest term seen.
     pub term: u64,
-    /// Who leads in that term, once known.
+    /// The leader in that term, once known.
     pub leader: Option<Leader>,
-    /// Whether it is this node.
+    /// Whether this node is the leader.
     pub we_lead: bool,
 }
 
-/// What a proposal came to.
+/// The result of an applied proposal.
 #[derive(Debug)]
 pub struct Proposed<R> {
-    /// The entry's place in the log.
+    /// The entry's log index.
     pub index: u64,
-    /// What the state machine answered, after its rows were written.
+    /// The state machine's reply. Its rows are already written.
     pub reply: R,
 }
 
-/// A handle to one group; cheap to clone, valid until the node is shut down, across rebuilds.
+/// A handle to one group. It is cheap to clone and stays valid across rebuilds until the node shuts down.
 pub struct Group<M: StateMachine> {
     pub(crate) inner: Arc<GroupInner>,
     machine: PhantomData<fn() -> M>,
@@ -71,7 +70,7 @@ impl<M: StateMachine> Clone for Group<M> {
     }
 }
 
-/// A proposal that is in the leader's queue; await its outcome.
+/// A proposal in the leader's queue.
 #[must_use = "await `outcome` to learn whether the entry was applied"]
 pub struct Pending<R> {
     partition: u32,
@@ -80,14 +79,14 @@ pub struct Pending<R> {
 }
 
 impl<R: Any> Pending<R> {
-    /// Waits until the entry is applied here, or its outcome cannot be known. There is no deadline: a leader without a majority waits for
-    /// one until it learns of another leader.
+    /// Waits until the entry is applied on this node or its outcome becomes unknown. There is no timeout: a leader
+    /// without a majority waits until it regains one or learns of another leader.
     pub async fn outcome(self) -> Result<Proposed<R>, ProposeError> {
         let outcome = match self.outcome.await {
             Ok(Ok(mut response)) => {
                 let index = response.log_id.index;
                 let reply = response.data.0.take().and_then(|reply| reply.downcast().ok());
-                // An entry that was applied without a reply for this proposer: another type of machine, which is a bug, or none at all.
+                // The reply is missing, or it has the type of another state machine, which is a bug.
                 reply.map(|reply| Proposed { index, reply: *reply }).ok_or(ProposeError::OutcomeUnknown)
             }
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(forwarded(forward).into()),
@@ -110,22 +109,22 @@ impl<M: StateMachine> Group<M> {
         Group { inner, machine: PhantomData }
     }
 
-    /// The partition number.
     pub fn partition(&self) -> u32 {
         self.inner.partition
     }
 
-    /// Proposes an entry and waits until it is applied here.
+    /// Proposes an entry and waits until it is applied on this node.
     ///
-    /// Fenced: it goes into the log only while this node leads in `term`. The reply arrives after the entry is durable on a majority
-    /// and its rows are readable here. Dropping the future does not take the proposal back.
+    /// The entry enters the log only while this node leads in `term`. The reply arrives after the entry is durable on a
+    /// majority and its rows are readable here. Dropping the future does not cancel the proposal.
     pub async fn propose(&self, term: u64, payload: Bytes) -> Result<Proposed<M::Reply>, ProposeError> {
         self.submit(term, payload).await?.outcome().await
     }
 
-    /// Hands an entry to the leader's queue; entries enter the log in the order in which calls of this function return.
+    /// Adds an entry to the leader's queue. Entries enter the log in the order in which these calls return.
     ///
-    /// Waits only for room in the queue. Fenced as [`propose`](Self::propose); losing the term is reported by the [`Pending`].
+    /// Waits only for space in the queue. `term` fences the entry as in [`propose`](Self::propose), and the [`Pending`]
+    /// reports a lost term.
     pub async fn submit(&self, term: u64, payload: Bytes) -> Result<Pending<M::Reply>, ProposeError> {
         let outcome = self.inner.submit(term, payload).await;
         if outcome.is_err() {
@@ -134,87 +133,87 @@ impl<M: StateMachine> Group<M> {
         Ok(Pending { partition: self.inner.partition, outcome: outcome?, reply: PhantomData })
     }
 
-    /// Waits until everything committed anywhere before the call is applied and readable in [`store`](Self::store) here.
+    /// Waits until everything committed before the call is readable in this node's [`store`](Self::store). Returns an
+    /// index up to which the store is applied.
     ///
-    /// Asks nobody while the [lease](Self::lease_valid) lasts; else it costs one round to a majority, shared by all callers that wait at the same
-    /// time. Returns the index up to which the store is
-    /// certain to be read. Only the leader can answer; gives up after two election time-outs.
+    /// While the [lease](Self::lease_valid) is valid this needs no network. Otherwise it takes one round trip to a
+    /// majority, shared by concurrent callers. It succeeds only on the leader and fails after two election timeouts.
     pub async fn read_barrier(&self) -> Result<u64, ReadError> {
         self.inner.read_barrier().await
     }
 
-    /// The rows as applied here; `None` while the group has no replica here. After a snapshot from the leader it is another store, so
-    /// ask again for every read and keep none.
+    /// Returns the local store, or `None` if no replica runs here. Installing a snapshot replaces the store, so call
+    /// this for every read and do not keep the result.
     pub fn store(&self) -> Option<Store> {
         self.inner.replica().ok().map(|replica| replica.rows.slot.get())
     }
 
-    /// Follows who leads. The first value is current.
+    /// Watches the leadership, starting with its current value.
     ///
-    /// `we_lead` says that a majority elected this node, not that it has applied what its predecessors committed: pass a
-    /// [`read_barrier`](Self::read_barrier) before acting on the state.
+    /// `we_lead` means that a majority elected this node. It may not have applied earlier leaders' entries yet, so pass
+    /// a [`read_barrier`](Self::read_barrier) before acting on the state.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.subscribe()
     }
 
-    /// Follows the last index applied here.
+    /// Watches the last index applied on this node.
     pub fn applied(&self) -> watch::Receiver<u64> {
         self.inner.applied.subscribe()
     }
 
-    /// Whether this node leads and a majority acknowledged that so recently that no other node can lead yet.
+    /// Returns whether this node leads and a majority acknowledged it so recently that no other node can lead yet.
     ///
-    /// Followers are loyal for half of the longest election time-out; this trusts them for two thirds of that, so clocks may differ in
-    /// speed by half.
+    /// Followers grant no votes for half of the longest election timeout. The leader relies on two thirds of that time,
+    /// so their clocks may run up to 50% faster than its own.
     pub fn lease_valid(&self) -> bool {
         self.inner.replica().is_ok_and(|replica| self.inner.lease(&replica).is_valid())
     }
 
-    /// How long ago a majority still acknowledged this node as the leader, counted from when it was asked; `None` when it does not lead
-    /// or was never acknowledged.
+    /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
+    /// Returns `None` if this node does not lead or was never acknowledged.
     pub fn since_quorum(&self) -> Option<Duration> {
         let replica = self.inner.replica().ok()?;
         self.inner.lease(&replica).since_quorum()
     }
 
-    /// Whether somebody leads for certain, as far as this node knows: this node, and a majority acknowledged it within the longest election
-    /// time-out, or another one that was heard within that time.
+    /// Returns whether the group has a live leader: within the longest election timeout, either a majority acknowledged
+    /// this node, or another leader contacted it.
     pub fn is_led(&self) -> bool {
         self.inner.is_led()
     }
 
-    /// Figures for operators.
+    /// Returns the group's status for operators.
     pub fn status(&self) -> GroupStatus {
         self.inner.status()
     }
 
-    /// Hands leadership to the replica on `node` and waits until it leads.
+    /// Transfers leadership to the replica on `node` and waits until it leads.
     ///
-    /// Refused unless this node leads and the target votes and has all but a few of the entries. Proposals meanwhile fail with
-    /// [`ProposeError::NoQuorum`].
+    /// This node must be the leader, and the target must be a voter that is at most a few entries behind. During the
+    /// transfer, proposals fail with [`ProposeError::NoQuorum`].
     pub async fn transfer(&self, node: u64) -> Result<(), ChangeError> {
         self.inner.transfer(node).await
     }
 
-    /// Ends `term` by opening the replica here again, after which this node stands for election like any other and may well win: for a
-    /// leader that must not go on in its term and has nobody to hand over to. Does nothing when this node does not lead in `term`. Counts as
-    /// a rebuild: too many in a short time end the process.
+    /// Ends `term` by restarting the local replica, for a leader that must leave its term and has no transfer target.
+    /// The node then takes part in the election and may win it.
     ///
-    /// # Errors
-    ///
-    /// [`ChangeError::Unavailable`]: the group has no replica here that serves.
+    /// Does nothing if this node does not lead in `term`. Fails with [`ChangeError::Unavailable`] if no replica runs
+    /// here. The restart counts as a rebuild, and too many rebuilds in a short time end the process.
     pub async fn end_term(&self, term: u64) -> Result<(), ChangeError> {
         self.inner.end_term(term).await
     }
 
-    /// Stops the replica here for good: its rows cannot be read or understood, so it may neither answer from them nor lead. The other
-    /// replicas go on. Returns when its core has ended; does nothing where there is none.
+    /// Halts the local replica because its rows cannot be read or decoded, so it must not serve reads or lead. The
+    /// other replicas continue.
+    ///
+    /// Returns when the Raft core has ended. Does nothing if no replica runs here.
     pub async fn halt(&self, reason: &str) {
         self.inner.halt(reason).await;
     }
 }
 
-/// What is behind every handle to a group.
+/// The state shared by all handles to a group.
 pub(crate) struct GroupInner {
     pub(crate) partition: u32,
     pub(crate) timing: Timing,
@@ -225,11 +224,11 @@ pub(crate) struct GroupInner {
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) rebuilds: AtomicU64,
     pub(crate) skipped: Arc<Skipped>,
-    /// When this node became the leader, the last time that it did.
+    /// When this node last became the leader.
     pub(crate) leads_since: Mutex<Instant>,
-    /// The newest term in which this node was told to hand leadership over, which it cannot take back.
+    /// The newest term in which this node started a leadership transfer. A transfer cannot be cancelled.
     pub(crate) handing_over: Arc<AtomicU64>,
-    /// Held by whoever changes the members.
+    /// Held during a membership change.
     pub(crate) changing: tokio::sync::Mutex<()>,
 }
 
@@ -238,7 +237,7 @@ struct Slot {
     health: Health,
 }
 
-/// Where a request should have gone.
+/// Why openraft did not accept a request on this node.
 pub(crate) enum Forwarded {
     NotLeader(Option<Leader>),
     NoQuorum,
@@ -262,7 +261,7 @@ impl From<Forwarded> for ReadError {
     }
 }
 
-/// What openraft's answer means: it was refused before anything entered the log.
+/// Translates openraft's rejection, which comes before anything enters the log.
 pub(crate) fn forwarded(forward: ForwardToLeader<TypeConfig>) -> Forwarded {
     match forward.reason {
         ForwardReason::NotLeader => Forwarded::NotLeader(forward.leader_node.map(Leader::from)),
@@ -293,7 +292,7 @@ impl GroupInner {
         }
     }
 
-    /// The replica that serves, or why there is none.
+    /// Returns the running replica, or the reason why there is none.
     pub(crate) fn replica(&self) -> Result<Arc<Replica>, String> {
         let slot = self.slot.read().unwrap_or_else(PoisonError::into_inner);
         match &slot.replica {
@@ -314,7 +313,7 @@ impl GroupInner {
         slot.health.clone()
     }
 
-    /// Changes what serves. Without a replica nobody is known to lead.
+    /// Sets the running replica and the health. Without a replica, the leader becomes unknown.
     pub(crate) fn set(&self, replica: Option<Arc<Replica>>, health: Health) {
         let serves = replica.is_some();
         {
@@ -329,7 +328,7 @@ impl GroupInner {
         }
     }
 
-    // Boxed, here and below, so that crates with a state machine need not compile all of it again.
+    // These futures are boxed so that crates with a state machine do not compile their bodies again.
     fn submit(
         &self,
         term: u64,
@@ -400,9 +399,9 @@ impl GroupInner {
         replica.barrier.pass(self.partition, &self.lease(&replica), deadline).await
     }
 
-    /// openraft's figures; `None` while no replica serves.
+    /// Returns openraft's metrics, or `None` if no replica runs.
     pub(crate) fn metrics(&self) -> Option<RaftMetrics<TypeConfig>> {
-        Some(self.replica().ok()?.figures())
+        Some(self.replica().ok()?.raft_metrics())
     }
 
     pub(crate) fn lease(&self, replica: &Replica) -> Lease {
@@ -414,23 +413,23 @@ impl GroupInner {
         }
     }
 
-    /// How far compaction is behind in the store here, if there is one.
-    pub(crate) fn strain(&self) -> Strain {
-        self.replica().map(|replica| replica.rows.slot.get().strain()).unwrap_or_default()
+    /// Returns the compaction backlog of the local store, or zero if there is none.
+    pub(crate) fn backlog(&self) -> Backlog {
+        self.replica().map(|replica| replica.rows.slot.get().backlog()).unwrap_or_default()
     }
 }
 
-/// How long ago a moment of openraft's is.
+/// Returns the time elapsed since an openraft timestamp.
 pub(crate) fn since(at: &openraft::type_config::alias::SerdeInstantOf<TypeConfig>) -> Duration {
     at.into_inner().elapsed()
 }
 
-/// Whether these are the figures of a leader that a majority elected.
+/// Returns whether the metrics belong to a leader that a majority elected.
 pub(crate) fn leads(metrics: &RaftMetrics<TypeConfig>) -> bool {
     metrics.state.is_leader() && metrics.current_leader == Some(metrics.id) && metrics.vote.committed
 }
 
-/// Who leads, by openraft's figures.
+/// Derives the leadership from openraft's metrics.
 pub(crate) fn leadership(metrics: &openraft::metrics::RaftServerMetrics<TypeConfig>) -> Leadership {
     let leader = metrics.current_leader.and_then(|id| {
         let member = metrics.membership_config.membership().get_node(&id)?;

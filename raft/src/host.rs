@@ -1,4 +1,4 @@
-//! What is behind a [`Node`](crate::Node): its parts, and how replicas come and go on it.
+//! The state behind a [`Node`](crate::Node): creating, opening and removing replicas, and sending requests to peers.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -27,18 +27,18 @@ use crate::node::{CallHandler, Config};
 use crate::progress::lock;
 use crate::replica::{Replica, Start, log_group, open_rows};
 use crate::status::Health;
-use crate::store::{Current, Place, Shared};
+use crate::store::{Current, GroupDir, Shared};
 use crate::supervisor;
 use crate::threads::Threads;
-use crate::ticker::Rhythm;
+use crate::ticker::Ticker;
 use crate::types::{Member, node_of};
 use crate::wire::frame::Body;
 use crate::wire::{self, Frame, OrderReply, order};
 
-/// Makes the state machine of a partition.
+/// Creates the state machine of a partition.
 pub(crate) type Machines = Box<dyn Fn(u32) -> Box<dyn Machine> + Send + Sync>;
 
-/// See the module.
+/// The state shared by all handles to a node and by its tasks.
 pub(crate) struct NodeInner {
     pub(crate) threads: Threads,
     pub(crate) config: Config,
@@ -47,7 +47,7 @@ pub(crate) struct NodeInner {
     pub(crate) links: Arc<Links>,
     pub(crate) groups: Vec<Arc<GroupInner>>,
     pub(crate) raft_config: Arc<RaftConfig>,
-    pub(crate) rhythm: Rhythm,
+    pub(crate) ticker: Ticker,
     pub(crate) machines: Machines,
     pub(crate) log: Mutex<Option<Arc<Log>>>,
     pub(crate) handler: RwLock<Option<Arc<dyn CallHandler>>>,
@@ -62,34 +62,34 @@ pub(crate) struct NodeInner {
     pub(crate) stop: CancellationToken,
     pub(crate) tasks: TaskTracker,
     pub(crate) votes_from: Instant,
-    /// Who founded the cluster, until the groups' own members are known.
+    /// The bootstrap members, used until the groups' memberships are known.
     pub(crate) founders: RwLock<Vec<Member>>,
-    /// Held by whoever opens or closes a replica here.
+    /// Held while a replica is opened or closed.
     pub(crate) opening: tokio::sync::Mutex<()>,
 }
 
 impl NodeInner {
-    /// This node's id.
+    /// Returns this node's id.
     pub(crate) fn me(&self) -> u64 {
         self.config.member.node
     }
 
-    /// A new state machine for a partition.
+    /// Creates a state machine for a partition.
     pub(crate) fn machine(&self, partition: u32) -> Box<dyn Machine> {
         (self.machines)(partition)
     }
 
-    /// The log, until the node is shut down.
+    /// Returns the log. Fails after shutdown.
     pub(crate) fn log(&self) -> Result<Arc<Log>, Error> {
         lock(&self.log).clone().ok_or_else(|| Error::Raft("the node is shut down".into()))
     }
 
-    /// Whether the log failed; that ends the process, so nothing else needs to be said or tried.
+    /// Returns whether the log has failed. That ends the process, so the caller need not report or retry anything.
     pub(crate) fn log_failed(&self) -> bool {
         self.log().is_ok_and(|log| log.failed().borrow().is_some())
     }
 
-    /// Asks for the process to end. The first reason stays.
+    /// Signals that the process must exit. The first reason is kept.
     pub(crate) fn die(&self, reason: String) {
         tracing::error!(reason, "fatal error; this node must stop");
         self.fatal.send_if_modified(|known| {
@@ -101,7 +101,7 @@ impl NodeInner {
         });
     }
 
-    /// Starts a replica on rows that are open; the caller puts it into its group.
+    /// Starts a replica on open rows. The caller puts it into its group.
     pub(crate) async fn start(
         self: &Arc<Self>,
         group: &GroupInner,
@@ -128,18 +128,19 @@ impl NodeInner {
             skipped: group.skipped.clone(),
             votes_from: self.votes_from,
             lease: self.config.timing.lease(),
-            rhythm: self.rhythm,
+            ticker: self.ticker,
         };
         let replica = Arc::new(Replica::start(rows, start).await?);
-        replica.stand(&self.config.timing, self.leaves_to_others());
+        replica.stand(&self.config.timing, self.avoids_leadership());
         Ok(replica)
     }
 
-    /// Opens the replica that `current` names and lets it serve. A machine that halts on its state leaves a halted group, not an error.
+    /// Opens and starts the replica that `current` names. If the state machine halts on its state, the group is marked
+    /// as halted and this returns `Ok`.
     pub(crate) async fn open_replica(
         self: &Arc<Self>,
         group: &Arc<GroupInner>,
-        place: Place,
+        place: GroupDir,
         current: Current,
     ) -> Result<(), Error> {
         group.skipped.load(&self.identity.state_dir(group.partition))?;
@@ -163,12 +164,12 @@ impl NodeInner {
         }
     }
 
-    /// The directory of a group.
-    pub(crate) fn place(&self, partition: u32) -> Place {
-        Place::new(self.identity.state_dir(partition))
+    /// Returns the directory of a group.
+    pub(crate) fn place(&self, partition: u32) -> GroupDir {
+        GroupDir::new(self.identity.state_dir(partition))
     }
 
-    /// Begins an empty replica in place of whatever was here.
+    /// Creates an empty replica, replacing any older one.
     pub(crate) async fn create(self: &Arc<Self>, group: &Arc<GroupInner>, replica: u64) -> Result<(), Error> {
         let refuse = |reason: String| Err(Error::Raft(reason));
         if node_of(replica) != self.me() {
@@ -199,7 +200,7 @@ impl NodeInner {
         self.open_replica(group, place, current).await
     }
 
-    /// Removes a replica that no longer belongs to its group; fine when it is not here.
+    /// Deletes a replica that was removed from its group. Does nothing if it is not on this node.
     pub(crate) async fn destroy(self: &Arc<Self>, group: &Arc<GroupInner>, replica: u64) -> Result<(), Error> {
         let _turn = self.opening.lock().await;
         let Some(found) = self.present(group)? else {
@@ -213,7 +214,7 @@ impl NodeInner {
         self.place(group.partition).vacate(&found).map_err(|e| Error::io("write CURRENT", e))
     }
 
-    /// What the directory of a group says; the caller holds `opening`.
+    /// Returns the group's `CURRENT` record. The caller holds `opening`.
     fn present(&self, group: &GroupInner) -> Result<Option<Current>, Error> {
         match group.replica() {
             Ok(replica) => Ok(Some(lock(&replica.rows.current).clone())),
@@ -221,12 +222,12 @@ impl NodeInner {
         }
     }
 
-    /// Stops a replica and lets go of its rows and of its part of the log.
+    /// Stops a replica and releases its rows and its log entries.
     async fn close(&self, group: &GroupInner, current: &Current) -> Result<(), Error> {
         if let Ok(replica) = group.replica() {
             group.set(None, Health::Vacant);
             replica.stop().await;
-            replica.rows.slot.get().doom();
+            replica.rows.slot.get().delete_on_close();
         }
         let mut log = self.log()?.group(log_group(group.partition, current.incarnation));
         let state = log.get_log_state().await.map_err(|e| Error::io("read the log", e))?;
@@ -236,15 +237,15 @@ impl NodeInner {
         Ok(())
     }
 
-    /// Every node that is a member of a group here, and the founders while there is none.
+    /// Returns the members of all local groups, or the bootstrap members if none is known yet.
     pub(crate) fn members(&self) -> Vec<Member> {
         let mut members = std::collections::BTreeMap::new();
         for group in &self.groups {
             let Ok(replica) = group.replica() else { continue };
-            let figures = replica.raft.server_metrics();
-            let figures = figures.borrow_watched();
-            for (_, member) in figures.membership_config.membership().nodes() {
-                members.insert(member.node, self.whereabouts(member));
+            let raft_metrics = replica.raft.server_metrics();
+            let raft_metrics = raft_metrics.borrow_watched();
+            for (_, member) in raft_metrics.membership_config.membership().nodes() {
+                members.insert(member.node, self.current_address(member));
             }
         }
         if members.is_empty() {
@@ -254,7 +255,7 @@ impl NodeInner {
         members.into_values().collect()
     }
 
-    /// Asks something over the control lane of the node at `address`.
+    /// Sends a request over the control lane to the node at `address` and waits for the reply.
     pub(crate) async fn ask(
         &self,
         node: u64,
@@ -272,7 +273,7 @@ impl NodeInner {
             .ok_or_else(|| CallError::Unreachable("empty reply".into()))
     }
 
-    /// Gives an order to another node, or to this one.
+    /// Sends an admin request to a node, which may be this one.
     pub(crate) async fn send_order(
         self: &Arc<Self>,
         to: &Member,
@@ -284,13 +285,13 @@ impl NodeInner {
             return Ok(self.clone().order(partition, order).await);
         }
         let order = Body::Order(wire::Order { order: Some(order) });
-        match self.ask(to.node, &self.whereabouts(to).peer_endpoint, partition, order, deadline).await? {
+        match self.ask(to.node, &self.current_address(to).peer_endpoint, partition, order, deadline).await? {
             Body::OrderReply(reply) => Ok(reply),
             _ => Err(CallError::Unreachable("unexpected reply type".into())),
         }
     }
 
-    /// Passes a request to the layer above on another node, or on this one.
+    /// Sends a request to the call handler of a node, which may be this one.
     pub(crate) fn send_call(
         &self,
         node: u64,
@@ -334,7 +335,7 @@ impl Host for NodeInner {
 
     fn heard(&self, replica: u64) -> Result<(), String> {
         self.identity.hear(replica).map_err(|e| {
-            // Not remembering is forgetting: what the peer said may not be used, and the disk is in trouble.
+            // The peer's message must not be used unless it is recorded, and the disk is failing.
             self.die(format!("cannot write HEARD: {e}"));
             format!("cannot record the peer in HEARD: {e}")
         })
@@ -355,6 +356,6 @@ impl Host for NodeInner {
     }
 
     fn order(self: Arc<Self>, partition: u32, order: order::Order) -> BoxFuture<'static, OrderReply> {
-        crate::admin::carry_out(self, partition, order).boxed()
+        crate::admin::handle(self, partition, order).boxed()
     }
 }

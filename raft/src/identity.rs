@@ -1,7 +1,8 @@
-//! Whose data directory this is, whether it is whole, and which replicas this node has ever heard from.
+//! The identity of a data directory: its owner, whether it is complete, and the replicas that this node has had contact
+//! with.
 //!
-//! `NODE`, which says whose it is, is written last: where it is found, everything else was there once. What is missing then was lost, or is on a
-//! volume that is not mounted, and a node that went on without it would have forgotten its votes and what it acknowledged.
+//! `NODE` names the owner and is written last. If it exists, everything else existed too, so a missing part was lost or
+//! is on an unmounted volume. A node that started without that part would forget its votes and acknowledged entries.
 
 use std::collections::HashSet;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -13,22 +14,22 @@ use crate::checksummed;
 use crate::error::Error;
 use crate::progress::lock;
 use crate::replica::partition_of;
-use crate::store::{Place, make_dir, sync_dir, write_atomic};
+use crate::store::{GroupDir, make_dir, sync_dir, write_atomic};
 
-/// Format of everything below the directory. A newer one is refused; an older one would be converted here.
+/// Format version of the whole directory. A newer one is rejected. An older one would be converted here.
 const FORMAT: u32 = 1;
 
 pub(crate) const NODE: &str = "NODE";
 const HEARD: &str = "HEARD";
 
-/// Begins the last line of `NODE`, which says the checksum of those before. There is none in what was written before it was thought of.
+/// Prefix of the last line of `NODE`, which holds the checksum of the other lines. Older files have no such line.
 const CHECKSUM: &str = "checksum ";
 
-/// The data directory, held open by this process alone.
+/// The data directory, locked by this process.
 pub(crate) struct Identity {
     dir: PathBuf,
     partitions: u32,
-    /// What `NODE` shall say, where there is none.
+    /// The content to write to `NODE`, if that file does not exist yet.
     unwritten: Option<String>,
     heard: RwLock<HashSet<u64>>,
     ledger: Mutex<File>,
@@ -36,8 +37,8 @@ pub(crate) struct Identity {
 }
 
 impl Identity {
-    /// Opens the directory; refuses one of another cluster, node, format or number of partitions, and one without what it heard.
-    /// [`complete`](Self::complete) follows once the log is open.
+    /// Opens the directory. Rejects it if the cluster, node, format or partition count differs, or if `HEARD` or the
+    /// log is missing. Call [`complete`](Self::complete) once the log is open.
     pub(crate) fn open(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
         match crate::restore::unfit(dir) {
             Some(reason) => Err(Error::Foreign { dir: dir.to_owned(), reason: reason.into() }),
@@ -45,7 +46,7 @@ impl Identity {
         }
     }
 
-    /// As [`open`](Self::open), also in the middle of a restore.
+    /// Like [`open`](Self::open), but also accepts a directory that is being restored.
     pub(crate) fn open_unchecked(dir: &Path, cluster: &str, node: u64, partitions: u32) -> Result<Self, Error> {
         let io = |what: &str| {
             let what = format!("{what} in {}", dir.display());
@@ -87,7 +88,7 @@ impl Identity {
         Ok(identity)
     }
 
-    /// Compares the replicas here with the groups in the log, or, in a new directory, writes whose it is.
+    /// Checks that every group in the log has its replica. In a new directory, writes `NODE` instead.
     pub(crate) fn complete(&mut self, groups: &[u32]) -> Result<(), Error> {
         let Some(text) = &self.unwritten else {
             return match self.missing(groups)? {
@@ -108,7 +109,8 @@ impl Identity {
         Ok(())
     }
 
-    /// What of the rows should be here and is not. Every partition has a directory, and whoever is in the log had a replica in it.
+    /// Returns the first missing path under `state`. Every partition needs a directory, and every group in the log a
+    /// `CURRENT` file.
     fn missing(&self, groups: &[u32]) -> Result<Option<String>, Error> {
         for partition in 0..self.partitions {
             let dir = self.state_dir(partition);
@@ -116,32 +118,31 @@ impl Identity {
                 return Ok(Some(format!("state/{partition}")));
             }
             let in_log = groups.iter().any(|group| partition_of(*group) == partition);
-            if in_log && Place::new(dir).read()?.is_none() {
+            if in_log && GroupDir::new(dir).read()?.is_none() {
                 return Ok(Some(format!("state/{partition}/CURRENT")));
             }
         }
         Ok(None)
     }
 
-    /// Where one partition's rows are.
+    /// Returns the directory of a partition.
     pub(crate) fn state_dir(&self, partition: u32) -> PathBuf {
         self.dir.join("state").join(partition.to_string())
     }
 
-    /// Where the log is.
     pub(crate) fn log_dir(&self) -> PathBuf {
         self.dir.join("log")
     }
 
-    /// Whether this replica ever answered or asked anything here.
+    /// Returns whether this node has ever received a message from `replica`.
     ///
-    /// A replica whose disk was lost has forgotten its votes and what it acknowledged; whoever heard from it can tell it from one that
-    /// never lived.
+    /// A replica that lost its disk has forgotten its votes and acknowledged entries. This record lets its peers
+    /// distinguish it from a new one.
     pub(crate) fn has_heard(&self, replica: u64) -> bool {
         self.heard.read().unwrap_or_else(std::sync::PoisonError::into_inner).contains(&replica)
     }
 
-    /// Notes it durably; one sync in a replica's life.
+    /// Records durably that `replica` sent a message. Only the first call for a replica syncs.
     pub(crate) fn hear(&self, replica: u64) -> io::Result<()> {
         if self.has_heard(replica) {
             return Ok(());
@@ -161,7 +162,8 @@ fn incomplete(dir: &Path, missing: impl Into<String>) -> Error {
     Error::Incomplete { dir: dir.to_owned(), missing: missing.into() }
 }
 
-/// The text of a file; `None` when there is none. Bytes that are no text are as wrong as other text would be.
+/// Reads a text file, or returns `None` if it does not exist. Invalid UTF-8 is replaced and then fails like any other
+/// bad content.
 fn read_text(path: &Path) -> io::Result<Option<String>> {
     match fs::read(path) {
         Ok(bytes) => Ok(Some(String::from_utf8_lossy(&bytes).into_owned())),
@@ -170,20 +172,20 @@ fn read_text(path: &Path) -> io::Result<Option<String>> {
     }
 }
 
-/// Whether `NODE` is as it was written.
+/// Checks the last line break and the checksum of `NODE`.
 fn whole(found: &str) -> Result<(), String> {
     let Some(lines) = found.strip_suffix('\n') else { return Err("its file NODE ends in the middle of a line".into()) };
     let last = lines.rfind('\n').map_or(0, |at| at + 1);
-    let Some(said) = lines[last..].strip_prefix(CHECKSUM) else { return Ok(()) };
-    let is = format!("{:08x}", crc32fast::hash(&found.as_bytes()[..last]));
-    if is == said {
+    let Some(stored) = lines[last..].strip_prefix(CHECKSUM) else { return Ok(()) };
+    let computed = format!("{:08x}", crc32fast::hash(&found.as_bytes()[..last]));
+    if computed == stored {
         Ok(())
     } else {
-        Err(format!("its file NODE is damaged: the stored checksum is {said:?}, but the computed one is {is}"))
+        Err(format!("its file NODE is damaged: the stored checksum is {stored:?}, but the computed one is {computed}"))
     }
 }
 
-/// The replicas in `HEARD`, and how much of it counts: a last line without its end was never used.
+/// Parses `HEARD`. Returns the replicas and the length of the complete lines. A torn last line was never relied on.
 fn heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
     let whole = text.rfind('\n').map_or(0, |end| end + 1);
     let replica = |line: &str| {
@@ -194,22 +196,20 @@ fn heard(text: &str) -> Result<(HashSet<u64>, usize), String> {
     Ok((heard.map_err(|reason| format!("its file HEARD is damaged: {reason}"))?, whole))
 }
 
-/// What the files about a data directory say, without opening it for a node.
+/// Reads the identity files of a data directory without starting a node.
 pub(crate) mod offline {
     use super::*;
 
-    /// Whose it is.
+    /// The owner of a data directory.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub(crate) struct Owner {
-        /// Name of the cluster.
         pub(crate) cluster: String,
-        /// Number of the node.
         pub(crate) node: u64,
-        /// How many partitions the cluster has.
         pub(crate) partitions: u32,
     }
 
-    /// Takes the directory, as a node would, without writing to it; `None` when a node has it. No `LOCK` means that no node ever had it.
+    /// Locks the directory like a node, without writing to it. Returns `None` if a node holds the lock, and
+    /// `Some(None)` if there is no `LOCK` file because no node ever used the directory.
     pub(crate) fn hold(dir: &Path) -> io::Result<Option<Option<File>>> {
         let file = match File::open(dir.join("LOCK")) {
             Ok(file) => file,
@@ -223,7 +223,7 @@ pub(crate) mod offline {
         }
     }
 
-    /// What `NODE` says.
+    /// Parses `NODE`.
     pub(crate) fn owner(dir: &Path) -> Result<Owner, String> {
         let text = read_text(&dir.join(NODE)).map_err(|e| e.to_string())?.ok_or("there is no file NODE")?;
         whole(&text)?;
@@ -242,7 +242,7 @@ pub(crate) mod offline {
         Ok(Owner { cluster: field("cluster")?.to_owned(), node: number("node")?, partitions })
     }
 
-    /// Whether `HEARD` can be read, and how many bytes of a torn last line it has.
+    /// Checks `HEARD`. Returns the length of its torn last line in bytes, or 0.
     pub(crate) fn heard_is_whole(dir: &Path) -> Result<usize, String> {
         let text = read_text(&dir.join(HEARD)).map_err(|e| e.to_string())?.unwrap_or_default();
         heard(&text).map(|(_, whole)| text.len() - whole)
@@ -269,7 +269,7 @@ fn compare(found: &str, ours: &str) -> Result<(), String> {
 pub(crate) mod tests {
     use super::*;
 
-    /// As a node does it, with a log of these groups and all directories that belong to it.
+    /// Opens the directory like a node whose log holds `groups`, after creating the log and state directories.
     pub(crate) fn open(
         dir: &Path,
         (cluster, node, partitions): (&str, u64, u32),
@@ -306,7 +306,7 @@ pub(crate) mod tests {
         assert!(refused(dir, "berlin", 1, 4).contains("newer version"));
     }
 
-    /// Red when `whole` or `heard` does not compare checksums.
+    /// Fails if `NODE` or `HEARD` is read without checking its checksums.
     #[test]
     fn no_flipped_bit_is_believed() {
         let dir = tempfile::tempdir().unwrap();
@@ -320,7 +320,8 @@ pub(crate) mod tests {
                     let mut text = original.clone();
                     text[at] ^= 1 << bit;
                     fs::write(&path, &text).unwrap();
-                    // What is no line any more, or no checksum, leaves the facts as they were or is refused.
+                    // A flip that destroys a line break or the checksum prefix must be rejected or leave the values
+                    // unchanged.
                     if open().is_ok() {
                         let node = offline::owner(dir.path());
                         assert_eq!(node.unwrap(), offline::Owner { cluster: "berlin".into(), node: 1, partitions: 4 });
@@ -349,7 +350,7 @@ pub(crate) mod tests {
         fs::remove_file(at(NODE)).unwrap();
         let unowned = open(dir.path(), ("berlin", 1, 4), &[1 << 10]).map(drop).unwrap_err();
         assert!(unowned.to_string().contains("names its owner"), "{unowned}");
-        // A log without anything in it is what a first start that was cut off leaves behind.
+        // An interrupted first start leaves an empty log.
         open(dir.path(), ("berlin", 1, 4), &[]).unwrap();
     }
 

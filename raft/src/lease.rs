@@ -1,7 +1,7 @@
-//! What a leader may rely on without asking anybody: that nobody else leads yet.
+//! The leader lease: the time during which a leader knows, without asking its followers, that no other replica leads.
 //!
-//! Counted by a clock that goes on while the machine is suspended. By another one a leader that slept for an hour would believe that a majority
-//! had acknowledged it a moment ago.
+//! It uses `CLOCK_BOOTTIME`, which keeps running during a suspend. With the monotonic clock, a leader that was
+//! suspended for an hour would still consider its lease valid.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,58 +14,57 @@ use crate::acks::Acks;
 use crate::adapter::Adapter;
 use crate::types::TypeConfig;
 
-/// A moment, as the time since the machine was started, suspended or not.
+/// A timestamp, as the time since boot including suspends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Moment(Duration);
+pub(crate) struct BootTime(Duration);
 
-impl Moment {
-    /// The present one.
-    pub(crate) fn now() -> Moment {
+impl BootTime {
+    pub(crate) fn now() -> BootTime {
         let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
         #[expect(unsafe_code, reason = "std has no clock that counts suspension; the call fills what it is given")]
         let read = unsafe { libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut now) };
         assert_eq!(read, 0, "every kernel since 2.6.39 has this clock");
-        Moment(Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or(0)))
+        BootTime(Duration::new(now.tv_sec.unsigned_abs(), u32::try_from(now.tv_nsec).unwrap_or(0)))
     }
 
-    /// So long after the start of the machine.
+    /// Returns the timestamp `start` after boot.
     #[cfg(test)]
-    pub(crate) fn after(start: Duration) -> Moment {
-        Moment(start)
+    pub(crate) fn after(start: Duration) -> BootTime {
+        BootTime(start)
     }
 
-    /// The time from an earlier one to this one; nothing from a later one.
-    pub(crate) fn since(self, earlier: Moment) -> Duration {
+    /// Returns the time since `earlier`, or zero if that is later.
+    pub(crate) fn since(self, earlier: BootTime) -> Duration {
         self.0.saturating_sub(earlier.0)
     }
 }
 
-/// The lease of one replica, whether it leads or not; cheap to clone.
+/// The lease of one replica, which is valid only while it leads. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Lease {
     pub(crate) raft: Raft<TypeConfig, Adapter>,
     pub(crate) acks: Arc<Acks>,
-    /// The newest term in which the replica was told to hand leadership over.
+    /// The newest term in which the replica started a leadership transfer.
     pub(crate) handing_over: Arc<AtomicU64>,
-    /// For how long an acknowledgement counts.
+    /// How long an acknowledgement stays valid.
     pub(crate) trust: Duration,
 }
 
 impl Lease {
-    /// Whether the replica leads and a majority acknowledged that so recently that no other one can lead yet.
+    /// Returns whether the replica leads and a majority acknowledged it so recently that no other replica can lead yet.
     pub(crate) fn is_valid(&self) -> bool {
         let metrics = self.raft.metrics();
-        let figures = metrics.borrow_watched();
-        // Whoever it is handed to is elected whatever the others have promised this leader, which may not hear of it.
-        let stays = self.handing_over.load(Ordering::SeqCst) < figures.vote.leader_id.term;
-        let now = Moment::now();
-        let acked = self.acks.quorum_of(&figures, now);
+        let raft_metrics = metrics.borrow_watched();
+        // Followers elect a transfer target regardless of the lease, and this leader may not learn of it.
+        let stays = self.handing_over.load(Ordering::SeqCst) < raft_metrics.vote.leader_id.term;
+        let now = BootTime::now();
+        let acked = self.acks.quorum_of(&raft_metrics, now);
         stays && acked.is_some_and(|at| now.since(at) < self.trust)
     }
 
-    /// How long ago a majority still acknowledged the replica as the leader, counted from when it was asked.
+    /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
     pub(crate) fn since_quorum(&self) -> Option<Duration> {
-        let now = Moment::now();
+        let now = BootTime::now();
         let at = self.acks.quorum_of(&self.raft.metrics().borrow_watched(), now)?;
         Some(now.since(at))
     }
@@ -75,14 +74,14 @@ impl Lease {
 mod tests {
     use super::*;
 
-    /// Turns red on a machine that was ever suspended when the moment is that of another clock: `/proc/uptime` is the time since it was started.
+    /// Fails if the clock ignores suspends, provided that the machine was suspended once. `/proc/uptime` includes them.
     #[test]
     fn suspension_counts() {
-        let before = Moment::now();
+        let before = BootTime::now();
         let uptime = std::fs::read_to_string("/proc/uptime").unwrap();
-        let after = Moment::now();
+        let after = BootTime::now();
         let uptime_s: f64 = uptime.split(' ').next().unwrap().parse().unwrap();
-        // It is cut to hundredths.
+        // The uptime is truncated to hundredths of a second.
         let uptime = Duration::from_secs_f64(uptime_s) + Duration::from_millis(10);
         assert!(before.0 <= uptime && uptime <= after.0 + Duration::from_millis(20), "{before:?} {uptime:?} {after:?}");
     }

@@ -1,23 +1,65 @@
-//! Raft groups that share one log, one peer connection and one process, each with its rows in RocksDB.
+//! Multi-Raft on top of openraft: many groups in one process, which share one log and the connections to each peer.
+//! Each group keeps its rows in its own RocksDB store.
 //!
-//! A [`Node`] opens a data directory and runs its [`Group`]s. A group agrees on entries of opaque bytes and gives them, in order, to a
-//! [`StateMachine`] that answers each and says what to write. Nothing here knows what the bytes mean.
+//! A [`Node`] opens a data directory and runs its [`Group`]s. A group commits entries of opaque bytes and passes them,
+//! in order, to a [`StateMachine`], which returns a reply and the rows to write. This crate knows nothing of triggers.
 //!
-//! - [`log`](mod@log): one log per node for all groups, one sync for whatever waits.
-//! - [`store`]: the rows of one group, written without a log of their own; a crash returns them to the last flush, and the
-//!   Raft log brings them forward again.
-//! - `apply`, `adapter`: committed entries become rows on a thread per group.
-//! - `net`: three lanes between any two nodes.
-//! - `replica`, `supervisor`: a group's core, and who starts it again when it dies.
-//! - [`crash`]: where a test can have the process die.
-//! - `threads`: on which all this runs, apart from the layer above.
-//! - `timing`: time-outs, and openraft's configuration.
-//! - `ticker`: when the groups of a node look at their clocks.
-//! - `contact`, `elections`: what was heard of a leader, and whether it is dead or busy.
-//! - [`verify`]: what is wrong with a data directory that no node has open.
-//! - [`backup`], [`restore`]: a copy of a group's rows, and a new data directory made from such copies.
-//! - `skip`, `skipped`: how members agree to skip an entry that none of them can apply, and the record of it.
-//! - `purge`, `membership`, `balance`: what may leave the log, who belongs to a group, who leads it.
+//! # Terms
+//!
+//! - A **group** replicates one partition. A **replica** is one node's copy of it, and its **core** is the openraft
+//!   task.
+//! - A **checkpoint** is a flush of the rows, after which older log entries can be purged. It is also the name of a
+//!   hard-linked copy of the rows, made for a backup or to send as a **snapshot**.
+//! - A **rebuild** reopens a replica whose core died. A **halt** stops a replica that cannot apply or read its data.
+//! - A **lane** is one of the three kinds of connection to a peer: log, control or snapshot.
+//!
+//! # Invariants
+//!
+//! - Votes and entries are synced before they are acknowledged. A failed write or sync of the log is never retried, and
+//!   the process must exit ([`Node::fatal`]).
+//! - Rows and the applied index are written in one batch, and replies are sent after it.
+//! - Stores have no write-ahead log. A crash returns a store to its last flush, and the Raft log replays the rest. So
+//!   the log is purged only up to a durable checkpoint.
+//! - A replica that lost its votes or acknowledged entries never rejoins under its old id. Replica ids are not reused,
+//!   and an incomplete or damaged data directory is rejected.
+//! - Only one thread at a time applies entries to a store.
+//! - A replica halts at an entry that it cannot apply. Only an operator can skip it ([`Node::skip_entry`]).
+//! - A leader's lease starts when an acknowledged request was sent, and ends before any follower may vote for another
+//!   candidate, provided that no follower's clock runs more than 50% faster than the leader's. Starting a leadership
+//!   transfer ends the lease at once.
+//! - Disk and wire formats are this crate's own, so upgrading openraft cannot change them. Golden files in
+//!   `tests/golden` pin them.
+//!
+//! # Data directory
+//!
+//! ```text
+//! NODE                 format, node id, partition count and cluster name
+//! HEARD                the replicas that this node has had contact with
+//! LOCK                 locked while a node runs
+//! log/segment-N.log    the log of all groups
+//! state/P/CURRENT      the replica of partition P, and its rows directory
+//! state/P/rows-N/      the RocksDB store
+//! state/P/SKIPPED      entries that an operator has skipped
+//! state/P/incoming/    a snapshot being received
+//! state/P/outgoing/    checkpoints being sent or backed up
+//! ```
+//!
+//! # Modules, in reading order
+//!
+//! 1. The API: [`machine`], [`node`], [`group`], `status`, [`error`](mod@error), [`types`].
+//! 2. Storage: [`log`](mod@log) (the shared log), [`store`] (a group's rows), `identity` (the directory's owner),
+//!    `checksummed` (lines of small files).
+//! 3. One replica: `replica` (start, stop and voting), `adapter` and `apply` (from committed entries to rows),
+//!    `progress` (its checkpoints), `purge` (when to cut the log), `supervisor` (rebuilds and halts).
+//! 4. The node: `running` (start and shutdown), `host` (shared state), `threads` (its runtime), `ticker` (aligned
+//!    timers), [`metrics`](mod@metrics).
+//! 5. Peers: `net` (lanes and snapshot transfer), `wire` (messages), `admin` (requests between nodes), `addresses`
+//!    (nodes that moved).
+//! 6. Leadership: `acks`, `lease` and `barrier` (leases and linearizable reads), `contact` and `elections` (detecting a
+//!    dead leader), `balance` (transfer and drain). The timeouts are in the crate `raft-tuning`.
+//! 7. Membership: `founding` (bootstrap), `membership` (adding and removing nodes).
+//! 8. Operations: [`backup`], [`restore`], [`verify`], `skip` and `skipped` (skipping an entry).
+//! 9. Test support: [`crash`] (crash points), `fuzzing`, `golden`.
 
 mod acks;
 mod adapter;

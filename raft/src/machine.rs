@@ -1,4 +1,4 @@
-//! What a group replicates: the seam between this crate and whoever has something to agree on.
+//! The interface between this crate and the state machine that a group replicates.
 
 use bytes::Bytes;
 
@@ -7,23 +7,23 @@ use crate::store::{Batch, Snapshot, Store};
 /// One committed entry.
 #[derive(Clone, Debug)]
 pub struct Committed {
-    /// Its place in the log, counted from 1. Membership and leadership entries take places too and are not shown.
+    /// The log index, from 1. Membership and leadership entries also use indexes, but the state machine does not see
+    /// them.
     pub index: u64,
     /// Term of the leader that proposed it.
     pub term: u64,
-    /// What was proposed.
     pub payload: Bytes,
 }
 
-/// A replica that must stop: it met an entry or a row that it cannot interpret, and may not skip it.
+/// An entry or a row that the replica can neither interpret nor skip, so it must stop.
 ///
-/// The group stops serving on this node and says why; the process stays up for the others and for the operator.
+/// The group stops on this node and reports the reason. The process keeps running for the other groups and for the
+/// operator.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("halted at index {index}: {reason}")]
 pub struct Halt {
-    /// The entry.
+    /// The index of the entry.
     pub index: u64,
-    /// Why, for a human.
     pub reason: String,
 }
 
@@ -35,30 +35,30 @@ pub type CompactionFilter = std::sync::Arc<dyn Fn(&[u8], &[u8]) -> bool + Send +
 
 /// A deterministic state machine over rows.
 ///
-/// Calls come from one thread at a time. No call may read a clock, draw a random number or depend on anything but its
-/// arguments and what earlier calls left.
+/// Calls come from one thread at a time. They must not read a clock, generate random numbers, or depend on anything but
+/// their arguments and the effects of earlier calls.
 pub trait StateMachine: Send + Sync + 'static {
-    /// What the proposer of an entry is answered. Never stored or sent.
+    /// The reply to the proposer of an entry. It is never stored or sent to a peer.
     type Reply: Send + Sync + 'static;
 
-    /// Applies entries in order and answers each.
+    /// Applies entries in order and returns one reply for each.
     ///
-    /// Reads see `store` as it was before the call, so an entry that depends on the ones before it in the same call
-    /// looks at `batch` first. Everything goes down in one write together with the applied mark, after this returns;
-    /// replies leave after that.
+    /// `store` does not change during the call, so the implementation must itself track what earlier entries of the
+    /// same call wrote. After this returns, `batch` is written atomically with the applied index. Replies are sent
+    /// after that.
     fn apply(&mut self, store: &Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<Self::Reply>, Halt>;
 
-    /// The batch of the last [`apply`](Self::apply) is in `store` and readable.
+    /// Called when the batch of the last [`apply`](Self::apply) is readable in `store`.
     fn applied(&mut self, store: &Store);
 
-    /// `store` is another than before: opened at start, or replaced by a snapshot.
+    /// Called when `store` was opened at startup or replaced by a snapshot.
     fn restored(&mut self, store: &Store) -> Result<(), Halt>;
 
-    /// Everything in `durable` is in files that survive a crash. Called now and then, between applies, so `durable` may be older than what
-    /// was applied last.
+    /// Called between applies when everything in `durable` has reached the disk. `durable` may be older than the last
+    /// applied entry.
     fn flushed(&mut self, durable: &Snapshot);
 
-    /// The filter to compact with; asked once when a store is opened.
+    /// Returns the compaction filter. Called when a store is opened and when a replica starts.
     fn compaction_filter(&self) -> Option<CompactionFilter> {
         None
     }

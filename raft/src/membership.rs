@@ -1,4 +1,5 @@
-//! Who belongs to a group. One change at a time, each guarded by the membership it was decided on.
+//! Membership changes. They run one at a time, and each applies only if the membership has not changed since it was
+//! planned.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,24 +17,24 @@ use crate::replica::Replica;
 use crate::types::{Member, TypeConfig, node_of, replica_id};
 use crate::wire::order::Order;
 
-/// How long a new replica may take to catch up, a snapshot included.
+/// How long a new replica may take to catch up, including a snapshot.
 const CATCH_UP: Duration = Duration::from_secs(600);
 
-/// How long one entry may take to be agreed on.
+/// Timeout for committing one membership entry.
 const AGREE: Duration = Duration::from_secs(10);
 
-/// A new replica may vote when it lacks no more than this many entries.
+/// A learner is promoted to voter when it is at most this many entries behind.
 const LAG_MAX: u64 = 64;
 
-/// The group's figures if this node leads it.
+/// Returns the replica and its metrics if this node leads the group.
 pub(crate) fn led(group: &GroupInner) -> Result<(Arc<Replica>, RaftMetrics<TypeConfig>), ChangeError> {
     let replica = group.replica().map_err(ChangeError::Unavailable)?;
-    let figures = replica.figures();
-    if leads(&figures) {
-        return Ok((replica, figures));
+    let raft_metrics = replica.raft_metrics();
+    if leads(&raft_metrics) {
+        return Ok((replica, raft_metrics));
     }
-    let membership = figures.membership_config.membership();
-    let leader = figures.current_leader.filter(|id| *id != figures.id);
+    let membership = raft_metrics.membership_config.membership();
+    let leader = raft_metrics.current_leader.filter(|id| *id != raft_metrics.id);
     let leader = leader.and_then(|id| membership.get_node(&id)).cloned();
     Err(ChangeError::NotLeader { leader: leader.map(Leader::from) })
 }
@@ -61,23 +62,23 @@ async fn in_time<T>(what: &str, limit: Duration, work: impl Future<Output = T>) 
         .map_err(|_| ChangeError::TimedOut(format!("{what} took more than {limit:?}")))
 }
 
-/// Changes the members if they are still those of `figures`.
+/// Changes the membership if it is still the one in `raft_metrics`.
 pub(crate) async fn change(
     replica: &Replica,
-    figures: &RaftMetrics<TypeConfig>,
+    raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
 ) -> Result<(), ChangeError> {
-    let guard = Precondition::LastMembershipLogId { last_membership_log_id: *figures.membership_config.log_id() };
+    let guard = Precondition::LastMembershipLogId { last_membership_log_id: *raft_metrics.membership_config.log_id() };
     let change = replica.raft.change_membership_if(members, false, [guard]);
     changed(in_time("committing the membership change", AGREE, change).await?)?;
     Ok(())
 }
 
-/// Makes a node a voter of the group; this node must lead it.
+/// Adds a node as a learner, waits until it has caught up, and promotes it to voter. This node must lead the group.
 pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
     let _turn = group.changing.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (replica, figures) = led(group)?;
-    let membership = figures.membership_config.membership();
+    let (replica, raft_metrics) = led(group)?;
+    let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
     }
@@ -93,9 +94,9 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
         Some((id, _)) if membership.voter_ids().any(|voter| voter == id) => return Ok(()),
         Some((id, _)) => id,
         None => {
-            // It may have been a member at other addresses.
-            node.is_told(member.clone());
-            let id = begin(node, group, &figures, &member).await?;
+            // Override any announcement from an earlier membership of this node.
+            node.note_address(member.clone());
+            let id = begin(node, group, &raft_metrics, &member).await?;
             let add = replica.raft.add_learner(id, member.clone(), false);
             changed(in_time("adding a learner", AGREE, add).await?)?;
             id
@@ -111,34 +112,35 @@ pub(crate) async fn add(node: &Arc<NodeInner>, group: &GroupInner, member: Membe
         "a learner catches up",
     );
     caught_up.await.map_err(|e| ChangeError::TimedOut(e.to_string()))?;
-    let (replica, figures) = led(group)?;
-    change(&replica, &figures, ChangeMembers::AddVoterIds([id].into())).await?;
+    let (replica, raft_metrics) = led(group)?;
+    change(&replica, &raft_metrics, ChangeMembers::AddVoterIds([id].into())).await?;
     tracing::info!(partition = group.partition, node = member.node, "promoted a node to voter");
     Ok(())
 }
 
-/// Has an empty replica begin on a node that has none.
+/// Creates an empty replica on a node and returns its id.
 ///
-/// Its sequence number is a log index no membership so far can have used: every one was taken below the entry that brought it in. Only its
-/// low 32 bits fit, so a replica of this node that was removed a multiple of 2^32 entries ago to the very entry would have had the same.
+/// Its sequence number is the next log index. No earlier replica has it, because each got a number no higher than the
+/// index of the entry that added it. Only the low 32 bits fit, so an id repeats only if the same node was added exactly
+/// a multiple of 2^32 entries ago.
 async fn begin(
     node: &Arc<NodeInner>,
     group: &GroupInner,
-    figures: &RaftMetrics<TypeConfig>,
+    raft_metrics: &RaftMetrics<TypeConfig>,
     member: &Member,
 ) -> Result<u64, ChangeError> {
-    let sequence = (figures.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
+    let sequence = (raft_metrics.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
     let reply = node.send_order(member, group.partition, Order::Create(id), AGREE).await;
     admin::outcome(reply)?;
     Ok(id)
 }
 
-/// Takes a node out of the group; this node must lead it. Fine when it is no member.
+/// Removes a node from the group, which this node must lead. Succeeds if the node is not a member.
 pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone: u64) -> Result<(), ChangeError> {
     let _turn = group.changing.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (replica, figures) = led(group)?;
-    let membership = figures.membership_config.membership();
+    let (replica, raft_metrics) = led(group)?;
+    let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
     }
@@ -152,26 +154,27 @@ pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone:
     if left.is_empty() {
         return Err(ChangeError::Refused("it is the last voter".into()));
     }
-    let alive = left.iter().filter(|id| is_alive(group, &figures, **id)).count();
+    let alive = left.iter().filter(|id| is_alive(group, &raft_metrics, **id)).count();
     if alive * 2 <= left.len() {
         return Err(ChangeError::Refused(format!(
             "only {alive} of the {} remaining voters respond, which is not a majority",
             left.len()
         )));
     }
-    if ids.contains(&figures.id) {
-        // A leader that removes itself leads on without a vote; it hands over first, and the next leader removes it.
-        let target = balance::best_target(node, group, &figures).await;
+    if ids.contains(&raft_metrics.id) {
+        // A leader that removed itself would keep leading as a non-voter. Transfer first, and let the next leader
+        // remove it.
+        let target = balance::best_target(node, group, &raft_metrics).await;
         let target = target.ok_or_else(|| ChangeError::Refused("no other voter is ready to lead".into()))?;
         balance::transfer(group, target.node).await?;
         return Err(ChangeError::NotLeader { leader: Some(Leader::from(target)) });
     }
     let voters: BTreeSet<u64> = membership.voter_ids().filter(|v| ids.contains(v)).collect();
     let members = if voters.is_empty() { ChangeMembers::RemoveNodes(ids) } else { ChangeMembers::RemoveVoters(voters) };
-    change(&replica, &figures, members).await?;
+    change(&replica, &raft_metrics, members).await?;
     tracing::info!(partition = group.partition, node = gone, "a node was removed");
     for (id, member) in leaving {
-        // A courtesy: a replica that does not hear it is refused by everybody.
+        // Best effort: the group rejects a removed replica even if it misses this request.
         let (node_, partition) = (node.clone(), group.partition);
         node.tasks.spawn(async move {
             let told = node_.send_order(&member, partition, Order::Destroy(id), AGREE).await;
@@ -183,18 +186,18 @@ pub(crate) async fn remove(node: &Arc<NodeInner>, group: &Arc<GroupInner>, gone:
     Ok(())
 }
 
-/// Whether a replica answered its leader within two election time-outs.
-pub(crate) fn is_alive(group: &GroupInner, figures: &RaftMetrics<TypeConfig>, id: u64) -> bool {
-    let heard = figures.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref());
-    id == figures.id || heard.is_some_and(|at| since(at) < group.timing.election_max * 2)
+/// Returns whether a replica replied to its leader within the last two election timeouts.
+pub(crate) fn is_alive(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
+    let heard = raft_metrics.heartbeat.as_ref().and_then(|all| all.get(&id)?.as_ref());
+    id == raft_metrics.id || heard.is_some_and(|at| since(at) < group.timing.election_max * 2)
 }
 
-/// Finishes a change that its leader did not live to finish.
+/// Finishes a membership change that an earlier leader left in the joint state.
 pub(crate) async fn finish_joint(group: &GroupInner) {
     let Ok(_turn) = group.changing.try_lock() else { return };
-    let Ok((replica, figures)) = led(group) else { return };
-    let effective = &figures.membership_config;
-    if effective.log_id() != figures.committed_membership_config.log_id() {
+    let Ok((replica, raft_metrics)) = led(group) else { return };
+    let effective = &raft_metrics.membership_config;
+    if effective.log_id() != raft_metrics.committed_membership_config.log_id() {
         return;
     }
     let [_, last] = effective.membership().get_joint_config().as_slice() else {
@@ -202,7 +205,7 @@ pub(crate) async fn finish_joint(group: &GroupInner) {
     };
     tracing::warn!(partition = group.partition, voters = ?last, "finishing an interrupted membership change");
     let members = ChangeMembers::ReplaceAllVoters(last.clone());
-    if let Err(error) = change(&replica, &figures, members).await {
+    if let Err(error) = change(&replica, &raft_metrics, members).await {
         tracing::warn!(partition = group.partition, %error, "cannot finish the interrupted membership change");
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 
-use crate::store::Strain;
+use crate::store::Backlog;
 
 const IS_LEADER: &str = "bosingak_raft_is_leader";
 const TERM: &str = "bosingak_raft_term";
@@ -30,7 +30,7 @@ const COMPACTION_PENDING: &str = "bosingak_rocksdb_compaction_pending_bytes";
 const WRITE_STOPPED: &str = "bosingak_rocksdb_write_stopped";
 const WRITE_BUFFER: &str = "bosingak_raft_store_write_buffer_bytes";
 
-/// Registers the descriptions with the recorder installed, those of the log too.
+/// Registers the descriptions of these metrics and those of the log. Call it after the recorder is installed.
 pub fn describe() {
     crate::log::metrics::describe();
     describe_gauge!(IS_LEADER, "1 if this node leads the partition and a majority has recently confirmed it");
@@ -115,11 +115,11 @@ pub(crate) fn transferred(partition: u32, done: bool) {
 }
 
 /// Sets the gauges of the stores of a node.
-pub(crate) fn stores(write_buffer_bytes: usize, block_cache_bytes: usize, strain: Strain) {
+pub(crate) fn stores(write_buffer_bytes: usize, block_cache_bytes: usize, backlog: Backlog) {
     gauge!(WRITE_BUFFER).set(write_buffer_bytes as f64);
     gauge!(BLOCK_CACHE).set(block_cache_bytes as f64);
-    gauge!(COMPACTION_PENDING).set(strain.compaction_pending_bytes as f64);
-    gauge!(WRITE_STOPPED).set(if strain.write_stopped { 1.0 } else { 0.0 });
+    gauge!(COMPACTION_PENDING).set(backlog.compaction_pending_bytes as f64);
+    gauge!(WRITE_STOPPED).set(if backlog.write_stopped { 1.0 } else { 0.0 });
 }
 
 /// Sets the gauges of one group.
@@ -139,14 +139,14 @@ pub(crate) fn status(status: &crate::status::GroupStatus) {
     }
     for replica in &status.replicas {
         if let (Some(matched), true) = (replica.matched, status.leadership.we_lead) {
-            // Not `node`, which every metric of this process carries and which names the leader here.
+            // The label `node` is taken: every metric of this process has it, and here it names the leader.
             let of = [("partition", status.partition.to_string()), ("peer", replica.node.to_string())];
             gauge!(LAG, &of).set(status.last_index.saturating_sub(matched) as f64);
         }
     }
 }
 
-/// A counter that is first seen at 1 has not increased, as Prometheus sees it: what counts faults is there from the start.
+/// Initializes the counters to 0. Prometheus sees no increase in a counter that first appears with the value 1.
 fn start_at_zero(partition: u32) {
     for outcome in ["applied", "refused", "unknown"] {
         counter!(PROPOSALS, &labels(partition, "outcome", outcome)).increment(0);

@@ -25,37 +25,34 @@ use crate::types::Member;
 use crate::wire::order::Order;
 pub use raft_tuning::timing::Timing;
 
-/// Everything a node needs to know to start.
+/// The configuration of a node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Name of the cluster; peers and data directories of another name are refused. 1 to 64 bytes without line breaks.
+    /// The cluster name: 1 to 64 bytes without line breaks. Peers and data directories with another name are rejected.
     pub cluster: String,
     /// This node's id and addresses. Ids count from 1 and fit 31 bits.
     pub member: Member,
-    /// Whether others reach this node by the addresses in `member`: then they replace what the groups say of it. Default yes.
+    /// Whether to announce the addresses in `member`, so that they replace those in the groups' memberships. Default
+    /// true.
     pub announce: bool,
-    /// The data directory; created if absent. One process at a time.
+    /// The data directory, created if absent. Only one process can use it at a time.
     pub dir: PathBuf,
-    /// How many groups; fixed when the directory is first used. Default 4; 1 to 1,024.
+    /// The number of groups, fixed when the directory is first used. Default 4; 1 to 1,024.
     pub partitions: u32,
-    /// Time-outs.
     pub timing: Timing,
-    /// Checkpoints and what may be dropped from the log.
     pub checkpoints: Checkpoints,
-    /// The log.
     pub log: LogConfig,
-    /// Added to every sync of the log, to measure as if on a slower disk. Default 0.
+    /// A delay added to every sync of the log, to benchmark a slower disk. Default 0.
     pub sync_delay: Duration,
-    /// The rows' store.
     pub store: StoreConfig,
-    /// Whether leaders are spread over the nodes: partition p prefers the (p mod n)-th voter. Default yes.
+    /// Whether to spread leaders over the nodes: partition p prefers the (p mod n)-th voter. Default true.
     pub balance: bool,
-    /// How connections to and from peers are made. Default: plain TCP.
+    /// The transport for peer connections. Default: plain TCP.
     pub transport: Arc<dyn Transport>,
 }
 
 impl Config {
-    /// The defaults for a node of a cluster.
+    /// Returns the default configuration for a node.
     pub fn new(cluster: impl Into<String>, member: Member, dir: impl Into<PathBuf>) -> Self {
         Config {
             cluster: cluster.into(),
@@ -73,7 +70,7 @@ impl Config {
         }
     }
 
-    /// Whether a node has used this data directory before.
+    /// Returns whether a node has used this data directory before.
     pub fn is_used(dir: &std::path::Path) -> bool {
         dir.join(crate::identity::NODE).exists()
     }
@@ -124,18 +121,18 @@ fn check_timing(timing: &Timing) -> Result<(), Error> {
     Ok(())
 }
 
-/// When groups write checkpoints, and how much log may wait for one.
+/// When groups write checkpoints, and how much of the log they keep for followers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Checkpoints {
-    /// A checkpoint follows this many bytes of log of one group. Default 64 MiB; at least 1.
+    /// Write a checkpoint after a group has applied this many bytes. Default 64 MiB; at least 1.
     pub log_bytes: u64,
-    /// A checkpoint follows this long after the last one, if anything was applied. Default 5 min.
+    /// Write a checkpoint this long after the last one, if anything was applied. Default 5 min.
     pub age: Duration,
-    /// Over this many bytes the log of a group is cut at the checkpoint even if a follower still needs it. Default 1 GiB.
+    /// Above this size, a group's log is purged up to the checkpoint even if a follower still needs it. Default 1 GiB.
     pub log_bytes_max: u64,
-    /// How long after it was last heard a follower still holds the log. Default 10 min.
+    /// How long the log is kept for a follower that does not respond. Default 10 min.
     pub follower_patience: Duration,
-    /// How often this is looked at. Default 5 s; 10 ms to 60 s.
+    /// How often these limits are checked. Default 5 s; 10 ms to 60 s.
     pub interval: Duration,
 }
 
@@ -170,13 +167,15 @@ impl Checkpoints {
     }
 }
 
-/// Answers what the layer above of other nodes sends with [`Node::call`].
+/// Handles the requests that other nodes send with [`Node::call`].
 pub trait CallHandler: Send + Sync + 'static {
-    /// Answers a request of node `from`; an error is told to it as text. Must be quick: it runs on the peer server.
+    /// Handles a request from node `from`. An error is returned to it as text. This runs on the peer server, so it must
+    /// be fast.
     fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
 }
 
-/// A running node; cheap to clone. It runs until [`shutdown`](Self::shutdown), whatever is dropped.
+/// A handle to a running node, cheap to clone. The node runs until [`shutdown`](Self::shutdown), even if every handle
+/// is dropped.
 pub struct Node<M: StateMachine> {
     pub(crate) inner: Arc<NodeInner>,
     groups: Arc<[Group<M>]>,
@@ -189,13 +188,13 @@ impl<M: StateMachine> Clone for Node<M> {
     }
 }
 
-// What the methods do is in functions that know nothing of `M` (`running`, `host`): the crates that use a node need not compile it again.
+// The methods delegate to non-generic code in `running` and `host`, so that dependent crates do not compile it again.
 impl<M: StateMachine> Node<M> {
-    /// Opens the data directory, the log and the groups found there, and serves peers on `listener`.
+    /// Opens the data directory, the log and the groups in it, and serves peers on `listener`.
     ///
-    /// `machine` makes the state machine of a partition: once at start, again after each rebuild. Returns when every group here has its
-    /// rows open and takes part; an empty directory waits for [`init`](Self::init), or for a leader that adds this node. A group whose
-    /// machine halts on its state is left halted, see [`status`](Self::status).
+    /// `machine` creates the state machine of a partition, at startup and for each rebuild. Returns when every local
+    /// replica is running. A node with an empty directory waits for [`init`](Self::init), or for a leader to add it. A
+    /// group whose state machine halts on its state stays halted; see [`status`](Self::status).
     pub async fn open(
         config: Config,
         listener: TcpListener,
@@ -206,69 +205,72 @@ impl<M: StateMachine> Node<M> {
         Ok(Node { groups: inner.groups.iter().cloned().map(Group::new).collect(), inner, machine: PhantomData })
     }
 
-    /// Founds the cluster with these members, this node among them; to be called on each of them with the same list.
+    /// Bootstraps the cluster with `members`, which must include this node. Call it on every member with the same list.
     ///
-    /// Does nothing when this node's directory was founded before. Waits until every other member was reached once, to learn that none of
-    /// them has heard from this replica before.
+    /// Does nothing if this node was bootstrapped before. Otherwise it waits until every other member has confirmed
+    /// that it never had contact with this node's replica.
     pub async fn init(&self, members: &[Member]) -> Result<(), Error> {
         self.within(self.inner.clone().found(members.to_vec())).await
     }
 
-    /// This node's id.
     pub fn id(&self) -> u64 {
         self.inner.me()
     }
 
-    /// The group of a partition; `None` when there is no such partition.
+    /// Returns the group of a partition, or `None` if there is no such partition.
     pub fn group(&self, partition: u32) -> Option<&Group<M>> {
         self.groups.get(partition as usize)
     }
 
-    /// All groups, by partition.
+    /// Returns all groups, indexed by partition.
     pub fn groups(&self) -> &[Group<M>] {
         &self.groups
     }
 
-    /// Every node that is a member of a group, by id.
+    /// Returns every node that is a member of a group, sorted by id.
     pub fn members(&self) -> Vec<Member> {
         self.inner.members()
     }
 
-    /// How long ago each other member last answered this node, whatever it was asked; since it was first asked, if it never did.
+    /// Returns, for each other member, the time since its last reply to any request, or since the first request if it
+    /// never replied.
     pub fn silences(&self) -> BTreeMap<u64, Duration> {
         let others = self.members().into_iter().filter(|member| member.node != self.id());
         others.map(|member| (member.node, self.inner.links.silence(member.node, &member.peer_endpoint))).collect()
     }
 
-    /// Who answers other nodes' [`call`](Self::call)s here. Before it is set they are refused.
+    /// Sets the handler of other nodes' [`call`](Self::call)s. Until then, calls are rejected.
     pub fn set_call_handler(&self, handler: Arc<dyn CallHandler>) {
         let mut slot = self.inner.handler.write().unwrap_or_else(PoisonError::into_inner);
         *slot = Some(handler);
     }
 
-    /// Asks the layer above on another node, over the control lane. Keep it small: heartbeats share the connection.
+    /// Sends a request to the [`CallHandler`] of another node. Keep it small: it shares the control lane with
+    /// heartbeats.
     pub async fn call(&self, node: u64, request: Bytes, deadline: Duration) -> Result<Bytes, CallError> {
         self.within(self.inner.send_call(node, request, deadline)).await
     }
 
-    /// Figures of all groups.
+    /// Returns the status of all groups.
     pub fn status(&self) -> Vec<GroupStatus> {
         self.inner.groups.iter().map(|group| group.status()).collect()
     }
 
-    /// What the log holds; `None` after [`shutdown`](Self::shutdown).
+    /// Returns the log's statistics, or `None` after [`shutdown`](Self::shutdown).
     pub fn log_stats(&self) -> Option<crate::log::Stats> {
         self.inner.log().ok().map(|log| log.stats())
     }
 
-    /// Says why the process must end: the log failed, or a group cannot be kept running. `None` while all is well.
+    /// Watches for a reason why the process must exit: the log failed, or a group cannot be kept running.
     pub fn fatal(&self) -> watch::Receiver<Option<String>> {
         self.inner.fatal.subscribe()
     }
 
-    /// Moves leadership of every group away from this node and keeps it away until the drain ends; waits until this node leads
-    /// nothing, at most 30 s. It leads again when a partition has had no leader for longer than others take to elect one: when they are
-    /// down, or drained too. The mark is not durable.
+    /// Moves leadership of every group away from this node, and keeps it away until the drain ends. Waits up to 30 s
+    /// until this node leads nothing.
+    ///
+    /// The node still leads a partition whose other members elect no leader in time, because they are down or drained
+    /// too. The drain does not survive a restart.
     pub async fn drain(&self) -> Result<(), ChangeError> {
         self.within(self.inner.drain()).await
     }
@@ -278,7 +280,7 @@ impl<M: StateMachine> Node<M> {
         self.inner.set_draining(draining);
     }
 
-    /// Marks this node as unhealthy for a reason that the layer above knows. Other nodes then lead, if they can.
+    /// Marks this node as unhealthy or healthy. An unhealthy node leads only if no other node can.
     pub fn set_unhealthy(&self, unhealthy: bool) {
         self.inner.unhealthy.store(unhealthy, Ordering::Relaxed);
     }
@@ -291,18 +293,19 @@ impl<M: StateMachine> Node<M> {
         }
     }
 
-    /// Says whether this node's disk has room. One that has none would lead and refuse all that is proposed: others lead, if they can.
+    /// Marks this node's disk as full or not. A full node would reject every proposal, so it leads only if no other
+    /// node can.
     pub fn set_full(&self, full: bool) {
         self.inner.full.store(full, Ordering::Relaxed);
     }
 
-    /// Makes a node a voter of every group: as a learner first, a voter once it has caught up. May be called on any node; repeat it after
-    /// an error, what is done stays done.
+    /// Adds a node to every group, first as a learner and, once it has caught up, as a voter. Works on any node. After
+    /// an error, call it again to continue.
     pub async fn add_node(&self, member: Member) -> Result<(), ChangeError> {
         self.within(self.inner.everywhere(Order::Add(member.into()))).await
     }
 
-    /// Takes a node out of every group. May be called on any node; repeat it after an error.
+    /// Removes a node from every group. Works on any node. After an error, call it again to continue.
     pub async fn remove_node(&self, node: u64) -> Result<(), ChangeError> {
         if !self.members().iter().any(|m| m.node == node) {
             return Err(ChangeError::UnknownNode(node));
@@ -310,10 +313,12 @@ impl<M: StateMachine> Node<M> {
         self.within(self.inner.everywhere(Order::Remove(node))).await
     }
 
-    /// Has every member apply an entry that halts them as an empty one, and returns those members. Halted replicas then open again.
+    /// Makes every member apply an entry that halts them as an empty one, and returns those members. Halted replicas
+    /// then reopen.
     ///
-    /// Refused if a member has applied the entry, if `digest` is not the one that the halt names, or if a majority still runs. Every member
-    /// must answer, except those in `without`. May be called on any node; repeat it after an error.
+    /// Fails if a member has applied the entry, if `digest` differs from the one in the halt reason, or if a majority
+    /// is still running. Every member except those in `without` must respond. Works on any node. After an error, call
+    /// it again to continue.
     pub async fn skip_entry(
         &self,
         partition: u32,
@@ -324,18 +329,20 @@ impl<M: StateMachine> Node<M> {
         self.within(crate::skip::skip(&self.inner, partition, crate::wire::EntryName { index, digest }, without)).await
     }
 
-    /// Hands leadership of a partition to a node, whoever leads it now.
+    /// Transfers leadership of a partition to `node`. Works on any node.
     pub async fn transfer(&self, partition: u32, node: u64) -> Result<(), ChangeError> {
         self.within(self.inner.at_leader(partition, Order::Transfer(node))).await
     }
 
-    /// Stops all groups, then the server and the log. Proposals under way end with an unknown outcome. When it returns nothing is open in
-    /// the data directory, unless a [`Store`](crate::Store) or a [`Snapshot`](crate::Snapshot) was kept for 5 s longer.
+    /// Stops all groups, the peer server and the log. Proposals in flight end with an unknown outcome.
+    ///
+    /// On return no file in the data directory is open, unless the caller held a [`Store`](crate::Store) or a
+    /// [`Snapshot`](crate::Snapshot) for more than 5 s.
     pub async fn shutdown(&self) {
         self.within(self.inner.shutdown()).await;
     }
 
-    /// Has the node's own threads do what a call starts.
+    /// Makes the tasks and sockets that `call` creates belong to the node's own runtime.
     fn within<F: Future>(&self, call: F) -> impl Future<Output = F::Output> {
         self.inner.threads.within(call)
     }

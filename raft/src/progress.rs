@@ -1,4 +1,5 @@
-//! What one replica's parts tell each other: how far it is, what is durable, what must stay in the log, why it stopped.
+//! State shared by the parts of one replica: bytes applied, checkpoints, holds on the log, and the reason for a
+//! failure.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -8,7 +9,7 @@ use std::time::{Duration, Instant};
 use crate::apply::Failure;
 use crate::store::Mark;
 
-/// How long the log is still held after a snapshot was sent: until the leader has learnt how far the receiver is.
+/// How long a hold lasts after its snapshot was sent. The leader needs this time to learn the receiver's new position.
 const HOLD_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -16,29 +17,28 @@ struct Inner {
     durable: Mark,
     durable_at: Option<Instant>,
     durable_bytes: u64,
-    /// Former checkpoints, oldest first: index and when it was made.
+    /// The index and creation time of recent checkpoints, oldest first.
     checkpoints: VecDeque<(u64, Instant)>,
     /// Bytes applied since the start.
     bytes: u64,
     holds: BTreeMap<u64, (u64, Option<Instant>)>,
 }
 
-/// See the module.
 #[derive(Default)]
 pub(crate) struct Progress {
     inner: Mutex<Inner>,
     next_hold: AtomicU64,
     failure: OnceLock<Failure>,
-    /// A snapshot is being received.
+    /// Whether a snapshot is being received.
     pub(crate) installing: AtomicBool,
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // What these mutexes guard is valid after every single step, so a panic elsewhere does not spoil it.
+    // The guarded values are valid after every step, so poisoning is ignored.
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Keeps the log from being cut above an index while a snapshot travels.
+/// Prevents purging the entries above an index while a snapshot is being sent.
 pub(crate) struct Hold {
     id: u64,
     progress: Arc<Progress>,
@@ -53,25 +53,25 @@ impl Drop for Hold {
 }
 
 impl Progress {
-    /// The store as opened: all of it is in files.
+    /// Creates the progress of a store that was just opened, so all of it is durable.
     pub(crate) fn opened(mark: Mark) -> Self {
         let progress = Progress::default();
         progress.durable(mark, 0);
         progress
     }
 
-    /// Entries of so many bytes were applied.
+    /// Counts applied bytes.
     pub(crate) fn applied(&self, bytes: u64) {
         lock(&self.inner).bytes += bytes;
     }
 
-    /// Bytes applied since the start.
+    /// Returns the bytes applied since the start.
     pub(crate) fn bytes(&self) -> u64 {
         lock(&self.inner).bytes
     }
 
-    /// A checkpoint was completed. `bytes` is what [`bytes`](Self::bytes) was before its view was taken: what was applied while it was
-    /// being written is not in it.
+    /// Records a completed checkpoint. `bytes` is the value of [`bytes`](Self::bytes) from before the checkpoint began,
+    /// because it does not include later entries.
     pub(crate) fn durable(&self, mark: Mark, bytes: u64) {
         let mut inner = lock(&self.inner);
         let index = mark.applied.map_or(0, |id| id.index);
@@ -85,18 +85,18 @@ impl Progress {
         }
     }
 
-    /// How far the last checkpoint is.
+    /// Returns the mark of the last checkpoint.
     pub(crate) fn durable_mark(&self) -> Mark {
         lock(&self.inner).durable.clone()
     }
 
-    /// Bytes applied since the last checkpoint, and its age.
+    /// Returns the bytes applied since the last checkpoint, and its age.
     pub(crate) fn since_checkpoint(&self) -> (u64, Duration) {
         let inner = lock(&self.inner);
         (inner.bytes - inner.durable_bytes, inner.durable_at.map_or(Duration::MAX, |at| at.elapsed()))
     }
 
-    /// The newest checkpoint that is at least so old.
+    /// Returns the index of the newest checkpoint that is at least `age` old, or 0.
     pub(crate) fn checkpoint_before(&self, age: Duration) -> u64 {
         let mut inner = lock(&self.inner);
         let now = Instant::now();
@@ -106,7 +106,7 @@ impl Progress {
                 break;
             }
             found = index;
-            // The newest old one stays, as the answer to the next question.
+            // Keep the newest match for the next call.
             if inner.checkpoints.get(1).is_some_and(|&(_, next)| now.duration_since(next) >= age) {
                 inner.checkpoints.pop_front();
             } else {
@@ -116,14 +116,14 @@ impl Progress {
         found
     }
 
-    /// Keeps everything above `index` in the log until the hold is dropped and a little longer.
+    /// Keeps the entries above `index` in the log until `HOLD_AFTER` after the hold is dropped.
     pub(crate) fn hold(self: &Arc<Self>, index: u64) -> Hold {
         let id = self.next_hold.fetch_add(1, Ordering::Relaxed);
         lock(&self.inner).holds.insert(id, (index, None));
         Hold { id, progress: self.clone() }
     }
 
-    /// The lowest index held.
+    /// Returns the lowest index held.
     pub(crate) fn held(&self) -> Option<u64> {
         let mut inner = lock(&self.inner);
         let now = Instant::now();
@@ -131,12 +131,11 @@ impl Progress {
         inner.holds.values().map(|&(index, _)| index).min()
     }
 
-    /// Notes why the replica stops; the first reason stays.
+    /// Records why the replica stops. The first reason is kept.
     pub(crate) fn fail(&self, failure: &Failure) {
         let _ = self.failure.set(failure.clone());
     }
 
-    /// Why the replica stopped.
     pub(crate) fn failure(&self) -> Option<&Failure> {
         self.failure.get()
     }
@@ -165,7 +164,8 @@ mod tests {
         assert_eq!(progress.checkpoint_before(Duration::ZERO), 5);
     }
 
-    /// Turns red when `durable` takes the bytes of its own moment: the last entries before a silence would wait for the next ones.
+    /// Fails if `durable` uses the current byte count. The last entries before an idle period would then get no
+    /// checkpoint.
     #[test]
     fn what_was_applied_during_a_checkpoint_waits_for_the_next() {
         let progress = Progress::default();

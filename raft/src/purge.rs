@@ -1,4 +1,4 @@
-//! What may leave the log: entries that a durable checkpoint holds and that no follower worth waiting for still needs.
+//! Log purging. An entry is purged when a durable checkpoint contains it and no recently active follower needs it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,8 +12,8 @@ use crate::progress::{Progress, lock};
 use crate::replica::log_group;
 use crate::types::TypeConfig;
 
-/// Makes checkpoints and cuts logs until the node stops.
-pub(crate) async fn tend(node: Arc<NodeInner>) {
+/// Triggers checkpoints and purges until the node stops.
+pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut led: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
     let mut beat = tokio::time::interval(node.config.checkpoints.interval);
     beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -30,12 +30,12 @@ pub(crate) async fn tend(node: Arc<NodeInner>) {
 
 async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64, Instant)>) {
     let Ok(replica) = group.replica() else { return };
-    let figures = replica.figures();
+    let raft_metrics = replica.raft_metrics();
     let progress = &replica.rows.progress;
     let limits = &node.config.checkpoints;
 
-    let term = figures.vote.leader_id.term;
-    if !leads(&figures) {
+    let term = raft_metrics.vote.leader_id.term;
+    if !leads(&raft_metrics) {
         *led = None;
     } else if led.is_none_or(|(known, _)| known != term) {
         *led = Some((term, Instant::now()));
@@ -54,16 +54,16 @@ async fn look_after(node: &NodeInner, group: &GroupInner, led: &mut Option<(u64,
         stats.pinned_bytes.get(&of).copied().unwrap_or(0)
     });
     let led_for = led.map(|(_, since)| since.elapsed());
-    let upto = floor(&figures, progress, limits, pinned, led_for);
-    if upto > figures.purged.map_or(0, |id| id.index) {
-        // Fails when the core is gone; the supervisor sees to that.
+    let upto = floor(&raft_metrics, progress, limits, pinned, led_for);
+    if upto > raft_metrics.purged.map_or(0, |id| id.index) {
+        // This fails only if the core has died, which the supervisor handles.
         let _ = replica.raft.trigger().purge_log(upto).await;
     }
 }
 
-/// The last entry that may go. `led_for`: how long this replica has been leading, if it is.
+/// Returns the last index that may be purged. `led_for` is how long this replica has been the leader, if it is.
 fn floor(
-    figures: &RaftMetrics<TypeConfig>,
+    raft_metrics: &RaftMetrics<TypeConfig>,
     progress: &Progress,
     limits: &Checkpoints,
     pinned_bytes: u64,
@@ -71,26 +71,26 @@ fn floor(
 ) -> u64 {
     let durable = progress.durable_mark().applied.map_or(0, |id| id.index);
     if pinned_bytes > limits.log_bytes_max {
-        // A follower that still needs more gets a snapshot; a full disk would stop everybody.
+        // A follower that needs older entries gets a snapshot. A full disk would stop every group.
         return durable;
     }
     let mut upto = durable;
     if let Some(led_for) = led_for {
-        for (id, _) in figures.membership_config.membership().nodes() {
-            if *id == figures.id {
+        for (id, _) in raft_metrics.membership_config.membership().nodes() {
+            if *id == raft_metrics.id {
                 continue;
             }
-            let matched = figures.replication.as_ref().and_then(|all| *all.get(id)?);
-            let heard = figures.heartbeat.as_ref().and_then(|all| all.get(id)?.as_ref());
-            // One that never answered this leader may have been heard until just before its term.
+            let matched = raft_metrics.replication.as_ref().and_then(|all| *all.get(id)?);
+            let heard = raft_metrics.heartbeat.as_ref().and_then(|all| all.get(id)?.as_ref());
+            // A follower that never replied to this leader may have been active until just before this term.
             let silent = heard.map_or(led_for, since);
             if silent < limits.follower_patience {
                 upto = upto.min(matched.map_or(0, |m| m.index));
             }
         }
     } else {
-        // A follower does not know who else needs what; it may be the next leader, so it keeps as much as a leader would for one that
-        // fell silent.
+        // A follower does not know what the others need. It may become the leader, so it keeps as much as a leader
+        // keeps for an unresponsive follower.
         upto = upto.min(progress.checkpoint_before(limits.follower_patience));
     }
     match progress.held() {
@@ -114,43 +114,44 @@ mod tests {
         Checkpoints { follower_patience: PATIENCE, ..Checkpoints::default() }
     }
 
-    /// Replica 1 leads; 2 has everything, 3 lacks what is above 40. Both answered just now if `alive`.
-    fn figures(alive: bool) -> RaftMetrics<TypeConfig> {
-        let mut figures = RaftMetrics::new_initial(1);
+    /// Builds metrics in which replica 1 leads, 2 has every entry and 3 has those up to 40. If `alive`, both just
+    /// replied.
+    fn raft_metrics(alive: bool) -> RaftMetrics<TypeConfig> {
+        let mut raft_metrics = RaftMetrics::new_initial(1);
         let nodes: BTreeMap<u64, Member> = (1..=3).map(|id| (id, Member::default())).collect();
         let membership = Membership::new(vec![[1, 2, 3].into()], nodes).unwrap();
-        figures.membership_config = Arc::new(StoredMembership::new(Some(log_id(1, 0)), membership));
-        figures.replication = Some([(2, Some(log_id(1, 100))), (3, Some(log_id(1, 40)))].into());
+        raft_metrics.membership_config = Arc::new(StoredMembership::new(Some(log_id(1, 0)), membership));
+        raft_metrics.replication = Some([(2, Some(log_id(1, 100))), (3, Some(log_id(1, 40)))].into());
         let now = alive.then(|| openraft::metrics::SerdeInstant::new(openraft_rt::Instant::now()));
-        figures.heartbeat = Some([(2, now), (3, now)].into());
-        figures
+        raft_metrics.heartbeat = Some([(2, now), (3, now)].into());
+        raft_metrics
     }
 
     fn progress() -> Arc<Progress> {
         Arc::new(Progress::opened(Mark { applied: Some(log_id(1, 90)), ..Mark::default() }))
     }
 
-    /// Turns red when `floor` takes the most advanced follower, or none, for the measure.
+    /// Fails if `floor` uses the most advanced follower, or ignores followers.
     #[test]
     fn a_leader_keeps_what_a_live_follower_lacks() {
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&figures(true), &progress(), &limits(), 0, led_for), 40);
+        assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, led_for), 40);
     }
 
     #[test]
     fn a_follower_that_was_silent_for_too_long_holds_nothing() {
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&figures(false), &progress(), &limits(), 0, led_for), 90);
-        // But a leader that only just began cannot know how long it has been.
+        assert_eq!(floor(&raft_metrics(false), &progress(), &limits(), 0, led_for), 90);
+        // A new leader cannot know how long a follower has been silent.
         let led_for = Some(Duration::from_secs(1));
-        assert_eq!(floor(&figures(false), &progress(), &limits(), 0, led_for), 40);
+        assert_eq!(floor(&raft_metrics(false), &progress(), &limits(), 0, led_for), 40);
     }
 
     #[test]
     fn a_follower_keeps_what_is_young() {
-        assert_eq!(floor(&figures(true), &progress(), &limits(), 0, None), 0);
+        assert_eq!(floor(&raft_metrics(true), &progress(), &limits(), 0, None), 0);
         let hasty = Checkpoints { follower_patience: Duration::ZERO, ..limits() };
-        assert_eq!(floor(&figures(true), &progress(), &hasty, 0, None), 90);
+        assert_eq!(floor(&raft_metrics(true), &progress(), &hasty, 0, None), 90);
     }
 
     #[test]
@@ -158,15 +159,15 @@ mod tests {
         let progress = progress();
         let _hold = progress.hold(20);
         let led_for = Some(Duration::from_secs(600));
-        assert_eq!(floor(&figures(true), &progress, &limits(), 0, led_for), 20);
+        assert_eq!(floor(&raft_metrics(true), &progress, &limits(), 0, led_for), 20);
     }
 
-    /// Turns red when the size of the log is not looked at.
+    /// Fails if the size of the log is ignored.
     #[test]
     fn a_log_over_its_limit_is_cut_at_the_checkpoint_whoever_needs_it() {
         let limits = limits();
         let led_for = Some(Duration::from_secs(600));
         let pinned = limits.log_bytes_max + 1;
-        assert_eq!(floor(&figures(true), &progress(), &limits, pinned, led_for), 90);
+        assert_eq!(floor(&raft_metrics(true), &progress(), &limits, pinned, led_for), 90);
     }
 }

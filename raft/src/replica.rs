@@ -1,4 +1,4 @@
-//! One replica of a group from its start to its stop: core, apply thread and rows.
+//! One running replica of a group: its Raft core, apply thread and rows.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -22,29 +22,29 @@ use crate::machine::Halt;
 use crate::net::client::Network;
 use crate::progress::{Progress, lock};
 use crate::skipped::Skipped;
-use crate::store::{Current, Place, Shared, Store, sync_dir};
-use crate::ticker::Rhythm;
+use crate::store::{Current, GroupDir, Shared, Store, sync_dir};
+use crate::ticker::Ticker;
 use crate::types::{LogId, TypeConfig, Vote};
 use raft_tuning::timing::Timing;
 
-/// How often it is said that an apply does not end, and how long a node that stops waits for it.
-pub(crate) const APPLY_PATIENCE: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 30_000 });
+/// How often a stuck apply is logged, and how long shutdown waits for it.
+pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 50 } else { 30_000 });
 
-/// Partitions that a number of a log group has room for, and so the most there can be.
+/// The most partitions of a cluster. A log group id has 10 bits for the partition.
 pub(crate) const PARTITIONS_MAX: u32 = 1024;
 
-/// The group in the shared log that belongs to one replica: replicas that followed each other in one place never share one.
+/// Returns a replica's group id in the shared log. Successive replicas of a partition on one node get different ids.
 pub(crate) fn log_group(partition: u32, incarnation: u32) -> u32 {
     debug_assert!(partition < PARTITIONS_MAX);
     partition | incarnation << 10
 }
 
-/// The partition of a group in the shared log.
+/// Returns the partition of a group id in the shared log.
 pub(crate) fn partition_of(group: u32) -> u32 {
     group & (PARTITIONS_MAX - 1)
 }
 
-/// How a replica starts.
+/// The parameters of [`Replica::start`].
 pub(crate) struct Start<'a> {
     pub(crate) partition: u32,
     pub(crate) machine: Box<dyn Machine>,
@@ -53,34 +53,33 @@ pub(crate) struct Start<'a> {
     pub(crate) log: &'a Log,
     pub(crate) applied: watch::Sender<u64>,
     pub(crate) skipped: Arc<Skipped>,
-    /// Until when a replica that may have promised something before grants no vote.
+    /// A restarted replica that may have granted a lease does not vote before this time.
     pub(crate) votes_from: Instant,
-    /// For how long followers are loyal.
+    /// How long a follower grants no votes after a message from its leader.
     pub(crate) lease: Duration,
-    pub(crate) rhythm: Rhythm,
+    pub(crate) ticker: Ticker,
 }
 
-/// See the module.
 pub(crate) struct Replica {
     pub(crate) id: u64,
     pub(crate) raft: Raft<TypeConfig, Adapter>,
     pub(crate) rows: Arc<Rows>,
     pub(crate) barrier: Barrier,
     pub(crate) acks: Arc<Acks>,
-    /// Whether it leaves the others alone though it leads.
+    /// Whether this leader has paused its appends. See `elections`.
     pub(crate) silent: Arc<AtomicBool>,
     pub(crate) contact: Arc<Contact>,
-    /// Ends with the apply thread.
+    /// Closes when the apply thread ends.
     applies: watch::Receiver<()>,
     votes_from: Instant,
     lease: Duration,
     opened: Instant,
 }
 
-/// Opens the rows of a replica; blocks.
+/// Opens the rows of a replica. Blocks.
 pub(crate) fn open_rows(
     partition: u32,
-    place: Place,
+    place: GroupDir,
     current: Current,
     shared: &Shared,
     machine: &dyn Machine,
@@ -89,11 +88,11 @@ pub(crate) fn open_rows(
     filter.set(machine.compaction_filter());
     let rows = place.rows(&current);
     let store = Store::open(&rows, shared, filter.get())?;
-    // RocksDB makes the directory and syncs what is in it.
+    // RocksDB creates the directory and syncs its content, but not its parent.
     if let Some(parent) = rows.parent() {
         sync_dir(parent).map_err(|e| Error::io(format!("sync {}", parent.display()), e))?;
     }
-    // Whatever a store that was just opened shows comes from its files: without a log of its own it has nothing else.
+    // The store has no write-ahead log, so everything in a freshly opened store is durable.
     let progress = Arc::new(Progress::opened(store.mark()?));
     let shared = shared.clone();
     Ok(Arc::new(Rows::new(partition, place, current, store, shared, filter, progress)))
@@ -142,10 +141,10 @@ impl Replica {
         let alone = rows.progress.durable_mark().membership.voter_ids().eq([current.replica]);
         let votes_from = if promised && !alone { start.votes_from } else { Instant::now() };
         if votes_from > Instant::now() {
-            // Its own vote is a vote too.
+            // Starting an election would be a vote for itself.
             raft.runtime_config().elect(false);
         }
-        start.rhythm.within(|| raft.run());
+        start.ticker.within(|| raft.run());
         let replica = Replica {
             id: current.replica,
             raft,
@@ -162,19 +161,20 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Has the replica stand for election, or not, as things are now.
+    /// Enables or disables elections for this replica, depending on its contact with the leader.
     pub(crate) fn stand(&self, timing: &Timing, reluctant: bool) {
         let longer = reluctance(timing, reluctant);
         let over = self.contact.is_over(timing, longer).unwrap_or_else(|| self.opened.elapsed() >= longer);
         self.raft.runtime_config().elect(over && self.may_be_elected());
     }
 
-    /// Whether the promises of an earlier life are over.
+    /// Returns whether any lease that this replica granted before its restart has expired.
     pub(crate) fn may_be_elected(&self) -> bool {
         Instant::now() >= self.votes_from
     }
 
-    /// Stops the core and waits until the last apply is done, however long that takes: two that write the same rows would spoil them.
+    /// Stops the core and waits, without a timeout, for the last apply. Two threads writing the same rows would corrupt
+    /// them.
     pub(crate) async fn stop(&self) {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(partition = self.rows.partition, %error, "the Raft core did not shut down cleanly");
@@ -182,32 +182,33 @@ impl Replica {
         ended(self.rows.partition, self.applies.clone()).await;
     }
 
-    /// openraft's figures, cloned at once: a reader that lingers would hold up the core.
-    pub(crate) fn figures(&self) -> RaftMetrics<TypeConfig> {
+    /// Returns a copy of openraft's metrics. Holding a borrow would block the core.
+    pub(crate) fn raft_metrics(&self) -> RaftMetrics<TypeConfig> {
         self.raft.metrics().borrow_watched().clone()
     }
 
-    /// The vote in force.
     pub(crate) fn current_vote(&self) -> Vote {
         self.raft.server_metrics().borrow_watched().vote
     }
 
-    /// Whether everything up to `last` is on disk here under this leader's vote.
+    /// Returns whether every entry up to `last` is on this replica's disk under this leader's vote.
     ///
-    /// A leader that gets no answers in time takes a follower for one that lags and sends it a snapshot of what it has. Installing those
-    /// one after the other is what kills the core in openraft's issue 2116.
+    /// A leader whose requests time out assumes that the follower lags, and sends it a snapshot of entries that it
+    /// already has. Installing several of those in a row crashes the core (openraft issue 2116).
     pub(crate) fn holds(&self, vote: &Vote, last: &LogId) -> bool {
         let Some(flushed) = self.raft.watch_log_progress().get() else {
             return false;
         };
-        // Of one leader's entries, whoever has a later one has the earlier ones too.
+        // A replica that has a later entry of a leader also has that leader's earlier entries.
         flushed.vote == *vote
             && flushed.last_log_id.is_some_and(|id| id.leader_id == last.leader_id && id.index >= last.index)
     }
 
-    /// A leader may rely on its lease for as long as a majority keeps it, and a replica that restarts has forgotten to whom it gave one.
-    /// So it votes for nobody until any such lease is over, except where the leader itself asks for it. Nor while what the leader has sent waits
-    /// for the core, which would not know yet that the leader lives.
+    /// Returns a rejection if granting this vote could break a leader's lease.
+    ///
+    /// A restarted replica has forgotten which leader it acknowledged, so it does not vote until any such lease has
+    /// expired. It also does not vote if a message from the leader arrived recently, which the core may not have
+    /// processed yet. A leadership transfer is exempt from both rules.
     fn too_early(&self, request: &VoteRequest<TypeConfig>) -> Option<VoteResponse<TypeConfig>> {
         let hears = || self.contact.silence(self.current_vote().leader_id.term).is_some_and(|it| it < self.lease);
         if request.leadership_transfer || (self.may_be_elected() && !hears()) {
@@ -217,7 +218,7 @@ impl Replica {
         Some(VoteResponse::new(self.current_vote(), last, false))
     }
 
-    /// Answers a candidate.
+    /// Handles a vote request.
     pub(crate) async fn vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         match self.too_early(&request) {
             Some(refused) => Ok(refused),
@@ -225,7 +226,7 @@ impl Replica {
         }
     }
 
-    /// Answers who would like to be a candidate.
+    /// Handles a pre-vote request.
     pub(crate) async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         match self.too_early(&request) {
             Some(refused) => Ok(refused),
@@ -234,16 +235,16 @@ impl Replica {
     }
 }
 
-/// Waits for an apply thread to end. It does when openraft's worker lets go of it, which follows the core's end.
+/// Waits for an apply thread to end. That happens when openraft's worker drops it, after the core has ended.
 async fn ended(partition: u32, mut applies: watch::Receiver<()>) {
-    // Nothing is ever sent.
-    while tokio::time::timeout(APPLY_PATIENCE, applies.changed()).await.is_err() {
+    // Nothing is ever sent, so `changed` returns only when the channel closes.
+    while tokio::time::timeout(APPLY_TIMEOUT, applies.changed()).await.is_err() {
         tracing::error!(partition, "applying entries is stuck; the replica cannot restart until that finishes");
     }
 }
 
-/// Rows are brought forward by the log, which keeps what they lack: it is purged only below what is in files. When it does not, files of the
-/// rows were lost or exchanged, and the replica would answer from the past.
+/// Detects a gap between the rows and the log. The log is purged only up to a durable checkpoint, so a gap means that
+/// the store's files were lost or replaced. The replica would serve stale data.
 fn out_of_reach(applied: Option<LogId>, purged: Option<LogId>) -> Option<Halt> {
     let (applied, purged) = (applied.map_or(0, |id| id.index), purged?.index);
     (applied < purged).then(|| Halt {
@@ -252,7 +253,7 @@ fn out_of_reach(applied: Option<LogId>, purged: Option<LogId>) -> Option<Halt> {
     })
 }
 
-/// Whoever applied an entry had acknowledged a leader before, and that is in the log.
+/// Detects a lost log. A replica that applied an entry must have a vote in the log.
 fn forgotten(applied: Option<LogId>, promised: bool) -> Option<Halt> {
     let index = applied.filter(|_| !promised)?.index;
     let reason = "the log has no record of this replica: its votes and acknowledged entries are lost";

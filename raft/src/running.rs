@@ -1,4 +1,4 @@
-//! A node from its opening to its shutdown, and what is asked of it as a whole.
+//! The lifecycle of a node, and operations on all of its groups.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
@@ -18,20 +18,20 @@ use crate::host::{Machines, NodeInner};
 use crate::identity::Identity;
 use crate::log::{FileIo, Log, LogIo, SlowSync};
 use crate::net::incoming::Acceptor;
-use crate::net::link::{Introduction, Links};
+use crate::net::link::{Dialer, Links};
 use crate::net::server::Server;
 use crate::node::Config;
 use crate::progress::lock;
-use crate::replica::APPLY_PATIENCE;
+use crate::replica::APPLY_TIMEOUT;
 use crate::status::Health;
 use crate::store::Shared;
 use crate::threads::Threads;
-use crate::ticker::Rhythm;
+use crate::ticker::Ticker;
 use crate::types::Member;
 use crate::wire::order::Order;
 use crate::{addresses, admin, balance, elections, founding, purge};
 
-/// How long a shutdown waits for whoever still reads rows.
+/// How long shutdown waits for readers to release the stores.
 const READERS_END: Duration = Duration::from_secs(5);
 
 impl NodeInner {
@@ -44,11 +44,12 @@ impl NodeInner {
         async move {
             config.check()?;
             let threads = Threads::start().map_err(|e| Error::io("start the threads of the node", e))?;
-            let rhythm = Rhythm::new(config.timing.heartbeat, config.member.node);
+            let ticker = Ticker::new(config.timing.heartbeat, config.member.node);
             let raft_config =
-                raft_tuning::timing::raft_config(&config.cluster, &config.timing, rhythm.heartbeat_interval())
+                raft_tuning::timing::raft_config(&config.cluster, &config.timing, ticker.heartbeat_interval())
                     .map_err(|e| Error::Config { field: "timing", reason: e.to_string() })?;
-            // It would fall silent as soon as its majority is slow, and lose its place for being busy: `elections` sees to that.
+            // With this option a leader pauses as soon as its majority is slow, and loses leadership under load.
+            // `elections` replaces it.
             let raft_config = Arc::new(openraft::Config { quorum_loss_probe_interval: None, ..raft_config });
             let opening = {
                 let config = config.clone();
@@ -69,7 +70,7 @@ impl NodeInner {
             let (identity, log, shared) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
 
             let stop = CancellationToken::new();
-            let introduction = Introduction::new(&config.cluster, config.member.node, config.transport.clone());
+            let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone());
             let entry_bytes_max = config.log.entry_bytes_max().min(crate::net::MESSAGE_BYTES_MAX / 4);
             let groups = (0..config.partitions)
                 .map(|p| Arc::new(GroupInner::new(p, config.timing.clone(), entry_bytes_max)))
@@ -82,10 +83,10 @@ impl NodeInner {
                 config,
                 identity,
                 shared,
-                links: Arc::new(Links::new(introduction, stop.clone())),
+                links: Arc::new(Links::new(dialer, stop.clone())),
                 groups,
                 raft_config,
-                rhythm,
+                ticker,
                 machines,
                 log: Mutex::new(Some(Arc::new(log))),
                 handler: RwLock::default(),
@@ -121,7 +122,7 @@ impl NodeInner {
                 _ => {}
             }
         }
-        // It was bound on the threads of whoever opens the node, and would wake those.
+        // Move the listener from the caller's runtime to the node's own.
         let listener = listener.into_std().and_then(TcpListener::from_std);
         let listener = listener.map_err(|e| Error::io("take over the port for peers", e))?;
         let service = Server::service(node.clone(), node.stop.clone());
@@ -133,7 +134,8 @@ impl NodeInner {
             .initial_connection_window_size(8 << 20)
             .http2_keepalive_interval(Some(Duration::from_secs(2)))
             .http2_keepalive_timeout(Some(Duration::from_secs(3)))
-            // After a stall, all calls that peers gave up meanwhile are read at once. By default 20 of them end the connection.
+            // After a stall, all streams that peers reset in the meantime arrive at once. By default, 20 of them close
+            // the connection.
             .http2_max_pending_accept_reset_streams(Some(16_384))
             .add_service(service)
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), node.stop.clone().cancelled_owned());
@@ -153,10 +155,10 @@ impl NodeInner {
                 inner.die(format!("the log failed: {error}"));
             }
         });
-        node.tasks.spawn(balance::tend(node.clone()));
-        node.tasks.spawn(elections::tend(node.clone()));
-        node.tasks.spawn(addresses::tend(node.clone()));
-        node.tasks.spawn(purge::tend(node.clone()));
+        node.tasks.spawn(balance::run(node.clone()));
+        node.tasks.spawn(elections::run(node.clone()));
+        node.tasks.spawn(addresses::run(node.clone()));
+        node.tasks.spawn(purge::run(node.clone()));
         Ok(())
     }
 
@@ -170,10 +172,11 @@ impl NodeInner {
         async move {
             self.set_draining(true);
             let give = async {
-                // It may be elected at this very moment, by those who had not heard of the mark: it leads nothing once it has led nothing for a while.
+                // An election may be finishing right now, so wait for two consecutive rounds in which this node leads
+                // nothing.
                 let mut led_nothing = false;
                 loop {
-                    let left = balance::give_away(self).await;
+                    let left = balance::transfer_all(self).await;
                     if left == 0 && led_nothing {
                         return;
                     }
@@ -189,17 +192,16 @@ impl NodeInner {
         .boxed()
     }
 
-    /// Whether this node leads only what nobody else can.
-    pub(crate) fn leaves_to_others(&self) -> bool {
+    /// Returns whether this node should lead only groups that no other node can lead.
+    pub(crate) fn avoids_leadership(&self) -> bool {
         [&self.draining, &self.full, &self.unhealthy].iter().any(|reason| reason.load(Ordering::Relaxed))
     }
 
-    /// Marks the node as being drained or not.
     pub(crate) fn set_draining(&self, draining: bool) {
         self.draining.store(draining, Ordering::Relaxed);
     }
 
-    /// Has the leaders of all groups carry out an order, one after the other.
+    /// Sends an admin request to the leader of each group in turn.
     pub(crate) fn everywhere(self: &Arc<Self>, order: Order) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             for group in &self.groups {
@@ -210,13 +212,13 @@ impl NodeInner {
         .boxed()
     }
 
-    /// Has the leader of a group carry out an order, following it when it changes.
+    /// Sends an admin request to the leader of a group, and retries if the leader changes.
     pub(crate) fn at_leader(self: &Arc<Self>, partition: u32, order: Order) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let group = self.groups.get(partition as usize);
             let group: &Arc<GroupInner> =
                 group.ok_or_else(|| ChangeError::Refused(format!("there is no partition {partition}")))?;
-            // A new replica may have to fetch everything; the leader has the tighter limits.
+            // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
             let limit = Duration::from_secs(630);
             let patience = self.config.timing.election_max * 4;
             let begun = Instant::now();
@@ -255,7 +257,7 @@ impl NodeInner {
                 let replica = group.replica().ok();
                 group.set(None, Health::Stopped);
                 if let Some(replica) = replica {
-                    if tokio::time::timeout(APPLY_PATIENCE, replica.stop()).await.is_err() {
+                    if tokio::time::timeout(APPLY_TIMEOUT, replica.stop()).await.is_err() {
                         tracing::error!(
                             partition = group.partition,
                             "shutting down while entries are still being applied"
@@ -267,9 +269,9 @@ impl NodeInner {
             node.tasks.close();
             node.tasks.wait().await;
             let log = lock(&node.log).take();
-            // Writes what is queued, and waits for it.
+            // Dropping the log writes the queued requests and blocks until they are durable.
             let _ = tokio::task::spawn_blocking(move || drop(log)).await;
-            // Connections that end now still hold the rows they served; the directory is the caller's when nothing is open in it.
+            // Closing connections may still hold a store. Wait, so that the caller can reuse the directory.
             if tokio::time::timeout(READERS_END, futures::future::join_all(closing)).await.is_err() {
                 tracing::warn!("a store is still being read after shutdown");
             }

@@ -1,4 +1,5 @@
-//! How the members of a group agree to skip an entry that halts them. The group has no leader then, so they are asked one by one.
+//! The protocol by which members agree to skip an entry that halts them. The group has no leader then, so each member
+//! is asked directly.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::wire::order::Order;
 use crate::wire::order_reply::Result as Kind;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-/// How often a halted replica looks whether its entry was skipped.
+/// How often a halted replica checks whether its entry was skipped.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// See [`Node::skip_entry`](crate::Node::skip_entry).
@@ -36,18 +37,18 @@ pub(crate) async fn skip(
         match ask(node, member, partition, Order::MaySkip(entry)).await {
             Ok(true) => halted.push(member),
             Ok(false) => behind.push(member),
-            // A member that answers counts, even if the operator takes it for lost.
+            // A member that responds counts, even if the operator listed it as lost.
             Err(ChangeError::Unavailable(_)) if without.contains(&member.node) => {}
             Err(error) => return Err(error),
         }
     }
-    // A majority that still runs may apply the entry at any moment.
+    // A majority that is still running may apply the entry at any time.
     if halted.is_empty() || behind.len() * 2 > members.len() {
         let (halted, all, index) = (halted.len(), members.len(), entry.index);
         let reason = format!("{halted} of {all} members have halted at entry {index}; the others may still apply it");
         return Err(ChangeError::Refused(reason));
     }
-    // Those that run come first: only they can still refuse.
+    // Start with the running members, because only they can still reject the skip.
     let mut skipped = Vec::new();
     for member in behind.into_iter().chain(halted) {
         ask(node, member, partition, Order::Skip(entry)).await?;
@@ -80,7 +81,7 @@ pub(crate) fn watch(node: &Arc<NodeInner>, group: &Arc<GroupInner>) {
                 () = node.stop.cancelled() => return,
             };
             if is_skipped {
-                // It fails while a reader still holds the old rows.
+                // This fails while a reader still holds the old store.
                 let Err(error) = reopen(&node, &group, entry).await else { return };
                 tracing::warn!(partition = group.partition, error, "cannot restart the replica yet");
             }

@@ -1,7 +1,7 @@
 //! The entries of a group that operators have skipped, kept in the file `SKIPPED` beside its rows.
 //!
-//! The log keeps their bytes. They are applied as empty entries, and sent to other replicas as empty entries, so a later build that
-//! could apply them never does.
+//! The log keeps their bytes. They are applied as empty entries, and sent to other replicas as empty entries, so a
+//! later build that could apply them never does.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,7 +18,6 @@ use crate::types::{Entry, Member};
 
 pub(crate) const FILE: &str = "SKIPPED";
 
-/// See the module.
 #[derive(Default)]
 pub(crate) struct Skipped(Mutex<State>);
 
@@ -26,7 +25,7 @@ pub(crate) struct Skipped(Mutex<State>);
 struct State {
     /// Digests by index.
     entries: BTreeMap<u64, u32>,
-    /// Entries up to here are applied, or being applied.
+    /// The last index that is applied or being applied.
     taken: u64,
     poison: Option<Poison>,
 }
@@ -36,11 +35,11 @@ struct State {
 pub(crate) struct Poison {
     pub(crate) index: u64,
     pub(crate) digest: u32,
-    /// A halted replica has no Raft core that knows them.
+    /// The group's members. A halted replica has no Raft core to ask for them.
     pub(crate) members: Vec<Member>,
 }
 
-/// Names the content of an entry, so that a mistyped index skips nothing.
+/// Returns the digest of an entry's payload. A skip must name it, so that a mistyped index skips nothing.
 pub(crate) fn digest(payload: &[u8]) -> u32 {
     crc32fast::hash(payload)
 }
@@ -63,7 +62,7 @@ impl Skipped {
         Ok(())
     }
 
-    /// Empties the skipped ones among these entries.
+    /// Replaces the skipped entries among these with empty ones.
     pub(crate) fn blank<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
         let state = lock(&self.0);
         if state.entries.is_empty() {
@@ -78,12 +77,12 @@ impl Skipped {
         }
     }
 
-    /// From now on it is too late to skip entries up to this index.
+    /// Records that the entries up to `index` can no longer be skipped.
     pub(crate) fn take(&self, index: u64) {
         lock(&self.0).taken = index;
     }
 
-    /// The state machine could not apply an entry.
+    /// Records that the state machine could not apply an entry.
     pub(crate) fn halt(&self, poison: Poison) {
         let mut state = lock(&self.0);
         state.taken = poison.index.saturating_sub(1);
@@ -98,12 +97,14 @@ impl Skipped {
         lock(&self.0).entries.get(&index) == Some(&digest)
     }
 
-    /// Whether the replica has halted at this entry or skipped it; `false`: it has not reached it. The error says why it may not skip it.
+    /// Returns `true` if the replica has halted at this entry or skipped it, and `false` if it has not reached it.
+    /// Fails if the entry must not be skipped.
     pub(crate) fn check(&self, index: u64, digest: u32) -> Result<bool, String> {
         lock(&self.0).check(index, digest)
     }
 
-    /// Records a skip durably, unless [`check`](Self::check) fails. Nothing is applied in between.
+    /// Records a skip durably, unless [`check`](Self::check) fails. No entry is applied between the check and the
+    /// write.
     pub(crate) fn add(&self, dir: &Path, index: u64, digest: u32) -> Result<(), String> {
         let mut state = lock(&self.0);
         state.check(index, digest)?;

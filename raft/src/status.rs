@@ -1,4 +1,4 @@
-//! How a group is, as this node sees it: for operators, metrics and whoever asks whether it can be relied on.
+//! The status of a group on this node, for operators, metrics and health checks.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -7,48 +7,44 @@ use crate::group::{GroupInner, Leadership, leads, since};
 use crate::progress::lock;
 use crate::types::node_of;
 
-/// One replica as its leader or itself sees it.
+/// The status of one replica, as this node sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaStatus {
-    /// The node it lives on.
     pub node: u64,
-    /// Where clients reach that node.
+    /// The node's address for clients.
     pub endpoint: String,
-    /// Where peers reach that node.
+    /// The node's address for peers.
     pub peer_endpoint: String,
-    /// Whether it votes; otherwise it is a learner, catching up.
+    /// Whether it is a voter. Otherwise it is a learner that is catching up.
     pub voter: bool,
-    /// The last entry it is known to have on disk; only the leader knows of others.
+    /// The last index known to be on its disk. Only the leader knows this for other replicas.
     pub matched: Option<u64>,
-    /// How long ago it last answered the leader, or the term began if it has not answered in it; `None` when this node does not lead.
+    /// Time since its last reply to the leader, or since the term began if it has not replied in this term. It is zero
+    /// for the local replica, and `None` for the others if this node does not lead.
     pub silent: Option<Duration>,
 }
 
-/// Whether a group serves on this node.
+/// The state of a group's replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// No replica of the group lives here.
+    /// This node has no replica of the group.
     Vacant,
-    /// It runs.
     Running,
-    /// Its core died and it is being opened again from disk.
+    /// The Raft core died, and the replica is being reopened from disk.
     Rebuilding,
-    /// It stopped for good and says why; other groups go on.
+    /// The replica has stopped for the given reason. Other groups continue.
     Halted(String),
-    /// It was shut down.
+    /// The node was shut down.
     Stopped,
 }
 
-/// A group's figures on this node.
+/// The status of a group on this node.
 #[derive(Clone, Debug)]
 pub struct GroupStatus {
-    /// Partition number.
     pub partition: u32,
-    /// Whether it serves.
     pub health: Health,
-    /// Who leads.
     pub leadership: Leadership,
-    /// Whether that is certain, see [`Group::is_led`](crate::Group::is_led).
+    /// Whether the group has a live leader. See [`Group::is_led`](crate::Group::is_led).
     pub led: bool,
     /// The last entry in this node's log.
     pub last_index: u64,
@@ -58,18 +54,18 @@ pub struct GroupStatus {
     pub applied_index: u64,
     /// The last entry in the newest durable checkpoint.
     pub checkpoint_index: u64,
-    /// How long ago that was made, or the replica was opened if that is later; `None` when there is no replica here.
+    /// Time since that checkpoint, or since the replica was opened if that is later. `None` if no replica runs here.
     pub checkpoint_age: Option<Duration>,
-    /// The last entry no longer in the log.
+    /// The last entry purged from the log.
     pub purged_index: u64,
-    /// The replicas.
     pub replicas: Vec<ReplicaStatus>,
     /// How often the group was rebuilt since the node started.
     pub rebuilds: u64,
 }
 
 impl GroupInner {
-    /// For how long no majority has acknowledged this node as the leader; `None` where it does not lead.
+    /// Returns how long this leader has been without a majority's acknowledgement, or `None` if this node does not
+    /// lead.
     pub(crate) fn alone(&self) -> Option<Duration> {
         let replica = self.replica().ok().filter(|_| self.leadership.borrow().we_lead)?;
         let leads = lock(&self.leads_since).elapsed();
@@ -82,7 +78,7 @@ impl GroupInner {
         let leadership = self.leadership.borrow().clone();
         let silence = match leadership {
             Leadership { we_lead: true, .. } => self.lease(&replica).since_quorum(),
-            // Whoever stands for election shows itself as the leader.
+            // A candidate reports itself as the leader.
             Leadership { leader: Some(leader), term, .. } if leader.node != node_of(replica.id) => {
                 replica.contact.silence(term)
             }
@@ -109,7 +105,7 @@ impl GroupInner {
         let Ok(replica) = self.replica() else {
             return status;
         };
-        let m = replica.figures();
+        let m = replica.raft_metrics();
         status.last_index = m.last_log_index.unwrap_or(0);
         status.committed_index = m.cluster_committed.map_or(0, |id| id.index);
         status.purged_index = m.purged.map_or(0, |id| id.index);

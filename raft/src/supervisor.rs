@@ -1,4 +1,4 @@
-//! Follows a replica's core: tells the group who leads, and opens the replica again when the core dies.
+//! Supervises a replica's Raft core: publishes leadership changes, and reopens the replica if the core dies.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,14 +14,14 @@ use crate::host::NodeInner;
 use crate::machine::Halt;
 use crate::metrics;
 use crate::progress::lock;
-use crate::replica::{APPLY_PATIENCE, Replica};
+use crate::replica::{APPLY_TIMEOUT, Replica};
 use crate::status::Health;
 
-/// A group that dies more often than this within the window is not worth opening again: the process has to start anew.
+/// Most rebuilds of a group within `WINDOW`. One more ends the process.
 const REBUILDS_MAX: usize = 3;
 const WINDOW: Duration = Duration::from_secs(600);
 
-/// Pause after a rebuild that did not even start.
+/// Delay after a rebuild that failed to start.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Supervises a replica that was just put into its group.
@@ -37,18 +37,18 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Repl
             () = follow(&group, &replica) => {}
             () = node.stop.cancelled() => return,
         }
-        // A replica that was taken out of its group on purpose is somebody else's to stop.
+        // If the replica was taken out of its group on purpose, the code that took it out stops it.
         if !group.replica().is_ok_and(|current| Arc::ptr_eq(&current, &replica)) {
             return;
         }
-        let reason = match replica.figures().running_state {
+        let reason = match replica.raft_metrics().running_state {
             Ok(()) => "its tasks ended".to_owned(),
             Err(fatal) => fatal.to_string(),
         };
         group.set(None, Health::Rebuilding);
         tokio::select! {
             () = replica.stop() => {}
-            () = async { node.stop.cancelled().await; tokio::time::sleep(APPLY_PATIENCE).await } => return,
+            () = async { node.stop.cancelled().await; tokio::time::sleep(APPLY_TIMEOUT).await } => return,
         }
         if node.stop.is_cancelled() {
             return;
@@ -89,7 +89,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Repl
                 () = node.stop.cancelled() => return,
             }
         };
-        // A shutdown that came meanwhile has found no replica to stop.
+        // A shutdown during the rebuild found no replica to stop, so stop it here.
         let turn = node.opening.lock().await;
         if node.stop.is_cancelled() {
             drop(turn);
@@ -99,7 +99,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Repl
     }
 }
 
-/// A replica that cannot go on.
+/// Handles a replica that cannot continue: a halt stops its group, and any other error ends the process.
 pub(crate) fn end(node: &Arc<NodeInner>, group: &Arc<GroupInner>, error: Error) {
     match error {
         Error::Halt(halt) => {
@@ -113,27 +113,27 @@ pub(crate) fn end(node: &Arc<NodeInner>, group: &Arc<GroupInner>, error: Error) 
             group.set(None, Health::Halted(halt.to_string()));
             crate::skip::watch(node, group);
         }
-        // A disk that fails one group fails the others next.
+        // A disk that fails for one group will soon fail for the others.
         other => node.die(format!("partition {}: {other}", group.partition)),
     }
 }
 
-/// Ends the core of a replica whose rows were found to be of no use by somebody who read them.
+/// Halts a replica because a reader found its rows unusable.
 pub(crate) async fn halt(group: &GroupInner, reason: &str) {
     let Ok(replica) = group.replica() else { return };
     let (index, reason) = (*group.applied.borrow(), reason.to_owned());
     replica.rows.progress.fail(&Failure::Halt(Halt { index, reason }));
-    // The supervisor sees the core end and does the rest.
+    // The supervisor notices that the core ended and marks the group as halted.
     if let Err(error) = replica.raft.shutdown().await {
         tracing::warn!(partition = group.partition, %error, "the Raft core did not shut down cleanly");
     }
 }
 
-/// Passes on who leads until the core ends.
+/// Publishes leadership changes until the core ends.
 async fn follow(group: &GroupInner, replica: &Replica) {
-    let mut figures = replica.raft.server_metrics();
+    let mut raft_metrics = replica.raft.server_metrics();
     loop {
-        let now = leadership(&figures.borrow_and_update());
+        let now = leadership(&raft_metrics.borrow_and_update());
         group.leadership.send_if_modified(|known| {
             // A core that just started has not read its vote yet.
             if now.term < known.term || *known == now {
@@ -145,7 +145,7 @@ async fn follow(group: &GroupInner, replica: &Replica) {
             *known = now;
             true
         });
-        if figures.changed().await.is_err() {
+        if raft_metrics.changed().await.is_err() {
             return;
         }
     }
@@ -160,13 +160,13 @@ mod tests {
 
     use super::*;
     use crate::net::Lane;
-    use crate::net::link::{Introduction, Links};
+    use crate::net::link::{Dialer, Links};
     use crate::wire::frame::Body;
     use crate::wire::order::Order;
     use crate::wire::{self, Frame};
     use crate::{Batch, Committed, Config, Member, Node, ReadRows, StateMachine, Store};
 
-    /// Keeps the last entry.
+    /// A state machine that stores the last entry.
     struct Last;
 
     impl StateMachine for Last {
@@ -207,7 +207,7 @@ mod tests {
         (node, member)
     }
 
-    /// Turns red when the supervisor does not start the replica again, or never gives up.
+    /// Fails if the supervisor does not restart the replica, or never gives up.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_dead_core_is_opened_again_but_not_for_ever() {
         let dir = tempfile::tempdir().unwrap();
@@ -235,7 +235,7 @@ mod tests {
         node.shutdown().await;
     }
 
-    /// An entry is applied for as long as the first says; the second, whether one is.
+    /// A state machine whose apply blocks while the first flag is set. The second flag is set during an apply.
     struct Slow(Arc<AtomicBool>, Arc<AtomicBool>);
 
     impl StateMachine for Slow {
@@ -259,7 +259,7 @@ mod tests {
         fn flushed(&mut self, _: &crate::Snapshot) {}
     }
 
-    /// Turns red when a replica is opened again while an apply of its earlier life still writes its rows.
+    /// Fails if a replica is reopened while its previous apply thread still writes the rows.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_replica_is_opened_again_after_its_last_apply() {
         let dir = tempfile::tempdir().unwrap();
@@ -288,8 +288,8 @@ mod tests {
         let replica = group.inner.replica().unwrap();
         let _ = replica.raft.external_request(|_| panic!("on purpose")).await;
         drop(replica);
-        // Long enough for whoever loses patience.
-        let early = tokio::time::timeout(APPLY_PATIENCE * 6, second.wait_for(|all| all.len() > 1)).await.is_ok();
+        // Long enough for a supervisor that wrongly gives up after `APPLY_TIMEOUT`.
+        let early = tokio::time::timeout(APPLY_TIMEOUT * 6, second.wait_for(|all| all.len() > 1)).await.is_ok();
         hold.store(false, Ordering::SeqCst);
         let again = tokio::time::timeout(limit, second.wait_for(|all| all.len() > 1)).await.unwrap().unwrap().clone();
         assert_eq!((early, again), (false, vec![false, false]));
@@ -297,7 +297,7 @@ mod tests {
         node.shutdown().await;
     }
 
-    /// Turns red when the supervisor opens a replica again that was halted.
+    /// Fails if the supervisor reopens a halted replica.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_replica_whose_rows_are_of_no_use_stays_down() {
         let dir = tempfile::tempdir().unwrap();
@@ -320,14 +320,14 @@ mod tests {
         node.shutdown().await;
     }
 
-    /// Turns red when the server does not compare the names.
+    /// Fails if the server does not compare the cluster names.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_peer_of_another_cluster_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let (node, member) = node(dir.path()).await;
         for (cluster, answers) in [("test", true), ("other", false)] {
-            let introduction = Introduction::new(cluster, 2, std::sync::Arc::new(crate::Plain));
-            let links = Links::new(introduction, Default::default());
+            let dialer = Dialer::new(cluster, 2, std::sync::Arc::new(crate::Plain));
+            let links = Links::new(dialer, Default::default());
             let question =
                 Frame { body: Some(Body::Order(wire::Order { order: Some(Order::Heard(7)) })), ..Frame::default() };
             let link = links.get(member.node, &member.peer_endpoint, Lane::Control);

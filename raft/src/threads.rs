@@ -1,6 +1,6 @@
-//! The threads on which a node speaks to its peers and runs the cores of its groups.
+//! The node's own tokio runtime, which runs the peer network and the Raft cores.
 //!
-//! They are the node's own. What the layer above does on its threads, however long, keeps no heartbeat and no vote waiting.
+//! It is separate from the caller's runtime, so that load there never delays heartbeats or votes.
 
 use std::io;
 use std::thread::available_parallelism;
@@ -8,12 +8,11 @@ use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio_util::context::TokioContext;
 
-/// See the module.
 pub(crate) struct Threads(Option<Runtime>);
 
 impl Threads {
-    /// Half as many as there are processors: the cores of groups hand over what takes long. And no more than the caller has: a node that
-    /// shares its machine is given fewer with `TOKIO_WORKER_THREADS`.
+    /// Starts half as many threads as there are CPUs (2 to 8), because the cores offload slow work. It starts no more
+    /// than the caller's runtime has, so `TOKIO_WORKER_THREADS` also limits these on a shared machine.
     pub(crate) fn start() -> io::Result<Threads> {
         let count = available_parallelism().map_or(1, usize::from).div_ceil(2).clamp(2, 8);
         let caller = Handle::try_current().ok().filter(|caller| caller.runtime_flavor() == RuntimeFlavor::MultiThread);
@@ -22,7 +21,7 @@ impl Threads {
         Ok(Threads(Some(runtime)))
     }
 
-    /// The future as one of them: whoever waits for it may be anywhere, but what it starts and opens is here.
+    /// Wraps a future so that the tasks and sockets it creates belong to this runtime, wherever it is polled.
     pub(crate) fn within<F: Future>(&self, future: F) -> TokioContext<F> {
         TokioContext::new(future, self.handle().clone())
     }
@@ -34,7 +33,7 @@ impl Threads {
 
 impl Drop for Threads {
     fn drop(&mut self) {
-        // The last to let go may be one of them, and cannot wait for itself.
+        // This may run on one of the runtime's own threads, which cannot wait for itself.
         if let Some(runtime) = self.0.take() {
             runtime.shutdown_background();
         }

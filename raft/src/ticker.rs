@@ -1,8 +1,8 @@
-//! The ticks of a node's groups fall together, so that an idle node wakes once for all of them.
+//! Aligns the ticks of a node's groups, so that an idle node wakes once for all of them.
 //!
-//! openraft looks at the clocks of a group every fifth of a heartbeat, each group at moments of its own. With many groups the
-//! processor never rests: most of what an idle cluster costs is waking up. Here a tick waits for the next beat of its node, two
-//! of which make a heartbeat, and the heartbeats that the groups of a node send at one beat share their packets.
+//! openraft ticks each group every fifth of a heartbeat, at times of its own. With many groups the CPU never sleeps,
+//! and wakeups are most of an idle cluster's cost. Here each group waits for the node's next tick, of which there are
+//! two per heartbeat. Heartbeats sent at the same tick also share packets.
 
 use std::future::Future;
 use std::sync::LazyLock;
@@ -11,65 +11,65 @@ use std::time::Duration;
 use openraft_rt::{AsyncRuntime, Instant as _, OptionalSend};
 use openraft_rt_tokio::{TokioInstant, TokioRuntime};
 
-/// A wait this short is not a tick's; openraft gathers finished writes so.
+/// Shorter sleeps are not ticks and are not aligned. openraft uses them to batch write completions.
 const SHORT: Duration = Duration::from_micros(10);
 
 static ORIGIN: LazyLock<TokioInstant> = LazyLock::new(TokioInstant::now);
 
 tokio::task_local! {
-    static RHYTHM: Rhythm;
+    static TICKER: Ticker;
 }
 
-/// When the groups of a node tick.
+/// The tick schedule of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Rhythm {
-    beat: Duration,
+pub(crate) struct Ticker {
+    period: Duration,
     phase: Duration,
 }
 
-impl Rhythm {
-    /// Two beats to a heartbeat. Nodes in one process beat at different moments: followers that notice the leader's silence
-    /// at the same one would split the vote.
+impl Ticker {
+    /// Creates a schedule with two ticks per heartbeat. Each node gets its own phase, because followers in one process
+    /// that detect a dead leader at the same time would split the vote.
     pub(crate) fn new(heartbeat: Duration, node: u64) -> Self {
-        let beat = (heartbeat / 2).max(Duration::from_millis(1));
-        // Multiples of the golden section leave no two of a few nodes close to each other.
+        let period = (heartbeat / 2).max(Duration::from_millis(1));
+        // Multiples of the golden ratio keep the phases of a few nodes well apart.
         let part = (node as f64 * 0.618_033_988_749_895).fract();
-        Rhythm { beat, phase: beat.mul_f64(part) }
+        Ticker { period, phase: period.mul_f64(part) }
     }
 
-    /// What openraft is told is the interval between heartbeats. A little less than two beats: it counts from when a heartbeat
-    /// was sent, which is a little after the beat, and the second beat after that must not come too early.
+    /// Returns the heartbeat interval for openraft, slightly less than two ticks. openraft counts from when a heartbeat
+    /// was sent, which is just after a tick, and the next one must be due by the second tick after that.
     pub(crate) fn heartbeat_interval(&self) -> Duration {
-        self.beat * 2 * 7 / 8
+        self.period * 2 * 7 / 8
     }
 
-    /// Runs what starts a group; its tasks tick in this rhythm.
+    /// Runs `start`. The openraft tasks that it spawns follow this schedule.
     pub(crate) fn within<T>(self, start: impl FnOnce() -> T) -> T {
-        RHYTHM.sync_scope(self, start)
+        TICKER.sync_scope(self, start)
     }
 
-    /// Waits for the next beat; returns how late this task goes on after it.
-    pub(crate) async fn beat(&self) -> Duration {
+    /// Waits for the next tick. Returns how late this task woke up.
+    pub(crate) async fn tick(&self) -> Duration {
         let after = TokioInstant::now() + Duration::from_nanos(1);
-        let due = after + self.to_beat(after - *ORIGIN);
+        let due = after + self.until_tick(after - *ORIGIN);
         TokioRuntime::sleep_until(due).await;
         TokioInstant::now() - due
     }
 
-    /// From a moment this long after the origin to the beat at or after it.
-    fn to_beat(self, since_origin: Duration) -> Duration {
-        let beat = self.beat.as_nanos();
-        let past = (since_origin + self.beat - self.phase).as_nanos() % beat;
-        Duration::from_nanos(u64::try_from((beat - past) % beat).unwrap_or(0))
+    /// Returns the time from `since_origin` to the first tick at or after it.
+    fn until_tick(self, since_origin: Duration) -> Duration {
+        let period = self.period.as_nanos();
+        let past = (since_origin + self.period - self.phase).as_nanos() % period;
+        Duration::from_nanos(u64::try_from((period - past) % period).unwrap_or(0))
     }
 }
 
-/// tokio, but a task that was started [within](Rhythm::within) a rhythm wakes from `sleep_until` at a beat. Only ticks wait
-/// that way for longer than a moment.
+/// The tokio runtime, except that in tasks started [within](Ticker::within) a ticker, `sleep_until` wakes at a tick.
+/// Only openraft's ticks use it for more than a very short sleep.
 #[derive(Debug)]
-pub struct Rhythmic(TokioRuntime);
+pub struct TickingRuntime(TokioRuntime);
 
-impl AsyncRuntime for Rhythmic {
+impl AsyncRuntime for TickingRuntime {
     type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
     type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
@@ -83,8 +83,8 @@ impl AsyncRuntime for Rhythmic {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        match RHYTHM.try_get() {
-            Ok(rhythm) => TokioRuntime::spawn(RHYTHM.scope(rhythm, future)),
+        match TICKER.try_get() {
+            Ok(ticker) => TokioRuntime::spawn(TICKER.scope(ticker, future)),
             Err(_) => TokioRuntime::spawn(future),
         }
     }
@@ -94,13 +94,13 @@ impl AsyncRuntime for Rhythmic {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        let Ok(rhythm) = RHYTHM.try_get() else {
+        let Ok(ticker) = TICKER.try_get() else {
             return TokioRuntime::sleep_until(deadline);
         };
         if deadline < TokioInstant::now() + SHORT {
             return TokioRuntime::sleep_until(deadline);
         }
-        let wait = rhythm.to_beat(deadline - *ORIGIN);
+        let wait = ticker.until_tick(deadline - *ORIGIN);
         TokioRuntime::sleep_until(deadline + wait)
     }
 
@@ -126,7 +126,7 @@ impl AsyncRuntime for Rhythmic {
     type Mutex<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::Mutex<T>;
 
     fn new(threads: usize) -> Self {
-        Rhythmic(TokioRuntime::new(threads))
+        TickingRuntime(TokioRuntime::new(threads))
     }
 
     fn block_on<F, T>(&mut self, future: F) -> T
@@ -145,43 +145,42 @@ mod tests {
 
     #[test]
     fn the_runtime_passes_the_suite_of_openraft() {
-        openraft_rt::testing::Suite::<Rhythmic>::test_all();
+        openraft_rt::testing::Suite::<TickingRuntime>::test_all();
     }
 
-    /// Turns red when `to_beat` rounds down, or from the origin and not from the phase.
+    /// Fails if `until_tick` rounds down or ignores the phase.
     #[test]
-    fn a_wait_ends_at_a_beat_of_the_node() {
-        let rhythm = Rhythm { beat: 50 * MS, phase: 20 * MS };
+    fn a_wait_ends_at_a_tick_of_the_node() {
+        let ticker = Ticker { period: 50 * MS, phase: 20 * MS };
         for (since, wait) in [(0, 20), (19, 1), (20, 0), (21, 49), (70, 0), (71, 49), (1_000_001, 19)] {
-            assert_eq!(rhythm.to_beat(since * MS), wait * MS, "{since} ms");
+            assert_eq!(ticker.until_tick(since * MS), wait * MS, "{since} ms");
         }
     }
 
-    /// Turns red when nodes of one process beat together.
     #[test]
-    fn nodes_of_one_process_beat_apart() {
+    fn nodes_of_one_process_tick_apart() {
         for (a, b) in [(1, 2), (2, 3), (1, 3), (3, 4), (1, 4), (4, 5)] {
-            let phase = |node| Rhythm::new(100 * MS, node).phase;
+            let phase = |node| Ticker::new(100 * MS, node).phase;
             let apart = phase(a).abs_diff(phase(b));
             assert!(apart.min(50 * MS - apart) > 5 * MS, "{a} and {b}: {apart:?}");
         }
     }
 
-    /// Turns red when `spawn` forgets the rhythm, or `sleep_until` does not look at it.
+    /// Fails if `spawn` does not pass on the ticker, or `sleep_until` ignores it.
     #[tokio::test(start_paused = true)]
-    async fn tasks_of_a_rhythm_wake_together() {
-        let rhythm = Rhythm::new(100 * MS, 1);
+    async fn tasks_of_a_ticker_wake_together() {
+        let ticker = Ticker::new(100 * MS, 1);
         let start = TokioInstant::now();
         let sleep = |ms: u32| async move {
-            Rhythmic::sleep_until(start + ms * MS).await;
+            TickingRuntime::sleep_until(start + ms * MS).await;
             TokioInstant::now() - start
         };
-        let (a, b) = rhythm.within(|| (Rhythmic::spawn(sleep(101)), Rhythmic::spawn(sleep(102))));
+        let (a, b) = ticker.within(|| (TickingRuntime::spawn(sleep(101)), TickingRuntime::spawn(sleep(102))));
         let (a, b) = (a.await.expect("runs"), b.await.expect("runs"));
-        // A beat may lie between the two moments; then one is a beat after the other.
-        assert!(a == b || b - a == rhythm.beat, "{a:?} and {b:?}");
+        // If a tick lies between the two deadlines, the tasks wake one tick apart.
+        assert!(a == b || b - a == ticker.period, "{a:?} and {b:?}");
         assert!(a >= 101 * MS && a < 152 * MS, "{a:?}");
-        let alone = Rhythmic::spawn(sleep(300)).await.expect("runs");
-        assert_eq!(alone, 300 * MS, "outside a rhythm nothing is rounded");
+        let alone = TickingRuntime::spawn(sleep(300)).await.expect("runs");
+        assert_eq!(alone, 300 * MS, "without a ticker nothing is rounded");
     }
 }

@@ -1,11 +1,11 @@
-//! The openraft type configuration. openraft's names end in this crate; nothing outside sees them.
+//! The openraft type configuration. Other crates do not use openraft's types.
 
 use std::any::Any;
 use std::fmt;
 
 use bytes::Bytes;
 
-/// What an entry carries: opaque bytes, never re-encoded between the proposer, the log, the wire and apply.
+/// The payload of an entry: opaque bytes that are never re-encoded between the proposer, the log, the wire and apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Payload(pub Bytes);
 
@@ -15,7 +15,7 @@ impl fmt::Display for Payload {
     }
 }
 
-/// The state machine's reply on its way to whoever proposed; its type is known at both ends.
+/// A type-erased reply of the state machine. The proposer downcasts it.
 #[derive(Default)]
 pub struct AnyReply(pub Option<Box<dyn Any + Send + Sync>>);
 
@@ -31,14 +31,13 @@ impl fmt::Display for AnyReply {
     }
 }
 
-/// Where a replica lives.
+/// The node that hosts a replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
-    /// The node it lives on.
     pub node: u64,
-    /// Where clients reach that node, as `host:port`.
+    /// The address for clients, as `host:port`.
     pub endpoint: String,
-    /// Where peers reach that node, as `host:port`.
+    /// The address for peers, as `host:port`.
     pub peer_endpoint: String,
 }
 
@@ -55,9 +54,9 @@ openraft::declare_raft_types!(
         R = AnyReply,
         NodeId = u64,
         Node = Member,
-        // One leader per term: the term alone fences, on the wire and in tokens handed to the outside.
+        // One leader per term, so the term alone is enough for fencing, on the wire and in fencing tokens.
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
-        AsyncRuntime = crate::ticker::Rhythmic,
+        AsyncRuntime = crate::ticker::TickingRuntime,
 );
 
 pub(crate) type CommittedLeaderId = openraft::type_config::alias::CommittedLeaderIdOf<TypeConfig>;
@@ -68,17 +67,16 @@ pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershi
 pub(crate) type Membership = openraft::Membership<u64, Member>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
-/// The node a replica lives on.
+/// Returns the node that hosts a replica.
 pub(crate) fn node_of(replica: u64) -> u64 {
     replica >> 32
 }
 
-/// The replica of a node with a sequence number; the pair must never have been used before in its group.
+/// Builds a replica id. The pair must never have been used before in its group.
 pub(crate) fn replica_id(node: u64, sequence: u32) -> u64 {
     node << 32 | u64::from(sequence)
 }
 
-/// A log id from its parts.
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: openraft::vote::leader_id_std::CommittedLeaderId::new(term), index }
 }

@@ -1,4 +1,5 @@
-//! openraft's types as messages of our own and back, for the wire and for disk: an upgrade of openraft changes no byte of either.
+//! Converts between openraft's types and this crate's protobuf messages, so that upgrading openraft changes neither the
+//! wire format nor the disk format.
 
 #[expect(clippy::allow_attributes_without_reason, reason = "generated")]
 mod generated {
@@ -17,7 +18,7 @@ pub(crate) use generated::*;
 
 use crate::types::{self, Payload, TypeConfig};
 
-/// A message that does not say what it must.
+/// A message with a missing or invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed peer message: {0}")]
 pub struct Malformed(pub &'static str);
@@ -164,7 +165,7 @@ impl TryFrom<Appended> for AppendEntriesResponse<TypeConfig> {
 
     fn try_from(a: Appended) -> Result<Self, Malformed> {
         use appended::Result as Kind;
-        // A number this version does not know must not pass for a success.
+        // A result that this version does not know must not count as success.
         match Kind::try_from(a.result).map_err(|_| Malformed("appended.result"))? {
             Kind::Success => Ok(AppendEntriesResponse::Success),
             Kind::Partial => Ok(AppendEntriesResponse::PartialSuccess(a.log_id.map(Into::into))),
@@ -246,7 +247,7 @@ impl From<Result<(), TransferLeaderError<TypeConfig>>> for TransferReply {
 }
 
 impl TransferReply {
-    /// The answer to `request` as openraft wants it.
+    /// Converts this reply to `request` into openraft's result type.
     pub(crate) fn into_result(
         self,
         request: &TransferLeaderRequest<TypeConfig>,
@@ -266,7 +267,7 @@ impl TransferReply {
     }
 }
 
-/// What a snapshot holds, from its parts.
+/// Builds the metadata of a snapshot.
 pub(crate) fn snapshot_meta(
     last: Option<LogId>,
     membership: Option<StoredMembership>,

@@ -1,4 +1,4 @@
-//! Clusters in one process: what is proposed is applied everywhere, whoever dies.
+//! In-process clusters: proposals are applied on every replica, whichever node fails.
 
 use crate::cluster_support::*;
 use bytes::Bytes;
@@ -42,7 +42,7 @@ async fn three_nodes_agree() {
     cluster.down().await;
 }
 
-/// Turns red when nodes live on the threads of the layer above: the only one of these is blocked here until all is agreed.
+/// Fails if nodes run on the caller's runtime. Its only thread is blocked here until every entry is committed.
 #[tokio::test]
 async fn a_busy_layer_above_keeps_no_peer_waiting() {
     let cluster = Cluster::new(3, 1).await;
@@ -60,7 +60,7 @@ async fn a_busy_layer_above_keeps_no_peer_waiting() {
     cluster.down().await;
 }
 
-/// Turns red when `Group::submit` does not hand proposals to the core before it returns.
+/// Fails if `Group::submit` returns before it has passed the proposal to the core.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn proposals_enter_the_log_in_the_order_of_submission() {
     let cluster = Cluster::new(3, 1).await;
@@ -122,7 +122,7 @@ async fn everything_is_there_after_all_were_stopped() {
     cluster.down().await;
 }
 
-/// Turns red when `GroupInner::submit` leaves out `with_leader`, once the check of the watch before it is gone too.
+/// Fails if `GroupInner::enqueue` drops both `with_leader` and the leadership check before it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_proposal_of_a_past_term_is_refused() {
     let cluster = Cluster::new(3, 1).await;
@@ -232,7 +232,7 @@ async fn a_panic_in_apply_halts_and_names_the_entry() {
     cluster.down().await;
 }
 
-/// Turns red when `founding::found` leaves out `remember`.
+/// Fails if bootstrap does not ask the peers whether they know this node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_disk_was_lost_is_not_founded_again() {
     let mut cluster = Cluster::new(3, 1).await;
@@ -246,7 +246,7 @@ async fn a_node_whose_disk_was_lost_is_not_founded_again() {
     cluster.down().await;
 }
 
-/// Turns red when a node starts without something that it had: with an empty log it could vote twice.
+/// Fails if a node starts with part of its directory missing. With an empty log it could vote twice.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_lost_a_part_of_its_directory_does_not_start() {
     let mut cluster = Cluster::new(1, 2).await;
@@ -264,7 +264,7 @@ async fn a_node_that_lost_a_part_of_its_directory_does_not_start() {
         let part = dir.join(part);
         let is_dir = part.is_dir();
         std::fs::rename(&part, &kept).unwrap();
-        // A volume that is not mounted leaves an empty directory behind.
+        // An unmounted volume leaves an empty directory.
         for empty in [false, true].into_iter().filter(|empty| is_dir || !empty) {
             if empty {
                 std::fs::create_dir(&part).unwrap();
@@ -326,7 +326,7 @@ async fn the_layer_above_can_ask_other_nodes() {
     cluster.down().await;
 }
 
-/// Turns red when anything proposes, or saves a commit mark, on a clock.
+/// Fails if a timer proposes an entry or saves a commit mark.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_cluster_writes_nothing() {
     let cluster = Cluster::with(3, 2, false, eager()).await;
@@ -342,11 +342,11 @@ async fn an_idle_cluster_writes_nothing() {
         files.sort();
         files.iter().filter_map(|f| std::fs::read(f).ok()).collect()
     };
-    // Commit marks and purges of what was proposed may still follow; then nothing must.
+    // Commit marks and purges for the proposals may still be written. After them, nothing may be.
     let mut before = written();
     let mut quiet = 0;
     while quiet < 10 {
-        // A heartbeat that was answered: the cluster lived through an interval.
+        // Wait for one full heartbeat interval.
         until("an old answer", || group.since_quorum().is_some_and(|age| age.as_millis() > 80).then_some(())).await;
         until("a new answer", || group.since_quorum().is_some_and(|age| age.as_millis() < 80).then_some(())).await;
         let now = written();

@@ -8,7 +8,7 @@ use openraft::RaftLogReader;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use raft::log::{FileIo, Log, LogConfig, SlowSync};
 
-/// Red when `Places::in_segment` or `Replay::record` mix up groups, e.g. when `replay` ignores `frame.gid`.
+/// Fails if `Locations::in_segment` or `Replay::record` mixes up groups, for example by ignoring `frame.gid`.
 #[tokio::test]
 async fn interleaved_groups_stay_apart() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -50,7 +50,7 @@ async fn interleaved_groups_stay_apart() {
     check(&open(dir.path())).await;
 }
 
-/// Red when `tell` or `flush` in `log/writer.rs` run once per request.
+/// Fails if the writer syncs or replies once per request.
 #[tokio::test]
 async fn what_waits_during_a_sync_is_written_with_one_sync() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -81,7 +81,6 @@ async fn what_waits_during_a_sync_is_written_with_one_sync() {
     assert_eq!(io.faults.syncs.load(Ordering::SeqCst), before + 2);
 }
 
-/// Red when `append` in `log/store.rs` does not wait for space.
 #[tokio::test]
 async fn appends_wait_while_the_queue_is_full() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -120,7 +119,7 @@ async fn holes_and_oversized_entries_are_refused_and_change_nothing() {
     assert_eq!(indexes(&read(&group).await), vec![1, 2, 3, 4, 5]);
 }
 
-/// Red when `limited_get_log_entries` in `log/store.rs` returns `plan.read()` for a purged start, or `fits` counts wrong.
+/// Fails if `limited_get_log_entries` returns entries after a purged start, or miscounts bytes.
 #[tokio::test]
 async fn reads_for_replication_are_bounded_by_bytes() {
     for cache_bytes in [0, 64 << 20] {
@@ -148,7 +147,7 @@ async fn reads_for_replication_are_bounded_by_bytes() {
     }
 }
 
-/// Red when `evict` in `log/writer.rs` does nothing, or `State::evict` does not stop at what is not durable.
+/// Fails if `Writer::evict` does nothing, or `State::evict` drops entries that are not durable.
 #[tokio::test]
 async fn memory_stays_near_its_budget() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -169,7 +168,7 @@ async fn memory_stays_near_its_budget() {
     }
 }
 
-/// Red when `collect` in `log/writer.rs` returns at once.
+/// Fails if `Writer::collect` does nothing.
 #[tokio::test]
 async fn purged_segments_go_and_their_files_are_used_again() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -191,7 +190,7 @@ async fn purged_segments_go_and_their_files_are_used_again() {
     assert_eq!(contents(&log.group(1)).await, expected);
 }
 
-/// Red when `rewrite` in `log/writer.rs` is not called, or copies without moving the places.
+/// Fails if `Writer::rewrite` is not called, or does not update the entries' locations.
 #[tokio::test]
 async fn a_group_that_never_purges_does_not_keep_every_segment() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -203,7 +202,7 @@ async fn a_group_that_never_purges_does_not_keep_every_segment() {
     for round in 0..60 {
         fill(&mut busy, 1, 1 + round * 10..11 + round * 10, 4000).await;
         busy.purge(log_id(1, 10 + round * 10)).await.expect("purges");
-        // From disk, while they are being moved.
+        // Read them from disk while they are being moved.
         assert_eq!(indexes(&read(&idle).await), vec![1, 2, 3, 4, 5], "round {round}");
     }
     settle(&busy).await;
@@ -242,7 +241,7 @@ async fn a_forgotten_group_leaves_nothing() {
     assert_eq!(indexes(&read(&open(dir.path()).group(1)).await), vec![5, 6]);
 }
 
-/// Red when `Writer::fail` in `log/writer.rs` does not close the queue, or when anything syncs again.
+/// Fails if `Writer::fail` does not close the queue, or if the sync is retried.
 #[tokio::test]
 async fn a_failed_sync_stops_the_log_for_good() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -275,7 +274,7 @@ async fn a_failed_sync_stops_the_log_for_good() {
     assert_eq!(log.group(2).read_vote().await.expect("reads"), None);
 }
 
-/// Red when `Writer::flush` in `log/writer.rs` ignores the error of the write.
+/// Fails if `Writer::flush` ignores a write error.
 #[tokio::test]
 async fn a_write_cut_short_stops_the_log_and_is_cut_off_at_the_next_start() {
     for left in [0, 1, 20, 21, 30, 90] {

@@ -1,4 +1,4 @@
-//! The log of a process that gets SIGKILL: nothing it acknowledged is lost.
+//! A process that gets SIGKILL loses nothing that its log acknowledged.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
@@ -18,14 +18,14 @@ fn config() -> LogConfig {
     LogConfig { segments_max: 3, cache_bytes: 100_000, ..small() }
 }
 
-/// Not a test by itself: the process that `killed_at_any_moment_nothing_acknowledged_is_lost` starts and kills. Says on
-/// standard output what became durable, after it did.
+/// Not a test: the child process of `killed_at_any_moment_nothing_acknowledged_is_lost`. It prints each write to
+/// standard output once it is durable.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_process_that_gets_killed() {
     let Some(dir) = std::env::var_os(DIR).map(PathBuf::from) else { return };
     let log = Log::open(dir, config(), Box::new(FileIo)).expect("opens");
     let tell = |what: String| {
-        // One write per line: a kill never leaves half of one, and libtest does not hold it back.
+        // One direct write per line, so that a kill never leaves half a line and libtest does not buffer it.
         std::io::stdout().write_all(what.as_bytes()).expect("somebody listens");
         std::io::stdout().flush().expect("somebody listens");
     };
@@ -41,7 +41,7 @@ async fn the_process_that_gets_killed() {
                 let count = 1 + next % 3;
                 fill(&mut group, term, next..next + count, 100 + 700 * (gid as usize)).await;
                 tell(format!("entry {gid} {term} {next} {count}\n"));
-                // The first group keeps everything small for long, the others let go soon.
+                // The first group keeps its small entries for long. The others purge soon.
                 let keep = if gid == 0 { 400 } else { 20 };
                 if next % 7 == 0 && next > keep {
                     group.purge(log_id(term, next - keep)).await.expect("purges");
@@ -60,8 +60,8 @@ struct Acknowledged {
     entries: BTreeMap<u64, u64>,
 }
 
-/// Red when `Writer::encode` in `log/writer.rs` says that appends need no write before they are told, for example when
-/// `tell` is called before `flush`; or when `drop_segment` is called without waiting for what was queued.
+/// Fails if the writer acknowledges appends before it flushes them, or deletes a segment without waiting for the queued
+/// requests.
 #[tokio::test]
 async fn killed_at_any_moment_nothing_acknowledged_is_lost() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -74,7 +74,7 @@ async fn killed_at_any_moment_nothing_acknowledged_is_lost() {
             .spawn()
             .expect("starts");
         let mut lines = BufReader::new(child.stdout.take().expect("piped")).lines().map(|l| l.expect("text"));
-        // Not round numbers, so that the kill meets the writer in different places.
+        // Irregular counts, so that the kill hits the writer at different points.
         let kill_after = 3 + round * round * 7 % 310;
         let mut seen = 0;
         for line in lines.by_ref() {
@@ -85,7 +85,7 @@ async fn killed_at_any_moment_nothing_acknowledged_is_lost() {
             }
         }
         assert_eq!(seen, kill_after, "the child ended by itself");
-        // What was on its way when the kill arrived had been acknowledged too.
+        // Lines still in the pipe at the kill were acknowledged too.
         for line in lines {
             acknowledge(&mut told, &line);
         }
@@ -113,7 +113,7 @@ async fn killed_at_any_moment_nothing_acknowledged_is_lost() {
     assert!(last > 300, "only {last} entries");
 }
 
-/// Notes a line of the child; false when it is not one of ours.
+/// Records a line of the child's output. Returns `false` if it is not an acknowledgement.
 fn acknowledge(told: &mut BTreeMap<u32, Acknowledged>, line: &str) -> bool {
     let mut words = line.split(' ');
     let kind = words.next();

@@ -1,4 +1,4 @@
-//! Power failures at every step of the log: what was not synced may be there, in part or not at all.
+//! Power failures at every step of the log. Unsynced writes may survive fully, partly or not at all.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -13,10 +13,10 @@ use raft::log::{Error, Log, LogConfig, LogFile, LogIo};
 
 const SECTOR_BYTES: u64 = 512;
 
-/// A small generator, so that a failure is repeated by its seed.
-struct Dice(u64);
+/// A small seeded random number generator, so that failures are reproducible.
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -25,17 +25,17 @@ impl Dice {
     }
 }
 
-/// A disk in memory that knows what a power failure may take.
+/// An in-memory disk that can simulate a power failure.
 #[derive(Clone, Debug, Default)]
 struct Disk(Arc<Mutex<Inner>>);
 
 #[derive(Clone, Debug, Default)]
 struct Inner {
     files: Vec<Contents>,
-    /// Names as the process sees them, and changes of names that are not durable: name, file before.
+    /// The directory as the process sees it. `durable_names` is the directory as of its last sync.
     names: BTreeMap<PathBuf, usize>,
     durable_names: BTreeMap<PathBuf, usize>,
-    /// Calls that change something; the power fails at number `fails_at`.
+    /// The number of modifying calls so far. The power fails at call `fails_at`.
     calls: u64,
     fails_at: Option<u64>,
 }
@@ -49,7 +49,7 @@ struct Contents {
 }
 
 impl Disk {
-    /// Counts a change, or refuses it when the power is off.
+    /// Counts a modifying call, and fails it if the power is off.
     fn change(&self) -> io::Result<std::sync::MutexGuard<'_, Inner>> {
         let mut inner = self.0.lock().expect("a disk");
         inner.calls += 1;
@@ -59,14 +59,14 @@ impl Disk {
         }
     }
 
-    /// What is found when the power is back.
-    fn after_power_failure(&self, dice: &mut Dice) -> Disk {
+    /// Returns the disk as it is when the power is back.
+    fn after_power_failure(&self, rng: &mut Rng) -> Disk {
         let inner = self.0.lock().expect("a disk");
         let files = inner.files.iter().map(|file| {
             let mut durable = file.durable.clone();
             for (at, bytes) in &file.dirty {
                 for (n, sector) in bytes.chunks(SECTOR_BYTES as usize).enumerate() {
-                    if dice.below(2) == 0 {
+                    if rng.below(2) == 0 {
                         let at = *at as usize + n * SECTOR_BYTES as usize;
                         durable.resize(durable.len().max(at + sector.len()), 0);
                         durable[at..at + sector.len()].copy_from_slice(sector);
@@ -76,8 +76,8 @@ impl Disk {
             Contents { current: durable.clone(), durable, dirty: Vec::new() }
         });
         let files = files.collect();
-        // The directory was written or it was not.
-        let names = if dice.below(2) == 0 { &inner.names } else { &inner.durable_names };
+        // Unsynced directory changes survive either all or not at all.
+        let names = if rng.below(2) == 0 { &inner.names } else { &inner.durable_names };
         let inner = Inner { files, names: names.clone(), durable_names: names.clone(), ..Inner::default() };
         Disk(Arc::new(Mutex::new(inner)))
     }
@@ -147,7 +147,7 @@ impl LogFile for File {
         let mut inner = self.disk.change()?;
         let file = &mut inner.files[self.id];
         file.current[offset as usize..offset as usize + buf.len()].copy_from_slice(buf);
-        // Whole sectors go to the disk, with what was in them before.
+        // The disk writes whole sectors, including their unchanged bytes.
         let start = offset / SECTOR_BYTES * SECTOR_BYTES;
         let end = (offset + buf.len() as u64).next_multiple_of(SECTOR_BYTES).min(file.current.len() as u64);
         let sectors = file.current[start as usize..end as usize].to_vec();
@@ -164,13 +164,13 @@ impl LogFile for File {
     }
 }
 
-/// What may be found of a group.
+/// What the test knows about a group, to check recovery against.
 #[derive(Clone, Debug, Default)]
 struct Known {
     vote: u64,
-    /// Entries that must be there, unless purged: index and term.
+    /// The terms, by index, of the entries that must exist unless they were purged.
     entries: BTreeMap<u64, u64>,
-    /// Highest purge asked for.
+    /// The highest purge requested.
     purged: u64,
     /// Highest index ever appended.
     highest: u64,
@@ -188,7 +188,7 @@ fn config() -> LogConfig {
     LogConfig { segments_max: 2, cache_bytes: 8_000, ..small() }
 }
 
-/// All groups let go of everything at once, so that segments become free while purges are still queued.
+/// Purges every group completely, so that segments become free while purges are still queued.
 async fn purge_all(log: &Log, known: &mut [Known]) -> io::Result<()> {
     for (gid, known) in (0..).zip(known) {
         let mut group = log.group(gid);
@@ -201,39 +201,39 @@ async fn purge_all(log: &Log, known: &mut [Known]) -> io::Result<()> {
 }
 
 /// Appends, truncates, purges and votes until the power fails.
-async fn work(log: &Log, known: &mut [Known], dice: &mut Dice, steps: u64) {
+async fn work(log: &Log, known: &mut [Known], rng: &mut Rng, steps: u64) {
     for _ in 0..steps {
-        if dice.below(25) == 0 && purge_all(log, known).await.is_err() {
+        if rng.below(25) == 0 && purge_all(log, known).await.is_err() {
             return;
         }
-        let gid = dice.below(u64::from(GROUPS)) as u32;
+        let gid = rng.below(u64::from(GROUPS)) as u32;
         let (mut group, known) = (log.group(gid), &mut known[gid as usize]);
         let state = group.get_log_state().await.expect("reads");
         let next = state.last_log_id.map_or(1, |id| id.index + 1);
         let purged = state.last_purged_log_id.map_or(0, |id| id.index);
-        let failed = match dice.below(10) {
+        let failed = match rng.below(10) {
             0 => {
                 let term = known.vote + 1;
                 let saved = group.save_vote(&vote(term)).await;
                 known.vote += u64::from(saved.is_ok());
                 saved.is_err()
             }
-            // The group that is written least keeps what it has, so that it has to be copied.
-            1 | 2 if gid != 1 || dice.below(10) == 0 => {
+            // The group that writes least rarely purges, so that its entries must be copied.
+            1 | 2 if gid != 1 || rng.below(10) == 0 => {
                 let upto = purged + (next - purged) / 2;
                 known.purged = known.purged.max(upto);
                 group.purge(log_id(1, upto)).await.is_err()
             }
             3 => {
-                let after = next.saturating_sub(1 + dice.below(3)).max(purged);
+                let after = next.saturating_sub(1 + rng.below(3)).max(purged);
                 known.entries.split_off(&(after + 1));
                 let term = state.last_log_id.map_or(1, |id| id.leader_id.term);
                 group.truncate_after((after > 0).then(|| log_id(term, after))).await.is_err()
             }
             4 => group.save_committed(state.last_log_id).await.is_err(),
             _ => {
-                let term = state.last_log_id.map_or(1, |id| id.leader_id.term) + dice.below(2);
-                let count = 1 + dice.below(3);
+                let term = state.last_log_id.map_or(1, |id| id.leader_id.term) + rng.below(2);
+                let count = 1 + rng.below(3);
                 for index in next..next + count {
                     known.ever.entry(index).or_default().push(term);
                 }
@@ -252,7 +252,7 @@ async fn work(log: &Log, known: &mut [Known], dice: &mut Dice, steps: u64) {
     }
 }
 
-/// Everything acknowledged is there, and nothing that was never appended.
+/// Checks that the log has everything that was acknowledged, and nothing that was never appended.
 async fn check(log: &Log, known: &mut [Known], what: &str) {
     for (gid, known) in (0..).zip(known) {
         let mut group = log.group(gid);
@@ -273,35 +273,35 @@ async fn check(log: &Log, known: &mut [Known], what: &str) {
             let expected = crate::log_support::entry(term, *index, payload(gid, term, *index, size(gid)));
             assert_eq!(entry, &expected, "{what}: group {gid} entry {index}");
         }
-        // From here on what was found counts.
+        // The recovered state is the new baseline.
         known.entries = found.iter().map(|(index, e)| (*index, e.log_id.leader_id.term)).collect();
         known.purged = known.purged.max(purged);
     }
 }
 
-/// Red when `collect` in `log/writer.rs` drops a segment without waiting for `handled` or without the flush, when
-/// `Segment::create` renames before the sync, or when `Spares::recycle` does not sync the directory.
+/// Fails if `Writer::collect` deletes a segment without waiting for `handled` or without a flush, if `Segment::create`
+/// renames before the sync, or if `Spares::recycle` does not sync the directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_power_failure_at_any_call_loses_nothing_acknowledged() {
     let mut dropped = 0;
     for seed in 1..=250u64 {
-        let dice = &mut Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let rng = &mut Rng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15));
         let mut disk = Disk::default();
         let mut known = vec![Known::default(); GROUPS as usize];
-        // Several failures of the same disk, one after the other, each later in the work.
+        // Several power failures in a row on the same disk.
         for life in 0..4 {
             let what = format!("seed {seed}, life {life}");
-            let fails_at = 2 + dice.below(if life == 0 { 30 } else { 500 });
+            let fails_at = 2 + rng.below(if life == 0 { 30 } else { 500 });
             disk.0.lock().expect("a disk").fails_at = Some(fails_at);
             match Log::open("/log", config(), Box::new(disk.clone())) {
                 Ok(log) => {
                     check(&log, &mut known, &what).await;
-                    work(&log, &mut known, dice, 400).await;
+                    work(&log, &mut known, rng, 400).await;
                 }
                 Err(Error::Io { source, .. }) if source.to_string() == "no power" => {}
                 Err(error) => panic!("{what}: {error}"),
             }
-            disk = disk.after_power_failure(dice);
+            disk = disk.after_power_failure(rng);
         }
         let log = Log::open("/log", config(), Box::new(disk.clone())).expect("opens after a power failure");
         check(&log, &mut known, &format!("seed {seed}, end")).await;

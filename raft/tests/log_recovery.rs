@@ -1,4 +1,4 @@
-//! What the log does with damaged and unfinished files.
+//! Recovery of the log from damaged and unfinished files.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ const PREAMBLE_BYTES: usize = 64;
 const BATCH: u8 = 1;
 const ENTRY: u8 = 3;
 
-/// Records of a segment: offset, size, kind.
+/// Returns the offset, size and kind of each record in a segment.
 fn records(bytes: &[u8]) -> Vec<(usize, usize, u8)> {
     let mut found = Vec::new();
     let mut at = PREAMBLE_BYTES;
@@ -25,7 +25,7 @@ fn records(bytes: &[u8]) -> Vec<(usize, usize, u8)> {
     found
 }
 
-/// The files of a log as a kill would leave them: a copy taken while it is open.
+/// Copies the segments of an open log, which gives the files that a kill would leave.
 fn kill(dir: &Path) -> tempfile::TempDir {
     let copy = tempfile::tempdir().expect("a directory");
     for segment in segments(dir) {
@@ -48,7 +48,7 @@ fn runtime() -> Runtime {
     tokio::runtime::Builder::new_current_thread().build().expect("a runtime")
 }
 
-/// Entries 1 to `count`, each written and synced alone, and the files as a kill leaves them.
+/// Writes entries 1 to `count`, with one sync each, and returns the files that a kill would leave.
 fn killed_after(count: u64) -> tempfile::TempDir {
     let dir = tempfile::tempdir().expect("a directory");
     let log = open(dir.path());
@@ -61,7 +61,7 @@ fn killed_after(count: u64) -> tempfile::TempDir {
     kill(dir.path())
 }
 
-/// Red when `is_torn_end` in `log/recover.rs` returns false.
+/// Fails if `Replay::is_torn_end` always returns false.
 #[test]
 fn the_last_record_torn_at_any_byte_is_cut_off() {
     let runtime = runtime();
@@ -69,7 +69,7 @@ fn the_last_record_torn_at_any_byte_is_cut_off() {
     let (last, size, kind) = *records(&whole).last().expect("records");
     assert_eq!(kind, ENTRY);
     for cut in 0..size {
-        // What was in the file before: zeros, or records of an earlier use.
+        // The file's earlier content: zeros, or records from before it was recycled.
         for filler in [0, 0xa5] {
             let dir = tempfile::tempdir().expect("a directory");
             let mut bytes = whole.clone();
@@ -93,12 +93,12 @@ fn the_last_record_torn_at_any_byte_is_cut_off() {
     }
 }
 
-/// Red when `durable_beyond` in `log/frame.rs` returns false.
+/// Fails if `frame::durable_beyond` always returns false.
 #[test]
 fn a_damaged_record_before_durable_ones_refuses_the_start() {
     let whole = std::fs::read(only_segment(killed_after(6).path())).expect("reads");
     let all = records(&whole);
-    // The last batch could be a torn write: its mark and its entry.
+    // Skip the last two records (batch record and entry), which could be a torn write.
     for &(at, size, _) in &all[..all.len() - 2] {
         for byte in [at, at + 5, at + 12, at + size - 1] {
             let dir = tempfile::tempdir().expect("a directory");
@@ -116,11 +116,11 @@ fn a_damaged_record_before_durable_ones_refuses_the_start() {
     }
 }
 
-/// Red when `settle` in `log/recover.rs` does not zero what follows the end, and when `Writer::put` in `log/writer.rs`
-/// writes 0 instead of what was durable into the mark of a batch.
+/// Fails if `recover::settle` does not zero the bytes after the end, or if `Writer::put` writes 0 as the durable offset
+/// of a batch.
 #[test]
 fn records_of_one_torn_write_may_arrive_out_of_order() {
-    // Three entries in one write; the first one's sector is lost, the others are there.
+    // Three entries in one write. The first one's sector is lost, and the others survive.
     let dir = tempfile::tempdir().expect("a directory");
     let log = open(dir.path());
     let mut group = log.group(1);
@@ -138,7 +138,7 @@ fn records_of_one_torn_write_may_arrive_out_of_order() {
     let log = open(killed.path());
     assert_eq!(indexes(&runtime().block_on(read(&log.group(1)))), vec![1, 2]);
 
-    // A write that ends where the fourth record of the torn one begins must not bring that back.
+    // A new write that ends exactly where the torn entry 4 begins must not revive it.
     const MARK_BYTES: usize = 21;
     runtime().block_on(fill(&mut log.group(1), 2, 3..4, 40 - MARK_BYTES));
     let again = kill(killed.path());
@@ -146,7 +146,7 @@ fn records_of_one_torn_write_may_arrive_out_of_order() {
     assert_eq!(runtime().block_on(contents(&log.group(1)))[2], (3, payload(1, 2, 3, 40 - MARK_BYTES).into()));
     assert_eq!(indexes(&runtime().block_on(read(&log.group(1)))), vec![1, 2, 3]);
 
-    // The same loss when a later write says that this one had been durable.
+    // The same loss is corruption if a later write records that this one was durable.
     runtime().block_on(fill(&mut group, 1, 6..7, 40));
     let killed = kill(dir.path());
     let path = only_segment(killed.path());
@@ -159,7 +159,7 @@ fn records_of_one_torn_write_may_arrive_out_of_order() {
     }
 }
 
-/// Red when `Writer::close` in `log/writer.rs` leaves no mark.
+/// Fails if `Writer::close` writes no final batch record.
 #[test]
 fn after_an_orderly_close_damage_to_the_last_write_is_noticed() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -174,7 +174,7 @@ fn after_an_orderly_close_damage_to_the_last_write_is_noticed() {
     assert!(matches!(try_open(dir.path()), Err(Error::Corrupt { offset, .. }) if offset == at as u64));
 }
 
-/// Red when `recover` in `log/recover.rs` lets a full segment end where its records do.
+/// Fails if recovery accepts a full segment that ends earlier than the next segment says.
 #[test]
 fn a_full_segment_must_be_readable_to_its_end() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -192,7 +192,6 @@ fn a_full_segment_must_be_readable_to_its_end() {
     }
 }
 
-/// Red when `recover` in `log/recover.rs` does not look for gaps.
 #[test]
 fn a_missing_segment_refuses_the_start() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -203,12 +202,12 @@ fn a_missing_segment_refuses_the_start() {
     assert!(all.len() > 3, "{all:?}");
     std::fs::remove_file(&all[1]).expect("removes");
     assert!(matches!(try_open(dir.path()), Err(Error::MissingSegment { seq: 2, .. })));
-    // Without the oldest ones the log begins later, and the entries are missed.
+    // Without the oldest segments there is no gap, but live entries are missing.
     std::fs::remove_file(&all[0]).expect("removes");
     assert!(matches!(try_open(dir.path()), Err(Error::Missing { gid: 1, index: 1, .. })));
 }
 
-/// Red when `Segment::open` in `log/segment.rs` checks the checksum before the format.
+/// Fails if `Segment::open` checks the checksum before the format.
 #[test]
 fn a_newer_format_is_named() {
     let dir = killed_after(1);
@@ -254,7 +253,7 @@ fn settings_out_of_bounds_are_refused_by_name() {
     assert_eq!(error.to_string(), "log: segment_bytes is 1000, must be 65536 to 1073741824");
 }
 
-/// A log over two segments, closed in an orderly way, and what its two groups have.
+/// Returns a cleanly closed log of two segments, and the entries of its two groups.
 fn closed() -> (tempfile::TempDir, Vec<Vec<(u64, bytes::Bytes)>>) {
     let dir = tempfile::tempdir().expect("a directory");
     let log = open(dir.path());
@@ -275,9 +274,9 @@ fn closed() -> (tempfile::TempDir, Vec<Vec<(u64, bytes::Bytes)>>) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// Whatever bit flips: the start is refused or nothing is lost or changed.
+    /// After any bit flip, either the start is rejected or nothing is lost or changed.
     ///
-    /// Red when `parse` in `log/frame.rs` does not compare the checksum, or `durable_beyond` there returns false.
+    /// Fails if `frame::parse` ignores the checksum, or `frame::durable_beyond` always returns false.
     #[test]
     fn a_flipped_bit_never_changes_what_is_read(segment in 0usize..2, place in 0.0..1.0f64, bit in 0u8..8) {
         thread_local! {
@@ -305,7 +304,7 @@ proptest! {
     }
 }
 
-/// Every batch begins with a mark; the tests above rely on where it is.
+/// The tests above rely on every write beginning with a batch record.
 #[test]
 fn a_write_begins_with_its_mark() {
     let whole = std::fs::read(only_segment(killed_after(3).path())).expect("reads");

@@ -10,7 +10,7 @@ use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, SnapshotMeta, St
 use raft::log::{FileIo, GroupLog, Log, LogConfig};
 use raft::types::{AnyReply, TypeConfig};
 
-/// Remembers only what it applied last.
+/// A state machine that stores only its applied position and membership.
 #[derive(Clone, Default)]
 struct Nothing {
     applied: Option<LogIdOf<TypeConfig>>,
@@ -78,7 +78,7 @@ impl RaftStateMachine<TypeConfig> for Nothing {
 }
 
 struct Stores {
-    /// Nothing in memory: every read goes to the segments.
+    /// With 0, every read goes to the segments.
     cache_bytes: usize,
 }
 
@@ -92,13 +92,13 @@ impl StoreBuilder<TypeConfig, GroupLog, Nothing, (Log, tempfile::TempDir)> for S
     }
 }
 
-/// Red when `State::trim` in `log/group.rs` forgets to cut the end of the cache.
+/// Fails if `State::trim` does not truncate the cache.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openraft_suite_passes() {
     Suite::test_all(Stores { cache_bytes: 64 << 20 }).await.expect("suite");
 }
 
-/// Red when `Writer::put` in `log/writer.rs` forgets to add `self.end` to the offset.
+/// Fails if `Writer::put` does not add `self.end` to the offset.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openraft_suite_passes_when_entries_are_read_from_disk() {
     Suite::test_all(Stores { cache_bytes: 0 }).await.expect("suite");

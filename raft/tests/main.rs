@@ -1,4 +1,4 @@
-//! All tests of groups and of the log, in one program: each program takes a while to link.
+//! All integration tests of this crate, in one binary because linking is slow.
 
 mod cluster;
 mod cluster_support;

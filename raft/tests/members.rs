@@ -1,4 +1,4 @@
-//! Leaders that move, nodes that come and go, followers that were away for too long.
+//! Leadership transfer, membership changes, address changes, and followers that need a snapshot.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ async fn leadership_can_be_handed_over() {
     assert!(matches!(old.transfer(1).await, Err(ChangeError::NotLeader { leader: Some(_) })));
     let refused = cluster.group(to, 0).transfer(9).await;
     assert!(matches!(refused, Err(ChangeError::UnknownNode(9))), "{refused:?}");
-    // Through any node.
+    // A transfer can be requested on any node.
     cluster.node(at).transfer(0, at as u64 + 1).await.unwrap();
     leadership(&cluster.group(at, 0), |l| l.we_lead).await;
     cluster.settle(0).await;
@@ -55,7 +55,7 @@ async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
     cluster.down().await;
 }
 
-/// Turns red when nobody leads though a majority lives, because all of it is drained.
+/// Fails if a live majority elects no leader because all of its nodes are drained.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drained_node_leads_when_nobody_else_can() {
     let mut cluster = Cluster::new(3, 2).await;
@@ -68,7 +68,7 @@ async fn a_drained_node_leads_when_nobody_else_can() {
     for partition in 0..2 {
         cluster.propose(partition, "add a 1").await;
     }
-    // As soon as another one can, it does.
+    // Leadership moves as soon as an undrained node is back.
     cluster.start(2).await;
     until("the drained nodes to lead nothing", || {
         let leads = |p: u32| cluster.group(2, p).leadership().borrow().we_lead;
@@ -78,7 +78,7 @@ async fn a_drained_node_leads_when_nobody_else_can() {
     cluster.down().await;
 }
 
-/// Turns red when a node that refuses all that is proposed keeps the lead, or when nobody leads where no disk has room.
+/// Fails if a node with a full disk stays the leader, or if no node leads when all disks are full.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_room_leaves_the_lead_to_others() {
     let cluster = Cluster::new(3, 1).await;
@@ -94,7 +94,7 @@ async fn a_node_without_room_leaves_the_lead_to_others() {
     cluster.down().await;
 }
 
-/// Turns red when `purge::floor` returns the durable index of a follower as the last index of the leader, and when a snapshot's rows are not put in place.
+/// Fails if `purge::floor` keeps the log for an absent follower, or if a snapshot's rows are not installed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     let mut cluster = Cluster::with(3, 1, false, eager()).await;
@@ -124,7 +124,7 @@ async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     until("the replaced rows to be deleted", || (!cluster.dir(away).join("state/0/rows-1").exists()).then_some(()))
         .await;
 
-    // It is a full member: with another node away it is needed for every entry, and keeps what it installed.
+    // It is a full member: with another node down, every commit needs it. Its snapshot survives a restart.
     let other = (0..3).find(|other| *other != at && *other != away).unwrap();
     cluster.stop(other).await;
     cluster.propose(0, "add a 1").await;
@@ -155,7 +155,7 @@ async fn a_node_is_added_and_another_removed() {
         assert_eq!(replicas.iter().filter(|r| r.voter).count(), 4, "{replicas:?}");
     }
 
-    // Whoever leads: one of the two groups may be led by the node that goes.
+    // Remove a leader, which must transfer leadership first.
     let (leader, _) = cluster.leader(0).await;
     let gone = leader as u64 + 1;
     let via = (leader + 1) % 4;
@@ -171,7 +171,7 @@ async fn a_node_is_added_and_another_removed() {
         until("the removed replica to end", || (left.status().health == raft::Health::Vacant).then_some(())).await;
         cluster.propose(partition, "add a 1").await;
     }
-    // It may come back, as somebody new.
+    // The node can rejoin as a new replica.
     let member = cluster.members[leader].clone();
     cluster.node(via).add_node(member).await.unwrap();
     for partition in 0..2 {
@@ -190,7 +190,7 @@ async fn a_removal_that_would_stop_the_group_is_refused() {
     let (at, _) = cluster.leader(0).await;
     let (down, up) = ((at + 1) % 3, (at + 2) % 3);
     cluster.stop(down).await;
-    // Leadership may be moved for balance meanwhile: whoever leads is asked.
+    // Leadership may move in the meantime, so ask the current leader.
     let leads = until("the silence to be noticed", || {
         let leads = [at, up].into_iter().find(|node| cluster.group(*node, 0).status().leadership.we_lead)?;
         let replicas = cluster.group(leads, 0).status().replicas;
@@ -201,13 +201,13 @@ async fn a_removal_that_would_stop_the_group_is_refused() {
     let other = if leads == at { up } else { at };
     let refused = cluster.node(leads).remove_node(other as u64 + 1).await;
     assert!(matches!(refused, Err(ChangeError::Refused(_))), "{refused:?}");
-    // The silent one may go.
+    // The stopped node can be removed.
     cluster.node(other).remove_node(down as u64 + 1).await.unwrap();
     cluster.propose(0, "add a 1").await;
     cluster.down().await;
 }
 
-/// Red when nodes are looked for where the members of their groups say, after all of them have moved, or when that is never written anew.
+/// Fails if nodes use only the stored addresses after all of them moved, or if the memberships are never updated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_that_all_moved_find_each_other() {
     let mut cluster = Cluster::new(3, 2).await;
@@ -241,7 +241,7 @@ async fn nodes_that_all_moved_find_each_other() {
         .await;
     }
 
-    // One moves alone, and the list it founded the cluster with says nothing of that.
+    // One node moves alone, while its bootstrap list still has the old address.
     cluster.stop(0).await;
     cluster.move_node(0).await;
     cluster.start(0).await;

@@ -11,7 +11,7 @@ fn halt(cluster: &Cluster, at: usize) -> Option<String> {
     }
 }
 
-/// Red when a skip needs no answer of a member, or does not reach a replica that comes later.
+/// Fails if a skip succeeds without a reply from every member, or does not reach a replica that joins later.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_skip_needs_every_member_and_reaches_those_that_come_later() {
     let mut cluster = Cluster::new(3, 1).await;

@@ -1,4 +1,4 @@
-//! The store against a `BTreeMap`, which is slow and obviously right.
+//! Compares the store with a `BTreeMap` under random operations.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -22,12 +22,12 @@ enum Change {
     Add(u8, i64),
 }
 
-/// Counters and values live in different halves of the key space: a counter that is not eight bytes is an error by design.
+/// Counters and plain values use different halves of the key space, because adding to a plain value is an error.
 fn change() -> impl Strategy<Value = Change> {
     prop_oneof![
         4 => (1..100u8, any::<u8>()).prop_map(|(k, v)| Change::Put(k, v)),
         2 => (1..200u8).prop_map(Change::Delete),
-        // Some end before they begin, which deletes nothing.
+        // Some ranges end before they begin, and delete nothing.
         1 => (3..200u8, -2..20i16).prop_map(|(a, w)| Change::DeleteRange(a, (i16::from(a) + w).min(200) as u8)),
         3 => (100..200u8, prop_oneof![any::<i64>(), -5..5i64]).prop_map(|(k, d)| Change::Add(k, d)),
     ]
@@ -165,7 +165,7 @@ proptest! {
     }
 }
 
-/// Turns red when writes go to RocksDB's own log, or when `flush` does not flush.
+/// Fails if writes go to RocksDB's write-ahead log, or if `flush` does nothing.
 #[test]
 fn what_was_flushed_survives_and_nothing_else_is_promised() {
     let dir = tempfile::tempdir().unwrap();
@@ -179,7 +179,7 @@ fn what_was_flushed_survives_and_nothing_else_is_promised() {
     put(b"flushed");
     store.flush().unwrap();
     put(b"later");
-    // What a crash at this moment would leave.
+    // Copy the files that a crash would leave now.
     for entry in std::fs::read_dir(dir.path()).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap();

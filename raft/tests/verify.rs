@@ -1,4 +1,4 @@
-//! What `verify` says of data directories in states that no flipped bit leads to.
+//! Findings of `verify` for inconsistencies that no single flipped bit causes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use crate::cluster_support::*;
 use raft::Health;
 use raft::verify::{self, Damage, Finding};
 
-/// A node that has purged part of its log, and its rows as they were before that.
+/// Returns a stopped node that has purged part of its log, its directory, and a copy of its rows from before the purge.
 async fn stopped() -> (Cluster, PathBuf, tempfile::TempDir) {
     let mut cluster = Cluster::with(1, 1, false, eager()).await;
     cluster.propose(0, "add a 1").await;
@@ -64,7 +64,7 @@ async fn rows_and_log_must_meet() {
     };
     swap(early.path());
     only(&dir, Some(Damage::Behind), "the log begins after entry");
-    // A node that starts on it anyway says the same and does not answer from the past.
+    // A node that starts on it halts for the same reason, and serves no stale data.
     cluster.start(0).await;
     match cluster.node(0).status().remove(0).health {
         Health::Halted(reason) => assert!(reason.contains("the log begins after entry"), "{reason}"),

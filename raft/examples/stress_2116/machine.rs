@@ -11,7 +11,7 @@ use openraft::storage::{ApplyResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, SnapshotMeta};
 use raft::types::{AnyReply, TypeConfig};
 
-/// How much was applied, and a checksum of it in order.
+/// The state: the number of applied entries, and a checksum of them in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Image {
     pub applied: Option<LogIdOf<TypeConfig>>,
@@ -20,7 +20,6 @@ pub struct Image {
     pub checksum: u32,
 }
 
-/// A state machine that counts.
 #[derive(Default)]
 pub struct Counter {
     pub image: Arc<Mutex<Image>>,
@@ -34,7 +33,7 @@ pub struct Builder {
     snapshot: Arc<Mutex<Option<Arc<Image>>>>,
 }
 
-/// What openraft wants to know of a snapshot.
+/// Returns the metadata of a snapshot.
 pub fn meta(image: &Image) -> SnapshotMetaOf<TypeConfig> {
     SnapshotMeta { last_log_id: image.applied, last_membership: image.membership.clone() }
 }

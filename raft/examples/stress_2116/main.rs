@@ -1,11 +1,13 @@
-//! The load of openraft issue 2116, over the log of this crate.
+//! Runs the load of openraft issue 2116 over this crate's log.
 //!
-//! Three replicas in one process on two worker threads, an in-process network, a counter as state machine, a log each on
-//! disk. Clients write entries at a fixed rate while snapshots are built and logs are purged. With `--faults cut` replicas
-//! are cut off until they need a snapshot; with `--faults answers` a follower's answers get lost, so that it is sent
-//! snapshots of entries it already has, one after the other; `--faults replay` plays the interleaving behind the issue
-//! to a single follower. The run fails when the core of a replica stops, when replicas end up
-//! different, or when an acknowledged write is missing.
+//! Three replicas run in one process on two worker threads, each with a log on disk and a counter as its state machine.
+//! Clients write at a fixed rate while snapshots are built and logs are purged. `--faults` adds one of:
+//!
+//! - `cut`: replicas are disconnected until they need a snapshot.
+//! - `answers`: a follower's replies are lost, so it repeatedly gets snapshots of entries that it already has.
+//! - `replay`: the interleaving behind the issue is replayed against a single follower.
+//!
+//! The run fails if a core stops, if replicas diverge, or if an acknowledged write is missing.
 //!
 //! ```text
 //! cargo run --release -p raft --example stress_2116 -- --seconds 600 --rate 16000
@@ -110,7 +112,7 @@ impl Options {
     }
 }
 
-/// What the clients saw.
+/// The clients' results.
 #[derive(Default)]
 struct Seen {
     acknowledged: AtomicU64,
@@ -124,7 +126,7 @@ async fn client(number: u64, options: Options, network: Arc<Network>, seen: Arc<
     let mut leader = 1;
     let mut micros = Vec::new();
     for turn in 0.. {
-        // Open loop: the next write is due at its time, however long the ones before took.
+        // Open loop: each write has a fixed due time, however long the earlier ones took.
         let due = began + Duration::from_nanos((turn * options.clients + number) * 1_000_000_000 / options.rate);
         if due.duration_since(began).as_secs() >= options.seconds {
             break;
@@ -146,7 +148,7 @@ async fn client(number: u64, options: Options, network: Arc<Network>, seen: Arc<
     seen.micros.lock().expect("latencies").extend(micros);
 }
 
-/// Asks every replica for a snapshot, and a moment later to purge what it covers but `kept` entries.
+/// Triggers a snapshot on every replica. After `wait`, purges the entries that it covers, except the last `kept`.
 async fn snapshot_and_purge(cores: &BTreeMap<u64, Core>, wait: Duration, kept: u64) {
     for core in cores.values() {
         let _ = core.trigger().snapshot().await;
@@ -158,7 +160,7 @@ async fn snapshot_and_purge(cores: &BTreeMap<u64, Core>, wait: Duration, kept: u
     }
 }
 
-/// Snapshots and purges on every replica, and the faults that were asked for.
+/// Triggers snapshots and purges on every replica, and injects the requested faults.
 async fn disturb(options: Options, network: Arc<Network>) {
     let cores = network.cores.get().expect("started");
     let ms = Duration::from_millis;
@@ -190,7 +192,7 @@ async fn disturb(options: Options, network: Arc<Network>) {
     }
 }
 
-/// Why cores stopped, if any did.
+/// Returns the cores that have stopped, with their errors.
 fn stopped(network: &Network) -> Vec<(u64, Fatal<TypeConfig>)> {
     let cores = network.cores.get().expect("started");
     let state = |core: &Core| core.metrics().borrow_watched().running_state.clone();
@@ -273,7 +275,7 @@ async fn run(options: Options) -> Result<(), String> {
     finish(&network, &seen, &images).await
 }
 
-/// Waits until the replicas agree and compares.
+/// Waits until the replicas agree, then checks that every acknowledged write was applied.
 async fn finish(network: &Network, seen: &Seen, images: &[Arc<Mutex<Image>>]) -> Result<(), String> {
     let deadline = Instant::now() + Duration::from_secs(60);
     let image = |at: usize| images[at].lock().expect("an image").clone();

@@ -28,12 +28,12 @@ type RpcError = RPCError<TypeConfig>;
 pub struct Network {
     pub cores: OnceLock<BTreeMap<u64, Core>>,
     pub cut_off: [AtomicBool; 4],
-    /// Calls to these replicas arrive and are not answered.
+    /// Appends to these replicas arrive, but their replies are lost.
     pub answers_lost: [AtomicBool; 4],
     pub snapshot_timeout: Duration,
 }
 
-/// How one replica calls another.
+/// The client from one replica to another.
 #[derive(Clone)]
 pub struct Link {
     pub from: u64,

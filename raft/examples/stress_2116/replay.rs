@@ -1,18 +1,23 @@
-//! The interleaving behind openraft issue 2116, played to one follower.
+//! Replays the interleaving behind openraft issue 2116 against one follower.
 //!
-//! A leader under load believes that a follower lags, because answers are late, and sends it a snapshot although the
-//! follower has later entries. Installing takes longer than the leader waits; the leader tries again, is told that the
-//! snapshot is known, sends the entries after it, again gets no answer in time, purges, and sends a later snapshot.
+//! Under load, replies are late, so a leader assumes that a follower lags. It sends a snapshot although the follower
+//! has later entries. Installing it takes longer than the leader waits. The leader retries, learns that the snapshot is
+//! known, and sends the entries after it. These time out too, so it purges and sends a later snapshot.
 //!
-//! The follower meanwhile queues: the purge, which waits for the installation, the entries it already has, which write
-//! nothing and only have to be counted as flushed one request after the other (`Command::UpdateIOProgress`), and the
-//! second installation. The effect of the latter on the core's memory is immediate: log ids are purged and the commit
-//! mark is that of the snapshot. When the first of the queued requests is counted and the second has to wait for it,
-//! `Command::SaveCommittedAndApply`, which is generated from progress instead of queued, wants to apply entries whose
-//! ids are gone: `get_log_id(already_applied.next_index()).unwrap()`.
+//! Meanwhile the follower queues three things:
 //!
-//! With openraft 0.10.0-alpha.37 as released the core panics every time; with `raft/patches/openraft-2116.patch` it does
-//! not. One snapshot at a time per replica, until it is installed, keeps a core out of this.
+//! 1. The purge, which waits for the installation.
+//! 2. The entries that it already has. They write nothing, and are only marked as flushed, one request at a time
+//!    (`Command::UpdateIOProgress`).
+//! 3. The second installation. It changes the core's memory at once: log ids are purged, and the commit mark becomes
+//!    that of the snapshot.
+//!
+//! After the first queued request is marked, and while the second still waits, `Command::SaveCommittedAndApply` runs,
+//! because it is derived from progress and not queued. It tries to apply entries whose ids are gone, and panics in
+//! `get_log_id(already_applied.next_index()).unwrap()`.
+//!
+//! With openraft 0.10.0-alpha.37 as released, the core panics every time. With `raft/patches/openraft-2116.patch` it
+//! does not. Receiving only one snapshot per replica at a time, until it is installed, avoids the bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -40,7 +45,7 @@ const NEW: LeaderId<u64, u64> = LeaderId { term: 6, voted_for: 3 };
 const ENTRIES: u64 = 200;
 const COMMITTED: u64 = 10;
 
-/// Everything was written by the old leader.
+/// Returns a log id in the term of the old leader, which wrote every entry.
 fn log_id(index: u64) -> LogIdOf<TypeConfig> {
     LogIdOf::<TypeConfig> { leader_id: CommittedLeaderId::new(OLD.term), index }
 }
@@ -68,7 +73,7 @@ fn append(leader_id: LeaderId<u64, u64>, range: std::ops::Range<u64>) -> AppendE
     }
 }
 
-/// Plays it once.
+/// Replays the interleaving once.
 pub async fn run(dir: &Path) -> Result<(), String> {
     let log = Log::open(dir.join("replay"), LogConfig::default(), Box::new(FileIo)).map_err(|e| e.to_string())?;
     let machine = Counter { install_time: Duration::from_millis(500), ..Counter::default() };

@@ -1,6 +1,6 @@
-//! What any bytes may be given to: what peers send, what lies on a disk.
+//! Fuzz targets for the parsers of peer messages and files.
 //!
-//! Only in this crate's own tests and with the feature `fuzzing`, which the workspace's own build never has.
+//! Compiled only for this crate's tests and with the feature `fuzzing`, which the workspace build never enables.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -14,7 +14,7 @@ use prost::Message;
 
 use crate::checksummed;
 use crate::identity::offline;
-use crate::store::{Place, write_atomic};
+use crate::store::{GroupDir, write_atomic};
 use crate::types::{self, TypeConfig};
 use crate::wire::{self, Malformed, frame::Body};
 
@@ -30,20 +30,20 @@ pub const TARGETS: &[Target] = &[
     crate::verify::fuzzing::MANIFEST,
 ];
 
-/// What nodes send each other, but for snapshots.
+/// Peer messages, except snapshots.
 pub const PEER: Target = Target::new("raft-peer", peer);
 
-/// Memberships, as the log, a store and a peer have them.
+/// Memberships, as encoded in the log, in a store and on the wire.
 pub const MEMBERS: Target = Target::new("raft-members", members);
 
-/// The small files of a data directory: which of them says the first byte.
+/// The small files of a data directory. The first byte selects the file.
 pub const SMALL_FILES: Target = Target::new("raft-small-files", small_files).rounds(4_000);
 
-/// A directory for one input, in memory where there is such a place; gone when dropped.
+/// A directory for one input, on tmpfs if available. Deleted on drop.
 pub(crate) struct Scratch(PathBuf);
 
 impl Scratch {
-    /// `name` keeps targets of one process apart.
+    /// Creates the directory. `name` separates the targets of one process.
     pub(crate) fn new(name: &str) -> Scratch {
         let memory = Path::new("/dev/shm");
         let place = if memory.is_dir() { memory.to_owned() } else { std::env::temp_dir() };
@@ -52,7 +52,6 @@ impl Scratch {
         Scratch(dir)
     }
 
-    /// Where it is.
     pub(crate) fn path(&self) -> &Path {
         &self.0
     }
@@ -64,7 +63,7 @@ impl Drop for Scratch {
     }
 }
 
-/// A message means the same, read again after it was written; whether it means anything.
+/// Asserts that a valid message survives a round trip. Returns whether it is valid.
 fn meant<M, T>(message: M) -> bool
 where
     M: Clone + PartialEq + std::fmt::Debug + From<T> + TryInto<T, Error = Malformed>,
@@ -88,7 +87,7 @@ fn peer(bytes: &[u8]) -> bool {
         Some(Body::Transfer(body)) => meant::<_, TransferLeaderRequest<TypeConfig>>(body),
         Some(Body::TransferReply(body)) => {
             let request = TransferLeaderRequest::new(types::Vote::new(1, 1), 1, None);
-            // A refusal must never be taken for consent.
+            // A rejection must never decode as success.
             let refused = body.refused;
             assert_eq!(body.into_result(&request).is_err(), refused);
             true
@@ -104,7 +103,7 @@ fn members(bytes: &[u8]) -> bool {
         let mut written = Vec::new();
         crate::log::put_membership(&members, &mut written);
         assert_eq!(crate::log::membership_of(&written).as_ref(), Ok(&members));
-        // The log and the wire say the same in words of their own.
+        // The log and the wire use different encodings of the same membership.
         let sent = wire::Membership::from(&members);
         assert_eq!(types::Membership::try_from(sent), Ok(members));
     }
@@ -133,7 +132,7 @@ fn small_files(input: &[u8]) -> bool {
     match which % 3 {
         0 => {
             put("CURRENT");
-            let place = Place::new(dir.to_owned());
+            let place = GroupDir::new(dir.to_owned());
             let Ok(Some(current)) = place.read() else { return false };
             place.set(&current).expect("a file can be written");
             assert_eq!(place.read().expect("what was written is read"), Some(current));
@@ -153,14 +152,14 @@ fn small_files(input: &[u8]) -> bool {
         _ => {
             put("HEARD");
             let Ok(torn) = offline::heard_is_whole(dir) else { return false };
-            // Bytes that are no text take three where they were one.
+            // An invalid UTF-8 byte becomes a three-byte replacement character.
             assert!(torn <= text.len() * 3);
             true
         }
     }
 }
 
-/// What peers send about a snapshot.
+/// Decodes a snapshot frame and asserts that it survives a round trip.
 pub(crate) fn snapshot_frame(bytes: &[u8]) -> Option<wire::snapshot_frame::Body> {
     let frame = wire::SnapshotFrame::decode(bytes).ok()?;
     let again = wire::SnapshotFrame::decode(&frame.encode_to_vec()[..]).expect("what was written is read");
@@ -168,10 +167,9 @@ pub(crate) fn snapshot_frame(bytes: &[u8]) -> Option<wire::snapshot_frame::Body>
     frame.body
 }
 
-/// A list of messages, each in its bytes.
+/// A list of encoded messages.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Several {
-    /// The messages.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub(crate) each: Vec<Bytes>,
 }

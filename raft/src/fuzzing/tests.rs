@@ -1,4 +1,4 @@
-//! Short sweeps, the same every time.
+//! Short, deterministic runs of the fuzz targets.
 
 use fuzz::allocations::Counted;
 
@@ -8,13 +8,13 @@ use crate::golden::membership;
 #[global_allocator]
 static COUNTED: Counted = Counted;
 
-/// Kept bytes of an area whose names begin so, or do not.
+/// Returns the contents of the golden files in folder `name` that `wanted` selects.
 pub(crate) fn golden(name: &str, wanted: impl Fn(&str) -> bool) -> Vec<Vec<u8>> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name);
     golden::all(&dir).into_iter().filter(|(name, _)| wanted(name)).map(|(_, bytes)| bytes).collect()
 }
 
-/// Red when a message is believed to say what it does not: an answer of an unknown kind for success, say.
+/// Fails if a message is misread, such as a reply of an unknown kind as success.
 #[test]
 fn any_peer_message_is_read_or_refused() {
     fuzz::sweep(&PEER, &golden("peer", |name| !name.starts_with("snapshot-")));

@@ -1,8 +1,8 @@
-//! Bytes of one record: `crc32 | length of body | group | kind | body`, little-endian.
+//! The record format: `crc32 | length of body | group | kind | body`, little-endian.
 //!
-//! The checksum covers everything after itself and starts from a value that belongs to the segment, so that records
-//! left over from an earlier use of the file are never mistaken for records of this one. An entry's payload is stored
-//! as it was proposed. No type of openraft is serialised as such: an upgrade of it cannot change what is on disk.
+//! The checksum covers everything after it and uses a seed that is unique to the segment, so records left in a recycled
+//! file never pass as valid. Entry payloads are stored as proposed. No openraft type is serialized directly, so
+//! upgrading openraft cannot change the format.
 
 use bytes::Bytes;
 use crc32fast::Hasher;
@@ -16,19 +16,19 @@ use crate::types::{self, Payload};
 
 /// Bytes before the body.
 pub const FRAME_HEAD_BYTES: usize = 13;
-/// Group of records that belong to the segment.
+/// The group id of records that belong to the segment itself.
 pub const NO_GROUP: u32 = u32::MAX;
 
 const LOG_ID_BYTES: usize = 16;
 const BATCH_BODY_BYTES: u32 = 8;
 
-/// What a record says. Released numbers keep their meaning; a new kind needs a new format number of the segment.
+/// The type of a record. Released numbers never change their meaning, and a new kind needs a new segment format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Kind {
-    /// Begins what was written at once; says up to which offset the segment was durable before that.
+    /// Starts each write. Holds the offset up to which the segment was durable before that write.
     Batch = 1,
-    /// Follows the preamble of a segment: the marks of all groups at that point.
+    /// Follows the preamble of a segment. Holds the marks of all groups at that point.
     Header = 2,
     /// The next entry of a group.
     Entry = 3,
@@ -36,13 +36,13 @@ pub enum Kind {
     Rewrite = 4,
     /// The group's vote.
     Vote = 5,
-    /// Entries after this log id are no longer part of the log.
+    /// Removes the entries after a log id.
     Truncate = 6,
-    /// Entries up to this log id are no longer part of the log.
+    /// Removes the entries up to and including a log id.
     Purge = 7,
     /// The group's commit mark.
     Committed = 8,
-    /// Nothing of the group counts any longer.
+    /// Removes everything of the group.
     Forget = 9,
 }
 
@@ -53,19 +53,18 @@ impl Kind {
     }
 }
 
-/// A record whose checksum is right.
+/// A record with a valid checksum.
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a> {
-    /// Whose it is, or [`NO_GROUP`].
+    /// The group id, or [`NO_GROUP`].
     pub gid: u32,
-    /// What it says.
+    /// The number of a [`Kind`].
     pub kind: u8,
-    /// The rest.
     pub body: &'a [u8],
 }
 
 impl Frame<'_> {
-    /// Bytes it takes in the segment.
+    /// Returns its size in the segment, in bytes.
     pub fn size(&self) -> usize {
         FRAME_HEAD_BYTES + self.body.len()
     }
@@ -85,7 +84,7 @@ pub fn put(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: Kind, body: impl Fn
     buf[start..start + 4].copy_from_slice(&crc.finalize().to_le_bytes());
 }
 
-/// Reads the record at the start of `bytes`, or says why there is none.
+/// Parses the record at the start of `bytes`.
 pub fn parse<'a>(bytes: &'a [u8], seed: &Hasher) -> Result<Frame<'a>, &'static str> {
     let Some((head, rest)) = bytes.split_at_checked(FRAME_HEAD_BYTES) else {
         return Err("the file ends inside a record");
@@ -107,16 +106,16 @@ pub fn parse<'a>(bytes: &'a [u8], seed: &Hasher) -> Result<Frame<'a>, &'static s
     Ok(Frame { gid: u32_at(head, 8), kind: head[12], body })
 }
 
-/// Whether anywhere at or after `from` a [`Kind::Batch`] record says that more than `from` bytes were durable.
+/// Returns whether a [`Kind::Batch`] record at or after `from` shows that more than `from` bytes were durable.
 ///
-/// That separates damage from the torn end of the last write: a batch is written only after the sync of what it calls
-/// durable came back, so what was torn is never followed by such a record.
+/// This distinguishes corruption from a torn last write. A batch record is written only after the sync that it reports
+/// has returned, so no such record can follow a torn write.
 pub fn durable_beyond(bytes: &[u8], from: usize, seed: &Hasher) -> bool {
     let mut pattern = [0; 9];
     pattern[..4].copy_from_slice(&BATCH_BODY_BYTES.to_le_bytes());
     pattern[4..8].copy_from_slice(&NO_GROUP.to_le_bytes());
     pattern[8] = Kind::Batch as u8;
-    // The damaged length says nothing about where the next record begins, so every offset is tried.
+    // The length of the damaged record cannot be trusted, so try every offset.
     let mut at = from;
     while let Some(found) = bytes.get(at + 4..).and_then(|rest| memchr::memmem::find(rest, &pattern)) {
         at += found;
@@ -128,10 +127,10 @@ pub fn durable_beyond(bytes: &[u8], from: usize, seed: &Hasher) -> bool {
     false
 }
 
-/// A record without the payload of entries.
+/// A decoded record, without the payload of an entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// [`Kind::Batch`]: bytes of this segment that were durable before.
+    /// [`Kind::Batch`]: the number of bytes of this segment that were already durable.
     Batch(u64),
     /// [`Kind::Header`].
     Header(Vec<(u32, Marks)>),
@@ -208,34 +207,31 @@ pub fn entry(body: Bytes) -> Result<Entry, String> {
     Ok(Entry { log_id, payload })
 }
 
-/// Writes a log id.
 pub fn put_log_id(buf: &mut Vec<u8>, id: &LogId) {
     buf.extend_from_slice(&id.leader_id.term.to_le_bytes());
     buf.extend_from_slice(&id.index.to_le_bytes());
 }
 
-/// Writes a log id that may be absent.
 pub fn put_optional_log_id(buf: &mut Vec<u8>, id: Option<&LogId>) {
     if let Some(id) = id {
         put_log_id(buf, id);
     }
 }
 
-/// Writes a vote.
 pub fn put_vote(buf: &mut Vec<u8>, vote: &Vote) {
     buf.extend_from_slice(&vote.leader_id.term.to_le_bytes());
     buf.extend_from_slice(&vote.leader_id.voted_for.to_le_bytes());
     buf.push(u8::from(vote.committed));
 }
 
-/// `None` for the last index there is: every entry has a next one.
+/// Decodes a log id. Rejects the index `u64::MAX`, because the next index would overflow.
 fn log_id(body: &[u8]) -> Option<LogId> {
     let body = body.get(..LOG_ID_BYTES)?;
     let index = Some(u64_at(body, 8)).filter(|index| *index != u64::MAX)?;
     Some(types::log_id(u64_at(body, 0), index))
 }
 
-/// `None`: neither empty nor a log id.
+/// Returns `None` if `body` is neither empty nor a log id.
 fn optional_log_id(body: &[u8]) -> Option<Option<LogId>> {
     if body.is_empty() { Some(None) } else { log_id(body).map(Some) }
 }

@@ -1,4 +1,4 @@
-//! What any bytes may be given to of the log: records behind a checksum that is right, whole logs of any records, whole files.
+//! Fuzz targets of the log: record bodies, logs of arbitrary records, and whole segment files.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -17,16 +17,15 @@ use super::marks::{Marks, MarksRecord};
 use super::recover::{self, Recovered, Replay};
 use super::segment::{self, PREAMBLE_BYTES, Segment};
 
-/// Bodies of records: the first byte is the kind.
+/// Record bodies. The first byte is the kind.
 pub const RECORDS: Target = Target::new("raft-log-records", records);
 
-/// A log of several segments with any records in them, whose checksums are right, and a torn end.
+/// A log of several segments, with arbitrary records that have valid checksums, and a torn tail.
 pub const SEGMENTS: Target = Target::new("raft-log-segments", segments).rounds(3_000).allocates(4 << 20);
 
-/// One segment, byte by byte, but for the checksum and the size in its preamble.
+/// One segment of arbitrary bytes. Only the checksum and the size in its preamble are made valid.
 pub const FILE: Target = Target::new("raft-log-file", file).rounds(5_000).allocates(1 << 20);
 
-/// Bytes of a segment.
 const SEGMENT_BYTES: u64 = 8 << 10;
 
 fn records(input: &[u8]) -> bool {
@@ -42,51 +41,45 @@ fn records(input: &[u8]) -> bool {
         frame::put_entry(&mut written, &entry);
         assert_eq!(frame::entry(Bytes::from(written)), Ok(entry));
     }
-    // Nothing is a record without its checksum.
+    // Parsing the raw input must not panic either.
     let _ = frame::parse(input, &Hasher::new());
     record.is_ok()
 }
 
-/// A log, record by record.
+/// A description of a log to build.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Script {
     /// Oldest first.
     #[prost(message, repeated, tag = "1")]
     pub(crate) segments: Vec<ScriptSegment>,
-    /// Behind the last record.
+    /// Bytes after the last record.
     #[prost(bytes = "vec", tag = "2")]
     pub(crate) tail: Vec<u8>,
 }
 
-/// A segment.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct ScriptSegment {
-    /// In order.
     #[prost(message, repeated, tag = "1")]
     pub(crate) records: Vec<ScriptRecord>,
-    /// The body of its header; what follows from the segments before when there is none.
+    /// The body of the header. If absent, it is derived from the earlier segments.
     #[prost(bytes = "vec", optional, tag = "2")]
     pub(crate) header: Option<Vec<u8>>,
-    /// Where it says that the one before ends, when that is not so.
+    /// Overrides the end of the previous segment in the preamble.
     #[prost(uint64, optional, tag = "3")]
     pub(crate) previous_end: Option<u64>,
 }
 
-/// A record.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct ScriptRecord {
-    /// Group.
     #[prost(uint32, tag = "1")]
     pub(crate) gid: u32,
-    /// Kind.
     #[prost(uint32, tag = "2")]
     pub(crate) kind: u32,
-    /// What it says.
     #[prost(bytes = "vec", tag = "3")]
     pub(crate) body: Vec<u8>,
 }
 
-/// A frame of any kind, with its checksum.
+/// Appends a record with any kind byte and a valid checksum.
 fn put(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: u8, body: &[u8]) {
     let start = buf.len();
     frame::put(buf, seed, gid, Kind::Forget, |buf| buf.extend_from_slice(body));
@@ -109,7 +102,7 @@ fn segments(input: &[u8]) -> bool {
             let groups = replay.groups.iter().map(|(gid, (marks, _))| (*gid, marks));
             match Segment::create(&disk, dir, (spare, file), seq, script_segment.previous_end.unwrap_or(end), groups) {
                 Ok(created) => created,
-                // So many groups that their marks do not fit.
+                // The marks of all groups do not fit in the segment.
                 Err(_) => return true,
             }
         };
@@ -130,7 +123,7 @@ fn segments(input: &[u8]) -> bool {
         buf.truncate(room);
         segment.file.write_all_at(&buf, at).expect("memory");
         end = at + buf.len() as u64;
-        // What the next header has to say; a segment that cannot be read is told of by recovery.
+        // Replay to get the marks for the next header. Recovery reports an unreadable segment later.
         if replay.segment(&segment, Some(end)).is_err() {
             break;
         }
@@ -143,7 +136,8 @@ fn segments(input: &[u8]) -> bool {
     settled(&disk, dir)
 }
 
-/// A start reads the log or refuses it; having read it, a second one reads the same, and every entry it knows is there.
+/// Returns whether recovery accepts the log. If so, asserts that every entry is readable and that a second recovery
+/// finds the same.
 fn settled(disk: &Disk, dir: &Path) -> bool {
     let Ok(first) = recover::recover(disk, dir, SEGMENT_BYTES) else { return false };
     for (gid, (marks, places)) in &first.groups {
@@ -183,7 +177,7 @@ fn file(input: &[u8]) -> bool {
     let seq = u32::from_le_bytes([bytes[12], bytes[13], bytes[14], bytes[15]]);
     disk.put(&dir.join(segment::file_name(seq)), bytes);
     let Ok(found) = recover::recover(&disk, dir, SEGMENT_BYTES) else { return false };
-    // Nothing but frames whose checksums are right, up to the end.
+    // Up to the recovered end, there are only records with valid checksums.
     let segment = found.segments.first().expect("the file");
     let mut bytes = vec![0; SEGMENT_BYTES as usize];
     segment.file.read_exact_at(&mut bytes, 0).expect("memory");
@@ -196,7 +190,6 @@ fn file(input: &[u8]) -> bool {
     settled(&disk, dir)
 }
 
-/// What is in a file.
 type Contents = Arc<Mutex<Vec<u8>>>;
 
 /// A disk in memory.
@@ -290,14 +283,14 @@ mod tests {
     use crate::fuzzing::tests::golden;
     use crate::types::log_id;
 
-    /// Red when the body of a record is sliced without asking.
+    /// Fails if a record body is sliced without a length check.
     #[test]
     fn any_body_of_a_record_is_read_or_refused() {
         let body = |record: Vec<u8>| [&record[12..13], &record[FRAME_HEAD_BYTES..]].concat();
         fuzz::sweep(&RECORDS, &golden("log", |_| true).into_iter().map(body).collect::<Vec<_>>());
     }
 
-    /// Red when a checksum covers less than the record.
+    /// Fails if the checksum does not cover the whole record.
     #[test]
     fn no_damaged_record_is_another() {
         let seed = Hasher::new_with_initial(0x0123_4567);
@@ -334,7 +327,7 @@ mod tests {
         })
     }
 
-    /// Red when recovery believes a record that cannot be, such as one about an entry that is nowhere.
+    /// Fails if recovery accepts an impossible record, such as one about an entry that does not exist.
     #[test]
     fn any_log_is_read_or_refused() {
         let batch =
@@ -358,7 +351,8 @@ mod tests {
         fuzz::sweep(&SEGMENTS, &[one.encode_to_vec(), three.encode_to_vec()]);
     }
 
-    /// Red when room is made for all that a header names, or a segment counts whose end lies in its preamble.
+    /// Fails if recovery allocates for every entry that a header claims, or accepts a segment that ends in its
+    /// preamble.
     #[test]
     fn a_header_is_not_believed_beyond_the_size_of_the_log() {
         let mut header = Vec::new();
@@ -372,7 +366,7 @@ mod tests {
         }
     }
 
-    /// Red when something that is no record is taken for one, or for the end of the log when it was durable.
+    /// Fails if garbage is accepted as a record, or if damage to durable bytes is taken for the end of the log.
     #[test]
     fn any_file_is_read_or_refused() {
         let (disk, dir) = (Disk::default(), Path::new("log"));
@@ -381,7 +375,7 @@ mod tests {
         let (segment, begin) = Segment::create(&disk, dir, (spare, space), 1, 0, std::iter::empty()).unwrap();
         let mut bytes = vec![0; begin as usize];
         segment.file.read_exact_at(&mut bytes, 0).unwrap();
-        // The nonce is drawn anew each time; here it may not be.
+        // The nonce is random, but the test input must be fixed.
         bytes[16..24].fill(7);
         bytes[32..40].copy_from_slice(&SEGMENT_BYTES.to_le_bytes());
         let mut crc = Hasher::new();

@@ -1,4 +1,4 @@
-//! Kept bytes of the log. How they are kept and how a new format is added is said in `tests/golden/src/lib.rs`.
+//! Golden-file tests of the log. `tests/golden/src/lib.rs` explains the files and how to add a format.
 
 use bytes::Bytes;
 use crc32fast::Hasher;
@@ -36,7 +36,7 @@ fn entries() -> [(&'static str, Entry); 3] {
     ]
 }
 
-/// Red when a kind of record changes its number or its body, or the checksum what it covers.
+/// Fails if the number or body of a record kind changes, or the range that the checksum covers.
 #[test]
 fn records_are_read_and_written_the_same() {
     let mut golden = area("log");
@@ -85,7 +85,7 @@ fn records_are_read_and_written_the_same() {
     golden.done();
 }
 
-/// Red when the preamble of a segment changes. Its nonce, and the checksums that follow from it, are drawn anew for each.
+/// Fails if the segment preamble changes. The random nonce and the checksums that depend on it are masked.
 #[test]
 fn the_beginning_of_a_segment_is_read_and_written_the_same() {
     let mut golden = area("segment");

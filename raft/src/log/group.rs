@@ -1,4 +1,4 @@
-//! What is kept in memory of one group: its marks, where each entry is, and the newest entries themselves.
+//! The in-memory state of one group: its marks, the location of each entry, and a cache of the newest entries.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -11,38 +11,37 @@ use super::{Entry, LogId};
 /// Live entries of a group in one segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Pin {
-    /// How many.
     pub entries: u64,
-    /// Bytes of their records.
+    /// Total size of their records.
     pub bytes: u64,
 }
 
-/// Where the live entries of a group are, by index; twelve bytes each.
+/// The locations of a group's live entries, by index. Each takes twelve bytes.
 #[derive(Debug, Default)]
-pub struct Places {
+pub struct Locations {
     first: u64,
     places: VecDeque<Location>,
     pins: BTreeMap<u32, Pin>,
 }
 
-impl Places {
-    /// Entries from `first` to before `next`, none of them written yet.
-    pub fn unknown(first: u64, next: u64) -> Places {
+impl Locations {
+    /// Creates the entries `first..next`, all without a location.
+    pub fn unknown(first: u64, next: u64) -> Locations {
         let count = usize::try_from(next.saturating_sub(first)).unwrap_or(usize::MAX);
-        Places { first, places: std::iter::repeat_n(Location::NOWHERE, count).collect(), pins: BTreeMap::new() }
+        Locations { first, places: std::iter::repeat_n(Location::NOWHERE, count).collect(), pins: BTreeMap::new() }
     }
 
-    /// One past the last index.
+    /// Returns the index after the last entry.
     pub fn next(&self) -> u64 {
         self.first + self.places.len() as u64
     }
 
-    /// Where entry `index` is; `None` when there is no such entry.
+    /// Returns the location of entry `index`, or `None` if there is no such entry.
     pub fn get(&self, index: u64) -> Option<Location> {
         self.places.get(usize::try_from(index.checked_sub(self.first)?).ok()?).copied()
     }
 
-    /// The next entry is at `location`. The first one ever may have any index.
+    /// Appends an entry at `location`. The first entry may have any index.
     pub fn push(&mut self, index: u64, location: Location) {
         if self.places.is_empty() {
             self.first = index;
@@ -52,7 +51,7 @@ impl Places {
         self.pin(location);
     }
 
-    /// Entry `index` is at `location` from now on.
+    /// Moves entry `index` to `location`.
     pub fn set(&mut self, index: u64, location: Location) {
         let Some(at) = index.checked_sub(self.first).and_then(|at| usize::try_from(at).ok()) else { return };
         let Some(place) = self.places.get_mut(at) else { return };
@@ -61,7 +60,7 @@ impl Places {
         self.pin(location);
     }
 
-    /// Only entries from `first` to before `next` are left.
+    /// Keeps only the entries `first..next`.
     pub fn trim(&mut self, first: u64, next: u64) {
         while self.first < first {
             let Some(place) = self.places.pop_front() else { break };
@@ -77,12 +76,12 @@ impl Places {
         }
     }
 
-    /// Live entries by segment.
+    /// Returns the count and size of live entries per segment.
     pub fn pins(&self) -> &BTreeMap<u32, Pin> {
         &self.pins
     }
 
-    /// Live entries in segment `seq`.
+    /// Returns the live entries in segment `seq`.
     pub fn in_segment(&self, seq: u32) -> Vec<(u64, Location)> {
         let wanted = self.pins.get(&seq).map_or(0, |pin| pin.entries);
         let all = (self.first..).zip(self.places.iter().copied());
@@ -110,13 +109,11 @@ impl Places {
     }
 }
 
-/// One group as its readers see it: ahead of the disk by what is queued.
+/// The state of a group that readers see. It includes changes that are still queued for the disk.
 #[derive(Debug, Default)]
 pub struct State {
-    /// Positions, including what is queued.
     pub marks: Marks,
-    /// Where entries are.
-    pub places: Places,
+    pub places: Locations,
     /// The newest entries, up to the last one.
     cache: VecDeque<Entry>,
     cache_bytes: usize,
@@ -125,13 +122,13 @@ pub struct State {
 }
 
 impl State {
-    /// A group as recovery found it: everything durable, nothing in memory.
-    pub fn recovered(marks: Marks, places: Places) -> State {
+    /// Creates the state after recovery: every entry is durable and the cache is empty.
+    pub fn recovered(marks: Marks, places: Locations) -> State {
         let durable_next = places.next();
         State { marks, places, durable_next, ..State::default() }
     }
 
-    /// Adds entries that follow the last one. Checked by the caller with [`Marks::append`].
+    /// Appends entries, which the caller has checked with [`Marks::append`].
     pub fn append(&mut self, marks: Marks, entries: impl Iterator<Item = Entry>) {
         self.marks = marks;
         for entry in entries {
@@ -141,7 +138,7 @@ impl State {
         }
     }
 
-    /// Follows a change of the marks that removed entries.
+    /// Drops the entries that a truncation or purge has removed from the marks.
     pub fn trim(&mut self) {
         let (first, next) = (self.marks.first, self.marks.next());
         self.places.trim(first, next);
@@ -155,9 +152,9 @@ impl State {
         self.durable_next = self.durable_next.min(next);
     }
 
-    /// The record of entry `id` is durable at `location`.
+    /// Records that entry `id` is durable at `location`.
     ///
-    /// Another entry may have taken its index while it was on its way; that one has a record of its own coming.
+    /// Does nothing if another entry replaced it during the write. That entry gets its own record.
     pub fn written(&mut self, id: LogId, location: Location) {
         if self.cached(id.index).is_some_and(|entry| entry.log_id == id) {
             self.places.set(id.index, location);
@@ -165,23 +162,24 @@ impl State {
         }
     }
 
-    /// First index that is in memory; entries from there on all are.
+    /// Returns the first cached index. All later entries are cached too.
     pub fn cache_first(&self) -> u64 {
         self.cache.front().map_or(self.marks.next(), |e| e.log_id.index)
     }
 
-    /// The entry, if it is in memory.
+    /// Returns the entry if it is cached.
     pub fn cached(&self, index: u64) -> Option<&Entry> {
         self.cache.get(usize::try_from(index.checked_sub(self.cache_first())?).ok()?)
     }
 
-    /// Bytes of entries in memory.
     pub fn cache_bytes(&self) -> usize {
         self.cache_bytes
     }
 
-    /// Lets go of durable entries, oldest first, until `bytes` are freed; entries that were not committed only when
-    /// `even_uncommitted`, because the state machine and the followers are about to read them. Returns bytes freed.
+    /// Evicts durable entries, oldest first, until `bytes` are freed. Returns the bytes freed.
+    ///
+    /// Uncommitted entries stay unless `even_uncommitted` is set, because the state machine and the followers are about
+    /// to read them.
     pub fn evict(&mut self, bytes: usize, even_uncommitted: bool) -> usize {
         let committed_next = self.marks.committed.map_or(0, |id| id.index + 1);
         let limit = if even_uncommitted { self.durable_next } else { self.durable_next.min(committed_next) };
@@ -199,7 +197,7 @@ impl State {
     }
 }
 
-/// What an entry costs in memory, roughly, and on disk, at most by a few bytes per member.
+/// Estimates the size of an entry in memory. Its size on disk exceeds this by at most a few bytes per member.
 pub fn entry_bytes(entry: &Entry) -> usize {
     let payload = match &entry.payload {
         EntryPayload::Blank => 0,

@@ -1,4 +1,4 @@
-//! The few things the log asks of a disk, so that tests can refuse them and measurements can slow them down.
+//! The file operations of the log, behind traits so that tests can inject failures and benchmarks can add latency.
 
 use std::any::Any;
 use std::fmt;
@@ -8,16 +8,16 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A disk as the log sees it.
+/// The file system operations that the log needs.
 pub trait LogIo: fmt::Debug + Send + Sync + 'static {
-    /// Makes a file of `bytes` zeros whose blocks are allocated and written, so that a later sync of data inside it
-    /// has no metadata to write. Durable on return, except for its directory entry.
+    /// Creates a file of `bytes` zeros. Its blocks are allocated and written, so later data syncs write no metadata.
+    /// The file is durable on return, except for its directory entry.
     fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>>;
 
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Box<dyn LogFile>>;
 
-    /// Renames a file inside one directory, replacing what had the new name.
+    /// Renames a file within one directory, replacing any file with the new name.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
 
     /// Removes a file.
@@ -26,16 +26,16 @@ pub trait LogIo: fmt::Debug + Send + Sync + 'static {
     /// Makes creations, renames and removals in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 
-    /// Names of the files in `dir`, which is created if it does not exist.
+    /// Lists the file names in `dir`, and creates `dir` if it does not exist.
     fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>>;
 
-    /// Takes the directory for this process until the result is dropped; `None` when another process has it.
+    /// Locks the directory until the result is dropped. Returns `None` if another process holds the lock.
     fn lock(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>>;
 }
 
 /// An open file of a [`LogIo`].
 pub trait LogFile: fmt::Debug + Send + Sync + 'static {
-    /// Its length in bytes.
+    /// Returns the length in bytes.
     fn size(&self) -> io::Result<u64>;
 
     /// Fills `buf` from `offset`, or fails.
@@ -44,8 +44,8 @@ pub trait LogFile: fmt::Debug + Send + Sync + 'static {
     /// Writes all of `buf` at `offset`. After an error any part of it may have been written.
     fn write_all_at(&self, buf: &[u8], offset: u64) -> io::Result<()>;
 
-    /// Makes everything written so far survive a power failure. After an error nothing is known about any of it, and
-    /// the call must not be repeated: the kernel may have dropped the pages and report success the second time.
+    /// Makes all earlier writes durable. After an error their state is unknown, and the call must not be retried: the
+    /// kernel may have dropped the pages and report success the second time.
     fn sync(&self) -> io::Result<()>;
 }
 
@@ -58,7 +58,7 @@ const ZEROS: &[u8] = &[0; 1 << 20];
 impl LogIo for FileIo {
     fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
-        // One MiB at a time: 64 MiB of dirty pages at once would make the next sync of the log wait for them.
+        // Sync every MiB. Otherwise the log's next sync could wait for 64 MiB of dirty pages.
         let mut at = 0;
         while at < bytes {
             let part = ZEROS.len().min(usize::try_from(bytes - at).unwrap_or(usize::MAX));
@@ -119,7 +119,7 @@ impl LogFile for File {
     }
 }
 
-/// Another disk, with syncs that take longer by a fixed time: a slow device for measurements on a fast one.
+/// Adds a fixed delay to every sync, to simulate a slow disk in benchmarks.
 #[derive(Debug)]
 pub struct SlowSync<I> {
     inner: I,

@@ -1,7 +1,7 @@
-//! What is known of a group besides its entries, and how each record changes it.
+//! The marks of a group (vote, committed, purged and last log id), and how each record changes them.
 //!
-//! The writer and the recovery use the same rules, so the marks in a segment's header can be compared with the marks
-//! that replaying the segments before it gives.
+//! The writer and recovery share these rules, so a segment's header can be compared with the result of replaying the
+//! segments before it.
 
 use openraft::impls::leader_id_std::LeaderId;
 use prost::Message;
@@ -15,21 +15,21 @@ pub struct Marks {
     pub vote: Option<Vote>,
     /// Last saved commit mark.
     pub committed: Option<LogId>,
-    /// Entries up to here are gone.
+    /// The last purged entry.
     pub purged: Option<LogId>,
     /// The last entry, or `purged` when there is none after it.
     pub last: Option<LogId>,
-    /// Index of the first entry that is there, or of the next one to come.
+    /// Index of the first entry in the log, or of the next one if the log is empty.
     pub first: u64,
 }
 
 impl Marks {
-    /// One past the last index.
+    /// Returns the index after the last entry.
     pub fn next(&self) -> u64 {
         self.last.map_or(self.first, |id| id.index + 1)
     }
 
-    /// The next entry arrives. A log that never had one may start anywhere.
+    /// Appends an entry. The first entry of a log may have any index.
     pub fn append(&mut self, id: LogId) -> Result<(), String> {
         match self.last {
             None => self.first = id.index,
@@ -40,7 +40,7 @@ impl Marks {
         Ok(())
     }
 
-    /// Entries after `after` go.
+    /// Removes the entries after `after`.
     pub fn truncate(&mut self, after: Option<LogId>) {
         let index = |id: Option<LogId>| id.map(|id| id.index);
         let after = if index(after) < index(self.purged) { self.purged } else { after };
@@ -50,7 +50,7 @@ impl Marks {
         }
     }
 
-    /// Entries up to `upto` go; `upto` may be beyond the last one.
+    /// Removes the entries up to `upto`, which may be beyond the last entry.
     pub fn purge(&mut self, upto: LogId) {
         if self.purged.is_some_and(|p| p.index >= upto.index) {
             return;
@@ -65,7 +65,7 @@ impl Marks {
     }
 }
 
-/// [`Marks`] as bytes.
+/// The stored form of [`Marks`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MarksRecord {
     #[prost(uint32, tag = "1")]
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(MarksRecord::decode_all(&buf).expect("decodes"), vec![(9, marks), (u32::MAX - 1, Marks::default())]);
     }
 
-    /// Red when an index is taken whose next one overflows.
+    /// Fails if an index is accepted whose successor overflows.
     #[test]
     fn the_last_index_there_is_belongs_to_no_entry() {
         let marks = Marks { last: Some(id(1, u64::MAX)), ..Marks::default() };

@@ -1,4 +1,4 @@
-//! Memberships as bytes, by messages of our own.
+//! The encoding of memberships in the log, which is independent of openraft's types.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,12 +6,12 @@ use prost::Message;
 
 use crate::types::Member;
 
-/// Who votes, who learns, and where they are.
+/// The voters and learners of a group, with their addresses.
 pub type Membership = openraft::Membership<u64, Member>;
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct MembershipRecord {
-    /// One, or two while a change is under way.
+    /// One set of voters, or two during a membership change.
     #[prost(message, repeated, tag = "1")]
     configs: Vec<Voters>,
     #[prost(message, repeated, tag = "2")]

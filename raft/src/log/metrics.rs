@@ -12,7 +12,7 @@ const REWRITTEN: &str = "bosingak_log_rewritten_bytes_total";
 const SEGMENTS: &str = "bosingak_log_segments";
 const CACHE_BYTES: &str = "bosingak_log_cache_bytes";
 
-/// Registers what the metrics mean; called once after the recorder is installed.
+/// Registers the metric descriptions. Call it once, after the recorder is installed.
 pub fn describe() {
     describe_histogram!(SYNC_SECONDS, Unit::Seconds, "How long one sync of the node's log took.");
     describe_histogram!(BATCH_BYTES, Unit::Bytes, "Bytes written to the log at once, for all groups together.");

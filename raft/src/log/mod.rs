@@ -1,17 +1,17 @@
-//! The log of a node: one sequence of records for all its groups, one thread that writes it, one sync for everything
-//! that waits.
+//! The Raft log of a node, shared by all its groups. One thread writes it, and one sync covers all waiting requests
+//! (group commit).
 //!
-//! - A [`Log`] is a directory of segments (`segment`). A record (`frame`) is a vote, an entry, a truncation, a purge or a
-//!   commit mark of one group; the header of a segment repeats the marks (`marks`) of all groups, so that old segments
-//!   can go.
-//! - A [`GroupLog`] is what openraft sees of it (`store`): it changes the group's state in memory (`group`), puts the
-//!   record into the queue (`queue`) and returns; the writer (`writer`) tells when it is durable, in order.
-//! - A segment is dropped when no group has live entries in it. If a group that purges late pins an old one, its live
-//!   entries are copied to the end of the log.
-//! - At start everything is read back (`recover`). A torn last write is cut off; damage to anything that had been
-//!   acknowledged refuses the start.
-//! - A failed write or sync is final: everything queued fails, every later call fails, and [`Log::failed`] says so. The
-//!   node has to exit, because the kernel may forget what it could not write.
+//! - A [`Log`] is a directory of segment files (`segment`). A record (`frame`) is a vote, an entry, a truncation, a
+//!   purge or a commit mark of one group. Each segment's header repeats the marks (`marks`) of all groups, so that
+//!   older segments can be deleted.
+//! - A [`GroupLog`] is openraft's view of one group (`store`). It updates the state in memory (`group`), queues the
+//!   record (`queue`) and returns. The writer (`writer`) reports in order when records are durable.
+//! - A segment is deleted or recycled (`spare`) when no group has live entries in it. If a group that purges late pins
+//!   an old segment, its live entries are copied to the end of the log.
+//! - At startup the whole log is read (`recover`). A torn last write is cut off. Damage to acknowledged records
+//!   prevents the start.
+//! - A failed write or sync is final: all queued requests and later calls fail, and [`Log::failed`] reports the error.
+//!   The node must exit, because the kernel may drop pages that it could not write.
 
 mod error;
 mod frame;
@@ -64,18 +64,17 @@ type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// Settings of a [`Log`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
-    /// Size of new segment files, in bytes. Default 64 MiB, 64 KiB to 1 GiB. A quarter of it bounds one entry.
+    /// Size of new segment files, in bytes. Default 64 MiB, 64 KiB to 1 GiB. An entry may take up to a quarter of it.
     pub segment_bytes: u64,
-    /// With more full segments than this, what is live in the oldest one is copied to the end if it is at most a
-    /// quarter of the segment. Default 8, 1 to 4096.
+    /// Number of full segments above which the oldest one is compacted: its live entries are copied to the end of the
+    /// log if they fill at most a quarter of it. Default 8, 1 to 4096.
     pub segments_max: usize,
-    /// Entries kept in memory over all groups, in bytes. More only while they are not durable or, up to twice as much,
-    /// not committed. Default 64 MiB, 0 to 64 GiB.
+    /// Size of the entry cache for all groups, in bytes. Entries that are not durable yet may exceed it, and
+    /// uncommitted entries may fill up to twice this size. Default 64 MiB, 0 to 64 GiB.
     pub cache_bytes: usize,
-    /// Waiting requests, in bytes, above which appends wait. Default 32 MiB, 4 KiB to 4 GiB.
+    /// Size of the write queue, in bytes. Appends wait while it is full. Default 32 MiB, 4 KiB to 4 GiB.
     pub queue_bytes: usize,
-    /// Bound of one read for replication, in bytes; a single larger entry is returned alone. Default 2 MiB, 4 KiB to
-    /// 64 MiB.
+    /// Most bytes in one read for replication. A larger entry is returned alone. Default 2 MiB, 4 KiB to 64 MiB.
     pub read_bytes: usize,
 }
 
@@ -92,7 +91,7 @@ impl Default for LogConfig {
 }
 
 impl LogConfig {
-    /// Largest payload of an entry, in bytes.
+    /// Returns the size limit of an entry, in bytes.
     pub fn entry_bytes_max(&self) -> usize {
         usize::try_from(self.segment_bytes / 4).unwrap_or(usize::MAX)
     }
@@ -112,7 +111,7 @@ impl LogConfig {
     }
 }
 
-/// Whether a directory has a log in it.
+/// Returns whether `dir` contains a segment.
 pub(crate) fn is_in(dir: &Path) -> std::io::Result<bool> {
     let entries = match std::fs::read_dir(dir) {
         Ok(entries) => entries,
@@ -123,26 +122,25 @@ pub(crate) fn is_in(dir: &Path) -> std::io::Result<bool> {
     Ok(names.iter().any(|name| segment::seq_of(Path::new(name)).is_some()))
 }
 
-/// What a log holds at the moment.
+/// Current statistics of a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Segment files, the one being written included.
+    /// Number of segment files, including the one being written.
     pub segments: usize,
     /// Their size on disk, in bytes.
     pub bytes: u64,
-    /// Records of live entries per group, in bytes: what keeps segments from being dropped.
+    /// Bytes of live entries per group. These keep segments from being deleted.
     pub pinned_bytes: BTreeMap<u32, u64>,
-    /// Entries in memory, in bytes, after the last write.
+    /// Size of the entry cache after the last write.
     pub cached_bytes: usize,
-    /// Waiting to be written, in bytes.
     pub queued_bytes: usize,
-    /// How long the sync that is running has taken so far. A disk that hangs reports no error; whoever leads over it
-    /// should not for long.
+    /// How long the running sync has taken so far. A hung disk reports no error, so this is how a node notices that it
+    /// should give up leadership.
     pub syncing: Option<Duration>,
 }
 
-/// The log of a node. Dropping it writes what is queued, syncs, and waits for that; a [`GroupLog`] that is still around
-/// can read and no longer write.
+/// The log of a node. Dropping it writes and syncs the queued requests and waits for that. A remaining [`GroupLog`] can
+/// then read but not write.
 pub struct Log {
     shared: Arc<Shared>,
     writer: Option<JoinHandle<()>>,
@@ -151,10 +149,10 @@ pub struct Log {
 }
 
 impl Log {
-    /// Opens the log in `dir`, which is created if there is none, and reads all of it. Blocks for as long as that takes.
+    /// Opens or creates the log in `dir`, and blocks while it reads all of it. Everything found is durable on return.
     ///
-    /// Fails when another process has it open, when acknowledged records are damaged or missing, when it was written by
-    /// a newer version, and when the disk fails. Everything found is durable on return.
+    /// Fails if another process has the log open, if acknowledged records are damaged or missing, if a newer version
+    /// wrote it, or on an I/O error.
     pub fn open(dir: impl AsRef<Path>, config: LogConfig, io: Box<dyn LogIo>) -> Result<Log, Error> {
         config.check()?;
         let dir = dir.as_ref();
@@ -189,7 +187,7 @@ impl Log {
         let writer = Writer::new(shared.clone(), spares, end, marks);
         let guard = WriterGuard(shared.clone());
         let run = move || {
-            // Also when the writer panics: nobody may wait for a thread that is gone.
+            // The guard releases all waiters if the writer panics.
             let _guard = guard;
             writer.run();
         };
@@ -198,23 +196,18 @@ impl Log {
         Ok(Log { shared, writer, _lock: lock })
     }
 
-    /// The log of one group; empty if the group was never seen. `u32::MAX` is not a group.
-    ///
-    /// # Panics
-    ///
-    /// If `gid` is `u32::MAX`.
+    /// Returns the log of one group, which is empty for a new group. Panics if `gid` is `u32::MAX`, which is reserved.
     pub fn group(&self, gid: u32) -> GroupLog {
         assert_ne!(gid, frame::NO_GROUP, "not a group");
         GroupLog::new(gid, self.shared.group(gid), self.shared.clone())
     }
 
-    /// Groups that have anything in the log, ascending.
+    /// Returns the groups that have any state in the log, in ascending order.
     pub fn group_ids(&self) -> Vec<u32> {
         let groups = self.shared.groups();
         groups.into_iter().filter(|(_, g)| g.lock().marks != Default::default()).map(|(gid, _)| gid).collect()
     }
 
-    /// What the log holds.
     pub fn stats(&self) -> Stats {
         let (segments, bytes) = {
             let segments = self.shared.segments();
@@ -231,7 +224,7 @@ impl Log {
         }
     }
 
-    /// Holds the reason once a write or sync failed. The node has to exit then: nothing it has not acknowledged will be.
+    /// Watches for a failed write or sync. After one the node must exit, because it can acknowledge nothing more.
     pub fn failed(&self) -> watch::Receiver<Option<Arc<Error>>> {
         self.shared.failed.subscribe()
     }
@@ -254,7 +247,7 @@ impl fmt::Debug for Log {
     }
 }
 
-/// What the writer and the groups' handles share.
+/// The state shared by the writer and the groups' handles.
 struct Shared {
     dir: PathBuf,
     io: Arc<dyn LogIo>,
@@ -286,7 +279,8 @@ impl Shared {
     }
 }
 
-/// One group's state. Requests enter the queue under its lock, so their order is that of the changes in memory.
+/// One group's state. Requests are queued under this lock, so they reach the disk in the order of the changes in
+/// memory.
 struct Group {
     state: Mutex<State>,
 }
@@ -305,7 +299,7 @@ impl Drop for WriterGuard {
             let error = Arc::new(Error::Closed);
             self.0.queue.close(error.clone());
             self.0.failed.send_replace(Some(error));
-            // Dropping a request tells whoever waits for it.
+            // Dropping a request wakes its waiter.
             self.0.queue.take(usize::MAX, &mut Vec::new());
         }
     }

@@ -1,4 +1,4 @@
-//! What the groups want written, in order, bounded by bytes.
+//! The queue of write requests from the groups to the writer, bounded in bytes.
 
 use std::collections::VecDeque;
 use std::io;
@@ -12,32 +12,30 @@ use super::group::entry_bytes;
 use super::{Entry, LogId, Vote};
 use crate::types::TypeConfig;
 
-/// Told whether something is durable.
+/// Reports whether a request became durable.
 pub type Done = oneshot::Sender<io::Result<()>>;
 
-/// One wish of one group.
+/// An operation on one group's log.
 pub enum Op {
-    /// Append entries; sync; tell.
+    /// Append entries, sync and reply.
     Append(Vec<Entry>, IOFlushed<TypeConfig>),
-    /// Save a vote; sync; tell.
+    /// Save a vote, sync and reply.
     Vote(Vote, Done),
     /// Drop entries after this one.
     Truncate(Option<LogId>),
     /// Drop entries up to this one.
     Purge(LogId),
-    /// Save a commit mark, whenever something else is written.
+    /// Save a commit mark together with the next write.
     Committed(Option<LogId>),
-    /// Drop the whole group; sync; tell.
+    /// Drop the whole group, sync and reply.
     Forget(Done),
-    /// Sync what was asked for before; tell.
+    /// Sync all earlier requests and reply.
     Barrier(Done),
 }
 
 /// An [`Op`] of a group.
 pub struct Request {
-    /// The group.
     pub gid: u32,
-    /// The wish.
     pub op: Op,
 }
 
@@ -49,12 +47,13 @@ impl Op {
         }
     }
 
-    /// A commit mark alone is not worth a write: after a crash the leader says how far the log is committed.
+    /// Returns whether this should wake the writer. A commit mark alone does not, because after a crash the leader
+    /// sends it again.
     fn is_urgent(&self) -> bool {
         !matches!(self, Op::Committed(_))
     }
 
-    /// Tells whoever waits that it failed.
+    /// Reports the error to the waiter, if there is one.
     pub fn fail(self, error: &Arc<Error>) {
         let error = || io::Error::other(error.clone());
         match self {
@@ -65,7 +64,6 @@ impl Op {
     }
 }
 
-/// Between the groups and the writer.
 pub struct Queue {
     inner: Mutex<Inner>,
     ready: Condvar,
@@ -83,12 +81,12 @@ struct Inner {
 }
 
 impl Queue {
-    /// Takes requests while it holds under `bytes_max` bytes.
+    /// Creates a queue that is full at `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Queue {
         Queue { inner: Mutex::default(), ready: Condvar::new(), space: Notify::new(), bytes_max }
     }
 
-    /// Waits until there is room. Each caller may then add one request whatever its size.
+    /// Waits until the queue is not full. Each caller may then add one request of any size.
     pub async fn space(&self) {
         loop {
             let freed = self.space.notified();
@@ -106,7 +104,7 @@ impl Queue {
         inner.bytes < self.bytes_max || inner.closed.is_some()
     }
 
-    /// Adds a request, or says why nothing is written any more.
+    /// Adds a request. Fails if the queue is closed.
     pub fn push(&self, gid: u32, op: Op) -> Result<(), Arc<Error>> {
         let mut inner = self.lock();
         if let Some(error) = &inner.closed {
@@ -124,18 +122,18 @@ impl Queue {
         Ok(())
     }
 
-    /// How many requests were ever added.
+    /// Returns the total number of requests added so far.
     pub fn pushed(&self) -> u64 {
         self.lock().pushed
     }
 
-    /// Bytes waiting.
+    /// Returns the size of the queued requests.
     pub fn bytes(&self) -> usize {
         self.lock().bytes
     }
 
-    /// Waits for something worth writing and takes up to `bytes_max` bytes of it, at least one request. Nothing is
-    /// returned when the queue is closed and empty.
+    /// Waits for an urgent request, then moves about `bytes_max` bytes into `batch`, at least one request. Moves
+    /// nothing if the queue is closed and empty.
     pub fn take(&self, bytes_max: usize, batch: &mut Vec<Request>) {
         let mut inner = self.lock();
         while !inner.urgent && inner.closed.is_none() {
@@ -154,7 +152,7 @@ impl Queue {
         self.space.notify_waiters();
     }
 
-    /// Refuses further requests with `error`; what is there can still be taken. The first call counts.
+    /// Rejects further requests with `error`. Queued requests can still be taken. The first error is kept.
     pub fn close(&self, error: Arc<Error>) {
         self.lock().closed.get_or_insert(error);
         self.ready.notify_one();
@@ -162,7 +160,7 @@ impl Queue {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Every change under the lock is complete or harmless, so a panic elsewhere does not make it unusable.
+        // No change under this lock can leave the queue inconsistent, so poisoning is ignored.
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,16 +1,17 @@
-//! Reads the segments at start: what every group has, where it is, and where writing goes on.
+//! Recovery: reads the segments at startup to find each group's marks and entries, and the end of the log.
 //!
-//! A record that cannot be read is the torn end of the last write only if it is in the last segment and nothing after
-//! it shows that it had been durable. Anything else is damage, and the node must not start with a shorter log than it
-//! acknowledged. What cannot be told apart: damage inside the very last write, when the process was killed before
-//! another write or an orderly close could say that it was durable.
+//! An unreadable record counts as a torn write only if it is in the last segment and no later record shows that it was
+//! durable. Anything else is corruption, and the node must not start with a shorter log than it acknowledged.
+//!
+//! One case cannot be detected: corruption inside the very last write, if the process was killed before another write
+//! or a clean shutdown recorded that it was durable.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::error::Error;
 use super::frame::{self, FRAME_HEAD_BYTES, Record};
-use super::group::Places;
+use super::group::Locations;
 use super::io::LogIo;
 use super::marks::Marks;
 use super::segment::{self, Location, PREAMBLE_BYTES, Segment};
@@ -19,14 +20,14 @@ use super::spare::Spare;
 /// File name prefix of files that may become segments.
 pub const SPARE: &str = "spare-";
 
-/// The log as it was found.
+/// The result of recovery.
 pub struct Recovered {
     /// Oldest first; empty in a new directory.
     pub segments: Vec<Segment>,
-    /// Where the last segment goes on. Everything before is durable.
+    /// The offset in the last segment at which writing continues. Everything before it is durable.
     pub end: u64,
-    /// Marks and places of entries of every group.
-    pub groups: BTreeMap<u32, (Marks, Places)>,
+    /// The marks and entry locations of every group.
+    pub groups: BTreeMap<u32, (Marks, Locations)>,
     /// A file of the right size that may become a segment.
     pub spare: Option<Spare>,
 }
@@ -50,7 +51,7 @@ pub fn recover(io: &dyn LogIo, dir: &Path, segment_bytes: u64) -> Result<Recover
     Ok(Recovered { segments, end, groups: replay.groups, spare })
 }
 
-/// Opens every segment among `names`, oldest first; none may be missing between them.
+/// Opens every segment among `names`, oldest first. Fails if their sequence has a gap.
 pub fn open_all(io: &dyn LogIo, dir: &Path, names: &[PathBuf]) -> Result<Vec<Segment>, Error> {
     let mut seqs: Vec<u32> = names.iter().filter_map(|name| segment::seq_of(name)).collect();
     seqs.sort_unstable();
@@ -75,26 +76,26 @@ fn reuse_spares(io: &dyn LogIo, dir: &Path, names: &[PathBuf], segment_bytes: u6
     Ok(kept)
 }
 
-/// What reading the segments, oldest first, has come to.
+/// The state built by replaying segments, oldest first.
 pub struct Replay {
-    /// Marks and places of entries of every group.
-    pub groups: BTreeMap<u32, (Marks, Places)>,
+    /// The marks and entry locations of every group.
+    pub groups: BTreeMap<u32, (Marks, Locations)>,
     begun: bool,
     entries_max: u64,
 }
 
 /// A segment that was read.
 pub struct Read {
-    /// Its bytes, up to where it is sealed.
+    /// The content, up to the end that the next segment records, if there is one.
     pub bytes: Vec<u8>,
-    /// Up to where a record says that it was durable.
+    /// The highest offset that a batch record reports as durable.
     pub durable: usize,
-    /// Where its records end.
+    /// The offset after the last valid record.
     pub end: usize,
 }
 
 impl Read {
-    /// Bytes of a torn write behind the end.
+    /// Returns the length of the torn write after `end`, or 0.
     pub fn torn(&self) -> usize {
         const ZEROS: [u8; 4096] = [0; 4096];
         // Most of the last segment is preallocated zeros. Comparing whole blocks is fast in every build profile.
@@ -107,12 +108,12 @@ impl Read {
 }
 
 impl Replay {
-    /// Of segments that have so many bytes together.
+    /// Starts a replay of segments with a total size of `bytes`.
     pub fn over(bytes: u64) -> Replay {
         Replay { groups: BTreeMap::new(), begun: false, entries_max: bytes / FRAME_HEAD_BYTES as u64 }
     }
 
-    /// Whether every entry that must be there was met.
+    /// Checks that every live entry was found.
     pub fn whole(&self) -> Result<(), Error> {
         for (gid, (marks, places)) in &self.groups {
             let missing = |i: &u64| places.get(*i).is_none_or(|p| p == Location::NOWHERE);
@@ -124,7 +125,7 @@ impl Replay {
         Ok(())
     }
 
-    /// Replays one segment, up to where the next one says it ends.
+    /// Replays one segment. `sealed_at` is its end as recorded by the next segment.
     pub fn segment(&mut self, segment: &Segment, sealed_at: Option<u64>) -> Result<Read, Error> {
         let corrupt = |offset: usize, reason: String| {
             Err(Error::Corrupt { path: segment.path.clone(), offset: offset as u64, reason })
@@ -191,7 +192,7 @@ impl Replay {
                 marks.append(id)?;
                 places.push(id.index, location);
             }
-            // Copied while the group let go of it: a later record says so.
+            // The group may have dropped the entry during the copy. A later record then removes it.
             Record::Rewrite(id) => places.set(id.index, location),
             Record::Vote(vote) => marks.vote = Some(vote),
             Record::Truncate(after) => marks.truncate(after),
@@ -203,10 +204,10 @@ impl Replay {
         Ok(())
     }
 
-    /// The first header says what was before; every other one must say what was replayed.
+    /// Takes the initial marks from the first header, and checks every later header against the replayed marks.
     fn header(&mut self, groups: Vec<(u32, Marks)>) -> Result<(), String> {
         if !self.begun {
-            // Room is made for each before any is met.
+            // Memory is allocated up front for every entry that the header claims, so limit their number.
             let named = |marks: &Marks| marks.next().saturating_sub(marks.first);
             let named = groups.iter().map(|(_, marks)| named(marks)).fold(0, u64::saturating_add);
             if named > self.entries_max {
@@ -216,7 +217,7 @@ impl Replay {
                 ));
             }
             let known = |marks: Marks| {
-                let places = Places::unknown(marks.first, marks.next());
+                let places = Locations::unknown(marks.first, marks.next());
                 (marks, places)
             };
             self.groups = groups.into_iter().map(|(gid, marks)| (gid, known(marks))).collect();
@@ -230,11 +231,11 @@ impl Replay {
     }
 }
 
-/// Makes the last segment fit to go on at `end`.
+/// Prepares the last segment for writing at its end.
 ///
-/// The last write is written once more before the sync: if its first sync failed, the kernel may hold these pages as
-/// clean although they never reached the disk. The rest is zeroed: whole records of a torn write may be there, and
-/// would come back to life when writing goes on right up to them.
+/// The last write is repeated before the sync: if its first sync failed, the kernel may treat its pages as clean
+/// although they never reached the disk. The rest is zeroed, because a torn write may have left whole records there.
+/// They would become valid again if a later write ended exactly where they begin.
 fn settle(segment: &Segment, read: &Read) -> Result<(), Error> {
     let Read { bytes, durable, end } = read;
     let (durable, end) = (*durable, *end);

@@ -1,8 +1,8 @@
 //! One file of the log: a preamble, the marks of all groups, then records.
 //!
-//! The preamble is 64 bytes: magic, format, sequence number, nonce, end of the previous segment, size of the file,
-//! checksum, zeros. A file gets its name as a segment only after its preamble and header are durable, so a segment
-//! with an unreadable one is damaged, not unfinished.
+//! The preamble has 64 bytes: magic, format, sequence number, nonce, end of the previous segment, file size, checksum
+//! and zeros. A file is renamed to a segment only after its preamble and header are durable, so an unreadable preamble
+//! or header always means corruption.
 
 use std::hash::{BuildHasher, Hasher as _, RandomState};
 use std::io;
@@ -19,17 +19,17 @@ use super::spare::Spare;
 
 /// Newest format this program writes and reads.
 pub const FORMAT: u32 = 1;
-/// Where the first record of a segment begins.
+/// Offset of the first record of a segment.
 pub const PREAMBLE_BYTES: u64 = 64;
 
 const MAGIC: &[u8; 8] = b"bosinlog";
 
-/// Where a record is.
+/// The location of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Location {
-    /// Sequence number of its segment; 0 means nowhere yet.
+    /// Sequence number of the segment, or 0 if the record is not written yet.
     pub seq: u32,
-    /// Byte offset in it.
+    /// Byte offset in the segment.
     pub offset: u32,
     /// Bytes of the whole record.
     pub bytes: u32,
@@ -45,24 +45,21 @@ impl Location {
 pub struct Segment {
     /// Sequence numbers count from 1 without gaps.
     pub seq: u32,
-    /// Its file.
     pub path: PathBuf,
-    /// Its file, open.
     pub file: Box<dyn LogFile>,
-    /// What checksums of its records start from.
+    /// The seed of its records' checksums.
     pub seed: Hasher,
-    /// Size of the file: no record goes beyond.
+    /// Size of the file, which never grows.
     pub bytes: u64,
     /// Offset at which the previous segment ends.
     pub previous_end: u64,
 }
 
-/// File name of segment `seq`.
 pub fn file_name(seq: u32) -> String {
     format!("segment-{seq:010}.log")
 }
 
-/// Sequence number of the segment with this file name; `None` when it is not a segment.
+/// Parses the sequence number from a file name. Returns `None` if the file is not a segment.
 pub fn seq_of(name: &Path) -> Option<u32> {
     let digits = name.to_str()?.strip_prefix("segment-")?.strip_suffix(".log")?;
     digits.parse().ok().filter(|seq| file_name(*seq) == name.to_str().unwrap_or_default())

@@ -1,4 +1,4 @@
-//! Files ready to become segments: prepared in the background or left over from segments nobody needs.
+//! Preallocated files for future segments, created in the background or recycled from old segments.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use super::segment::Segment;
 /// An unused file, open, and its path.
 pub type Spare = (PathBuf, Box<dyn LogFile>);
 
-/// At most one file in stock and one in the making.
+/// At most one ready file, and one that is being created.
 pub struct Spares {
     io: Arc<dyn LogIo>,
     dir: PathBuf,
@@ -24,23 +24,23 @@ pub struct Spares {
 }
 
 impl Spares {
-    /// Spares of `bytes` bytes; `ready` is one from before.
+    /// Creates a supply of files of `bytes` bytes. `ready` is a file found during recovery.
     pub fn new(io: Arc<dyn LogIo>, dir: &Path, bytes: u64, ready: Option<Spare>) -> Spares {
         Spares { io, dir: dir.to_owned(), bytes, ready, coming: None, made: 0 }
     }
 
-    /// Starts to make a file in the background, unless there is one.
+    /// Starts creating a file in the background, unless one is ready or being created.
     pub fn prepare(&mut self) {
         if self.ready.is_some() || self.coming.is_some() {
             return;
         }
         let (io, path, bytes) = (self.io.clone(), self.fresh_path(), self.bytes);
         let make = move || io.create(&path, bytes).map(|file| (path, file));
-        // Without a thread the file is made when it is needed.
+        // If the thread cannot start, `take` creates the file.
         self.coming = std::thread::Builder::new().name("log-spare".to_owned()).spawn(make).ok();
     }
 
-    /// A file to make a segment of.
+    /// Returns a spare file, and creates one if necessary.
     pub fn take(&mut self) -> Result<Spare, Error> {
         if let Some(spare) = self.ready.take() {
             return Ok(spare);
@@ -55,7 +55,8 @@ impl Spares {
         Ok((path, file))
     }
 
-    /// Takes a segment out of the log and keeps its file. Records in it have another seed than any later segment's.
+    /// Removes a segment from the log and keeps its file as a spare. Its old records are invalid under a new segment's
+    /// seed.
     pub fn recycle(&mut self, segment: Segment) -> Result<(), Error> {
         if self.ready.is_some() || segment.bytes != self.bytes {
             return self.remove(&segment.path);
@@ -67,9 +68,7 @@ impl Spares {
         Ok(())
     }
 
-    /// Takes a segment out of the log.
-    ///
-    /// Each removal is made durable before the next: segments must not disappear out of order.
+    /// Deletes a segment and syncs the directory, because segments must disappear in order.
     pub fn remove(&self, path: &Path) -> Result<(), Error> {
         self.io.remove(path).map_err(Error::io("remove", path))?;
         self.io.sync_dir(&self.dir).map_err(Error::io("sync", &self.dir))
@@ -88,7 +87,7 @@ impl Spares {
 
 impl Drop for Spares {
     fn drop(&mut self) {
-        // The file that is being made belongs to the directory, which another process may want next.
+        // Finish creating the file before another process can lock the directory.
         if let Some(coming) = self.coming.take() {
             drop(coming.join());
         }

@@ -1,4 +1,4 @@
-//! One group's log as openraft sees it.
+//! Implements openraft's log storage for one group.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -19,14 +19,14 @@ use super::{Entry, Group, LogId, Shared, Vote, frame};
 use crate::skipped::Skipped;
 use crate::types::TypeConfig;
 
-/// The log of one group: openraft's storage and its reader at once. Clones are the same log.
+/// The log of one group, which is both openraft's storage and its reader. Clones share the same log.
 ///
-/// Every change is readable when the call returns. [`append`](RaftLogStorage::append) reports through its callback when
-/// the entries are durable, in the order of the calls; [`save_vote`](RaftLogStorage::save_vote) returns when the vote is
-/// durable; truncations, purges and commit marks are durable at the latest with the next entry or vote. A purge may
-/// reach beyond the last entry.
+/// Every change is readable when the call returns. [`append`](RaftLogStorage::append) reports through its callback, in
+/// call order, when the entries are durable. [`save_vote`](RaftLogStorage::save_vote) returns when the vote is durable.
+/// Truncations, purges and commit marks become durable with the next entry or vote at the latest. A purge may reach
+/// beyond the last entry.
 ///
-/// Errors are final: the log stopped, or the caller broke a rule.
+/// Errors are final: either the log has stopped, or the caller violated a precondition.
 #[derive(Clone)]
 pub struct GroupLog {
     gid: u32,
@@ -40,7 +40,7 @@ impl GroupLog {
         GroupLog { gid, group, shared, skipped: Arc::default() }
     }
 
-    /// The same log, in which replication finds these entries empty.
+    /// Returns the same log, but replication reads the `skipped` entries as empty ones.
     pub(crate) fn without(self, skipped: Arc<Skipped>) -> GroupLog {
         GroupLog { skipped, ..self }
     }
@@ -51,20 +51,19 @@ impl GroupLog {
         Ok(entries)
     }
 
-    /// Which group it is.
     pub fn gid(&self) -> u32 {
         self.gid
     }
 
-    /// Returns when everything this group asked for before is durable.
+    /// Waits until all earlier requests of this group are durable.
     ///
-    /// A group that is to be opened again waits for this after its old instance ended.
+    /// Call it between stopping a group and opening it again.
     pub async fn flush(&self) -> io::Result<()> {
         self.wait_for(Op::Barrier).await
     }
 
-    /// Drops everything the log has of this group, its vote included; durable on return. For a replica that has left
-    /// this node for good: one that still counts in its group would vote twice and forget what it acknowledged.
+    /// Durably deletes the group's entries and its vote. Use it only for a replica that has left this node permanently.
+    /// One that is still a member could vote twice and lose acknowledged entries.
     pub async fn forget(&self) -> io::Result<()> {
         let (done, told) = oneshot::channel();
         {
@@ -81,13 +80,13 @@ impl GroupLog {
         heard(told.await)
     }
 
-    /// Call it with the group locked if the request changes the group.
+    /// Queues a request. Hold the group's lock if the request changes the group.
     fn push(&self, op: Op) -> io::Result<()> {
         self.shared.queue.push(self.gid, op).map_err(io::Error::other)
     }
 
-    /// What to read: entries `start..end` as far as the log has them, the first ones from disk, the others from memory.
-    /// With `bytes_max`, stops before going over it, yet not before the first entry.
+    /// Plans a read of the entries in `start..end` that the log has: older ones from disk, newer ones from the cache.
+    /// Stops before exceeding `bytes_max`, but always includes the first entry.
     fn plan(&self, start: u64, end: u64, bytes_max: usize) -> Plan {
         let state = self.group.lock();
         let (start, end) = (start.max(state.marks.first), end.min(state.marks.next()));
@@ -104,7 +103,7 @@ impl GroupLog {
                 return plan;
             }
             plan.places.push(place);
-            // Still locked: as long as an entry is live its segment is there.
+            // The group is still locked, and the segment of a live entry always exists.
             plan.segments.entry(place.seq).or_insert_with(|| self.shared.segments()[&place.seq].clone());
         }
         for index in in_memory..end {
@@ -137,8 +136,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         Ok(self.group.lock().marks.vote)
     }
 
-    /// Stops at [`LogConfig::read_bytes`](super::LogConfig::read_bytes). Nothing is returned when `start` was purged
-    /// meanwhile: later entries would reach the follower as if they followed what it has.
+    /// Stops at [`LogConfig::read_bytes`](super::LogConfig::read_bytes). Returns nothing if `start` has been purged,
+    /// because the follower would treat later entries as if they followed its own.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let plan = self.plan(start, end, self.shared.config.read_bytes);
         if plan.start > start {
@@ -147,8 +146,8 @@ impl RaftLogReader<TypeConfig> for GroupLog {
         self.read(plan).await
     }
 
-    /// Entries as they were at the call; those on disk are read as the stream is. Fails when `range` begins with purged
-    /// entries: the state machine must not skip what it has not applied.
+    /// Streams the entries as they were at the call, reading lazily from disk. Fails if `range` begins with purged
+    /// entries, because the state machine must not skip any.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -203,9 +202,8 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         Ok(self.group.lock().marks.committed)
     }
 
-    /// Waits while [`LogConfig::queue_bytes`](super::LogConfig::queue_bytes) are queued. An entry that leaves a hole or
-    /// is larger than [`LogConfig::entry_bytes_max`](super::LogConfig::entry_bytes_max) fails the call and nothing is
-    /// appended.
+    /// Waits while the queue holds [`LogConfig::queue_bytes`](super::LogConfig::queue_bytes). Fails and appends nothing
+    /// if an entry leaves a gap or exceeds [`LogConfig::entry_bytes_max`](super::LogConfig::entry_bytes_max).
     async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
@@ -246,7 +244,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
     }
 }
 
-/// Entries on their way from the log to a reader, taken at one moment.
+/// A consistent view of the entries to read: their locations on disk, then the cached ones.
 struct Plan {
     gid: u32,
     start: u64,
@@ -256,7 +254,7 @@ struct Plan {
 }
 
 impl Plan {
-    /// Reads what is on disk, off the caller's thread, and adds what was in memory.
+    /// Reads the entries on disk on a blocking thread, and appends the cached ones.
     async fn read(self) -> io::Result<Vec<Entry>> {
         let Plan { gid, start, places, segments, cached } = self;
         if places.is_empty() {
@@ -282,7 +280,7 @@ impl Plan {
         Ok(entries)
     }
 
-    /// Parts of about `bytes` that are on disk, and what was in memory.
+    /// Splits the plan into disk reads of about `bytes` each, and the cached entries.
     fn split(self, bytes: usize) -> (Vec<Plan>, Vec<Entry>) {
         let Plan { gid, start, places, segments, cached } = self;
         let mut parts: Vec<Plan> = Vec::new();
@@ -302,7 +300,7 @@ impl Plan {
     }
 }
 
-/// From the first index to one past the last.
+/// Converts a range to `(start, end)`, with `end` exclusive.
 fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     let start = match range.start_bound() {
         Bound::Included(index) => *index,
@@ -317,7 +315,7 @@ fn bounds(range: &impl RangeBounds<u64>) -> (u64, u64) {
     (start, end)
 }
 
-/// What the writer said; if it is gone, that the log is closed.
+/// Returns the writer's reply, or [`Error::Closed`] if the writer has ended.
 fn heard(told: Result<io::Result<()>, oneshot::error::RecvError>) -> io::Result<()> {
     told.unwrap_or_else(|_| Err(io::Error::other(Error::Closed)))
 }

@@ -1,4 +1,4 @@
-//! Looks through a log that nobody has open, as a start would, without writing to it.
+//! Checks the log of a stopped node. It reads the log like recovery does, but writes nothing.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -16,29 +16,27 @@ use super::recover::{self, Replay};
 use super::segment::{self, PREAMBLE_BYTES, Segment};
 use super::{Entry, LogId};
 
-/// What was found.
+/// The result of checking a log.
 #[derive(Debug, Default)]
-pub struct Looked {
-    /// How many segments there are.
+pub struct Report {
     pub segments: usize,
-    /// Records read.
     pub records: u64,
-    /// What is known of every group; nothing when the log is damaged.
-    pub groups: Option<BTreeMap<u32, Marked>>,
-    /// A last write that did not come to its end: file, offset, bytes. A start cuts it off.
+    /// The state of every group, or `None` if the log is damaged.
+    pub groups: Option<BTreeMap<u32, GroupMarks>>,
+    /// The file, offset and length of a torn last write, which recovery would cut off.
     pub torn: Option<(PathBuf, u64, u64)>,
-    /// What is damaged. Of one segment the first damage only: behind it nothing is known to be a record.
+    /// The first damage in each segment. Record boundaries after it are unknown.
     pub damage: Vec<Error>,
 }
 
-/// A group that the log knows.
+/// The state of a group in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Marked {
-    /// Entries up to here are gone; 0 when none is.
+pub struct GroupMarks {
+    /// The last purged index, or 0.
     pub purged: u64,
 }
 
-/// The entries of a log that nobody has open.
+/// Reads entries from the log of a stopped node.
 pub struct Reader {
     segments: Vec<Segment>,
     replay: Replay,
@@ -47,15 +45,15 @@ pub struct Reader {
 impl Reader {
     /// Reads the log in `dir`; fails at the first damage.
     pub fn open(dir: &Path) -> Result<Reader, Error> {
-        replay(dir, &ReadOnly.list(dir).map_err(Error::io("list", dir))?, &mut Looked::default())
+        replay(dir, &ReadOnly.list(dir).map_err(Error::io("list", dir))?, &mut Report::default())
     }
 
-    /// The last entry of a group.
+    /// Returns the id of a group's last entry.
     pub fn last(&self, gid: u32) -> Option<LogId> {
         self.replay.groups.get(&gid)?.0.last
     }
 
-    /// One entry of a group.
+    /// Reads one entry of a group.
     pub fn entry(&self, gid: u32, index: u64) -> io::Result<Entry> {
         let missing = || io::Error::other("the entry is not in the log");
         let place = self.replay.groups.get(&gid).and_then(|(_, places)| places.get(index)).ok_or_else(missing)?;
@@ -64,45 +62,46 @@ impl Reader {
     }
 }
 
-/// Reads every segment in `dir`. Not being able to read a file is damage of it.
-pub fn look(dir: &Path) -> io::Result<Looked> {
-    let mut looked = Looked::default();
+/// Checks every segment in `dir`. An unreadable segment counts as damaged.
+pub fn look(dir: &Path) -> io::Result<Report> {
+    let mut report = Report::default();
     let names = ReadOnly.list(dir)?;
     let mut seqs: Vec<u32> = names.iter().filter_map(|name| segment::seq_of(name)).collect();
     seqs.sort_unstable();
-    looked.segments = seqs.len();
-    match replay(dir, &names, &mut looked) {
+    report.segments = seqs.len();
+    match replay(dir, &names, &mut report) {
         Ok(Reader { replay, .. }) => {
             let purged = |marks: &Marks| marks.purged.map_or(0, |id| id.index);
             let groups = replay.groups.iter().filter(|(_, (marks, _))| *marks != Marks::default());
-            looked.groups = Some(groups.map(|(gid, (marks, _))| (*gid, Marked { purged: purged(marks) })).collect());
+            report.groups =
+                Some(groups.map(|(gid, (marks, _))| (*gid, GroupMarks { purged: purged(marks) })).collect());
         }
         Err(first) => {
             let told = path_of(&first).map(Path::to_owned);
-            looked.damage.push(first);
-            // Whether there is more is worth knowing, though nothing that depends on what came before can be told.
-            alone(dir, &seqs, told.as_deref(), &mut looked);
+            report.damage.push(first);
+            // Look for damage in the other segments, although checks across segments are no longer possible.
+            alone(dir, &seqs, told.as_deref(), &mut report);
         }
     }
-    Ok(looked)
+    Ok(report)
 }
 
-fn replay(dir: &Path, names: &[PathBuf], looked: &mut Looked) -> Result<Reader, Error> {
+fn replay(dir: &Path, names: &[PathBuf], report: &mut Report) -> Result<Reader, Error> {
     let segments = recover::open_all(&ReadOnly, dir, names)?;
     let mut replay = Replay::over(segments.iter().map(|segment| segment.bytes).sum());
     for (at, segment) in segments.iter().enumerate() {
         let sealed_at = segments.get(at + 1).map(|next| next.previous_end);
         let read = replay.segment(segment, sealed_at)?;
-        looked.records += contents(segment, &read.bytes[..read.end])?;
+        report.records += contents(segment, &read.bytes[..read.end])?;
         if sealed_at.is_none() && read.torn() > 0 {
-            looked.torn = Some((segment.path.clone(), read.end as u64, read.torn() as u64));
+            report.torn = Some((segment.path.clone(), read.end as u64, read.torn() as u64));
         }
     }
     replay.whole()?;
     Ok(Reader { segments, replay })
 }
 
-/// Reads the entries themselves, which replaying leaves alone. Returns how many records there are.
+/// Decodes the entries' payloads, which replay skips. Returns the number of records.
 fn contents(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
     let mut records = 0;
     let mut at = PREAMBLE_BYTES as usize;
@@ -118,8 +117,8 @@ fn contents(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
     Ok(records)
 }
 
-/// Looks for damage in each segment by itself, but for the one that was told of.
-fn alone(dir: &Path, seqs: &[u32], told: Option<&Path>, looked: &mut Looked) {
+/// Checks each segment separately, except the one that was already reported.
+fn alone(dir: &Path, seqs: &[u32], told: Option<&Path>, report: &mut Report) {
     let mut next: Option<u64> = None;
     let opened: Vec<_> = seqs.iter().map(|seq| Segment::open(&ReadOnly, dir, *seq)).collect();
     let bytes = opened.iter().flatten().map(|segment| segment.bytes).sum();
@@ -132,18 +131,18 @@ fn alone(dir: &Path, seqs: &[u32], told: Option<&Path>, looked: &mut Looked) {
                 if told == Some(&segment.path) || (sealed_at.is_none() && !is_last) {
                     continue;
                 }
-                // As a segment of a log that begins with it: what is before it does not matter.
+                // Replay it as the first segment of a log, so that earlier segments do not matter.
                 if let Err(error) = Replay::over(bytes).segment(&segment, sealed_at) {
-                    looked.damage.push(error);
+                    report.damage.push(error);
                 }
             }
-            Err(error) if path_of(&error) != told => looked.damage.push(error),
+            Err(error) if path_of(&error) != told => report.damage.push(error),
             Err(_) => {}
         }
     }
 }
 
-/// The file an error is about.
+/// Returns the path that an error refers to.
 pub fn path_of(error: &Error) -> Option<&Path> {
     match error {
         Error::Io { path, .. } | Error::Corrupt { path, .. } | Error::NewerFormat { path, .. } => Some(path),
@@ -152,7 +151,7 @@ pub fn path_of(error: &Error) -> Option<&Path> {
     }
 }
 
-/// A disk that nothing is written to.
+/// A [`LogIo`] that rejects writes.
 #[derive(Clone, Copy, Debug)]
 struct ReadOnly;
 

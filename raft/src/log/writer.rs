@@ -1,6 +1,6 @@
-//! The thread that writes: everything that waits, for all groups at once, then one sync.
+//! The writer thread. It writes the queued requests of all groups at once, then syncs once.
 //!
-//! While a sync runs, requests gather, so the batch grows by itself when the disk is slow; there is no timer.
+//! Requests accumulate while a sync runs, so batches grow when the disk is slow. There is no timer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -21,37 +21,37 @@ use crate::crash;
 
 /// Most bytes taken from the queue for one write.
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// A sync that takes longer is worth a line.
+/// A sync that takes longer is logged.
 const SLOW_SYNC: Duration = Duration::from_secs(1);
 
-/// Owner of the end of the log.
+/// Appends to the log and deletes old segments.
 pub struct Writer {
     shared: Arc<Shared>,
     spares: Spares,
-    /// Where it writes.
+    /// The segment being written.
     segment: Arc<Segment>,
-    /// Where the next write goes.
+    /// Offset of the next write.
     end: u64,
-    /// Durable up to here.
+    /// Offset up to which the segment is durable.
     synced: u64,
     /// Full segments, oldest first.
     sealed: VecDeque<u32>,
-    /// Marks of every group after the last record that was encoded: the next header.
+    /// The marks of every group after the last encoded record, for the next segment's header.
     marks: BTreeMap<u32, Marks>,
-    /// Encoded, not written.
+    /// Records that are encoded but not yet written.
     buf: Vec<u8>,
-    /// Where the entries of this batch are.
+    /// The locations of the entries in this batch.
     places: Vec<(u32, LogId, Location)>,
-    /// There is a vote among what is encoded or written and not synced.
+    /// Whether a vote is encoded or written but not yet synced.
     voting: bool,
-    /// Requests handled, in the counting of the queue.
+    /// Number of requests handled, comparable with `Queue::pushed`.
     handled: u64,
-    /// The oldest segment and the request after which nothing needs it.
+    /// The oldest segment, if it is unused, and the value of `handled` from which it can be deleted.
     condemned: Option<(u32, u64)>,
 }
 
 impl Writer {
-    /// Goes on at `end` of the last of the segments in `shared`; all before is durable.
+    /// Continues at offset `end` of the last segment in `shared`. Everything before that is durable.
     pub fn new(shared: Arc<Shared>, spares: Spares, end: u64, marks: BTreeMap<u32, Marks>) -> Writer {
         let mut sealed: VecDeque<u32> = shared.segments().keys().copied().collect();
         let last = sealed.pop_back().expect("a log has a segment");
@@ -87,8 +87,8 @@ impl Writer {
         }
     }
 
-    /// Writes a batch, makes it durable if anybody waits for that, tells them, and tidies up. On an error the batch
-    /// holds what was not told.
+    /// Writes a batch, syncs if a request needs it, replies, and frees cache and segments. On an error, `batch` keeps
+    /// the requests that got no reply.
     fn step(&mut self, batch: &mut Vec<Request>) -> Result<(), Error> {
         let mut sync = false;
         for request in batch.iter() {
@@ -116,7 +116,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Encodes one request; says whether it needs a sync.
+    /// Encodes one request. Returns whether it needs a sync.
     fn encode(&mut self, request: &Request) -> Result<bool, Error> {
         let gid = request.gid;
         match &request.op {
@@ -154,7 +154,7 @@ impl Writer {
         Ok(matches!(request.op, Op::Append(..) | Op::Vote(..) | Op::Forget(_) | Op::Barrier(_)))
     }
 
-    /// Encodes a record and returns where it will be, going on to another segment when this one is full.
+    /// Encodes a record and returns its future location. Starts a new segment if the current one is full.
     fn put(&mut self, gid: u32, kind: Kind, body: &dyn Fn(&mut Vec<u8>)) -> Result<Location, Error> {
         for _ in 0..2 {
             let start = self.buf.len();
@@ -178,7 +178,7 @@ impl Writer {
         Err(Error::Io { action: "write", path: self.segment.path.clone(), source })
     }
 
-    /// Writes what is encoded, and makes everything written durable if asked to.
+    /// Writes the encoded records, and syncs the segment if `sync` is set.
     fn flush(&mut self, sync: bool) -> Result<(), Error> {
         if !self.buf.is_empty() {
             crash::point("log-encoded");
@@ -219,7 +219,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Goes on in a new segment. The current one is completely durable.
+    /// Starts a new segment. The current one must be fully durable.
     fn roll(&mut self) -> Result<(), Error> {
         let spare = self.spares.take()?;
         let seq = self.segment.seq.checked_add(1).expect("2^32 segments");
@@ -236,14 +236,15 @@ impl Writer {
         Ok(())
     }
 
-    /// Keeps the entries in memory near their budget, taking from the group that has most.
+    /// Keeps the entry cache near its budget, evicting from the largest group first.
     fn evict(&self) {
         let groups = self.shared.groups();
         let budget = self.shared.config.cache_bytes;
         let mut by_size: Vec<_> = groups.values().map(|g| (g.lock().cache_bytes(), g)).collect();
         by_size.sort_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
         let mut cached: usize = by_size.iter().map(|(bytes, _)| bytes).sum();
-        // More than twice the budget: reading from disk later is better than running out of memory.
+        // Above twice the budget, evict uncommitted entries too. Reading them from disk is better than running out of
+        // memory.
         for (limit, hard) in [(budget, false), (2 * budget, true)] {
             for (_, group) in &by_size {
                 if cached > limit {
@@ -255,14 +256,14 @@ impl Writer {
         metrics::cached(cached);
     }
 
-    /// Drops the oldest segments as long as nobody needs them.
+    /// Deletes the oldest segments while they hold no live entries, and compacts them if there are too many.
     fn collect(&mut self) -> Result<(), Error> {
         while let Some(&oldest) = self.sealed.front() {
             if let Some((seq, after)) = self.condemned
                 && seq == oldest
             {
-                // What the groups hold in memory is ahead of the disk: the purge that freed the segment may still be
-                // queued, and after a crash its entries would be missed.
+                // The groups' state in memory is ahead of the disk. The purge that freed the segment may still be
+                // queued, and after a crash recovery would look for the purged entries.
                 if self.handled < after {
                     return Ok(());
                 }
@@ -286,7 +287,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Copies what is live in a segment to the end of the log.
+    /// Copies the live entries of a segment to the end of the log.
     fn rewrite(&mut self, seq: u32) -> Result<(), Error> {
         let segment = self.shared.segments()[&seq].clone();
         let mut moved = Vec::new();
@@ -300,7 +301,7 @@ impl Writer {
                 moved.push((group.clone(), index, old, new));
             }
         }
-        // Readable from here on, durable before the old segment goes.
+        // The copies are readable after this, and are synced before the old segment is deleted.
         self.flush(false)?;
         for (group, index, old, new) in moved {
             let mut group = group.lock();
@@ -313,7 +314,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Takes the oldest segment out of the log.
+    /// Removes the oldest segment from the log.
     fn drop_segment(&mut self, seq: u32) -> Result<(), Error> {
         self.sealed.pop_front();
         self.condemned = None;
@@ -321,13 +322,14 @@ impl Writer {
         metrics::segments(self.sealed.len() + 1);
         match segment.map(Arc::try_unwrap) {
             Some(Ok(segment)) => self.spares.recycle(segment),
-            // Somebody is reading it: the file may go, its contents must not change.
+            // A reader still uses the file, so it can be unlinked but not recycled.
             Some(Err(segment)) => self.spares.remove(&segment.path),
             None => Ok(()),
         }
     }
 
-    /// Makes all durable and leaves a note of it, so that damage to the last write can be told from a torn one.
+    /// Syncs, then records that everything is durable, so that recovery can distinguish damage in the last write from a
+    /// torn write.
     fn close(&mut self) -> Result<(), Error> {
         self.flush(true)?;
         if self.end + 64 <= self.segment.bytes {
@@ -340,7 +342,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Nothing is written any more: tells everybody.
+    /// Stops the log and fails all waiting requests.
     fn fail(self, error: Error, batch: Vec<Request>) {
         tracing::error!(%error, "the log has failed and accepts no more writes");
         let error = Arc::new(error);
@@ -359,8 +361,7 @@ impl Writer {
     }
 }
 
-/// Tells everybody in the batch that it is durable, in order. Completions of one group are a watermark: the last one
-/// speaks for those before it.
+/// Reports in order that the batch is durable. For appends, a group's last notification covers its earlier ones.
 fn tell(batch: &mut Vec<Request>) {
     let mut appended = BTreeMap::new();
     for request in batch.drain(..) {

@@ -1,4 +1,4 @@
-//! What openraft sends: appends in a pipeline on the log lane, everything small on the control lane.
+//! The sending side of openraft's network: pipelined appends on the log lane, and small requests on the control lane.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -15,29 +15,29 @@ use openraft::raft::{
 use openraft::raft::{TransferLeaderRequest, TransferLeaderResponse};
 use openraft::{OptionalSend, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
-use super::link::{Conversation, Link, Links, Unreachable, Witness};
+use super::link::{Link, Links, OnReply, OpenLink, Unreachable};
 use super::{APPEND_DEADLINE, Host, Lane};
 use crate::acks::Acks;
 use crate::adapter::SnapshotData;
-use crate::lease::Moment;
+use crate::lease::BootTime;
 use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
 use crate::wire::{EndSession, Frame, appended};
-use raft_tuning::commits::told_together;
+use raft_tuning::commits::batch_commits;
 
 type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>;
 
-/// Appends of one session that may be under way; below the 64 that openraft's receiver keeps.
+/// Most appends of one session in flight. It is below the 64 that openraft's receiver buffers.
 const PIPELINE: usize = 32;
 
-/// Makes the clients of one replica.
+/// Creates the clients of one replica.
 pub(crate) struct Network {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) links: Arc<Links>,
     pub(crate) partition: u32,
     pub(crate) me: u64,
     pub(crate) acks: Arc<Acks>,
-    /// Nothing is appended to others meanwhile: see [`elections`](crate::elections).
+    /// While set, no appends are sent. See [`elections`](crate::elections).
     pub(crate) silent: Arc<AtomicBool>,
 }
 
@@ -75,12 +75,12 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 
     async fn new_snapshot_client(&mut self, target: u64, node: &Member) -> Client {
-        // A transfer opens a connection of its own.
+        // A snapshot transfer opens its own connection.
         self.client(target, node, Lane::Control)
     }
 }
 
-/// Speaks to one replica.
+/// Sends requests to one replica.
 pub(crate) struct Client {
     pub(super) host: Arc<dyn Host>,
     pub(super) links: Arc<Links>,
@@ -90,10 +90,10 @@ pub(crate) struct Client {
     silent: Arc<AtomicBool>,
     pub(super) target: u64,
     pub(super) address: String,
-    /// As the members of the group say.
+    /// The target's addresses in the group's membership.
     node: Member,
     lane: Lane,
-    /// Of what nodes said about their addresses.
+    /// The value of `Addresses::changes` when `address` was resolved.
     known: u64,
     appends: Arc<Link>,
     control: Arc<Link>,
@@ -108,7 +108,7 @@ fn odd(what: impl ToString) -> RPCError<TypeConfig> {
 }
 
 impl Client {
-    /// The node may have moved since.
+    /// Switches to the target's new address if it has announced one.
     fn follow(&mut self) {
         let addresses = &self.links.addresses;
         if addresses.changes() == self.known {
@@ -127,11 +127,11 @@ impl Client {
         Frame { group: self.partition, to: self.target, from: self.me, session, seq: 0, body: Some(body) }
     }
 
-    /// Notes that the follower takes this replica for the leader of a term, in answer to what is sent now. openraft gives a heartbeat up soon; an
-    /// answer that comes later is as true.
-    fn acknowledged(&self, term: u64) -> Witness {
+    /// Returns a callback that records the follower's acknowledgement of a request sent now. openraft abandons a
+    /// heartbeat quickly, but a late reply still counts for the lease.
+    fn acknowledged(&self, term: u64) -> OnReply {
         use appended::Result::{Conflict, Partial, Success};
-        let (host, acks, target, sent) = (self.host.clone(), self.acks.clone(), self.target, Moment::now());
+        let (host, acks, target, sent) = (self.host.clone(), self.acks.clone(), self.target, BootTime::now());
         Box::new(move |frame| {
             let Some(Body::Appended(answer)) = &frame.body else { return };
             let loyal = matches!(appended::Result::try_from(answer.result), Ok(Success | Partial | Conflict));
@@ -143,7 +143,7 @@ impl Client {
 
     async fn ask(&mut self, body: Body, kind: RPCTypes, option: &RPCOption) -> Result<Body, RPCError<TypeConfig>> {
         self.follow();
-        let answer = self.control.converse().and_then(|c| c.ask(self.frame(0, body))).map_err(unreachable)?;
+        let answer = self.control.open().and_then(|c| c.ask(self.frame(0, body))).map_err(unreachable)?;
         let deadline = option.hard_ttl();
         let frame = tokio::time::timeout(deadline, answer.get())
             .await
@@ -155,7 +155,7 @@ impl Client {
     }
 }
 
-/// The content of an answer, after noting who gave it.
+/// Records the sender of a reply and returns its body.
 fn accept(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
     match frame.body {
         Some(Body::Refusal(refusal)) => Err(unreachable(Unreachable(refusal.reason))),
@@ -169,14 +169,14 @@ fn accept(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
 
 /// Ends the session at the receiver when the stream is dropped.
 struct Session {
-    conversation: Conversation,
+    link: OpenLink,
     end: Option<Frame>,
 }
 
 impl Drop for Session {
     fn drop(&mut self) {
         if let Some(end) = self.end.take() {
-            self.conversation.tell(end);
+            self.link.tell(end);
         }
     }
 }
@@ -210,29 +210,30 @@ impl RaftNetworkV2<TypeConfig> for Client {
         async move {
             static SESSIONS: AtomicU64 = AtomicU64::new(1);
             let number = SESSIONS.fetch_add(1, Ordering::Relaxed);
-            // The session begins with its first request, and a peer that is out of reach is an error of that request and not of this
-            // call: openraft waits between attempts only before it yields a request, and would otherwise try again at once, for ever.
+            // Connect on the first request, so that an unreachable peer fails that request and not this call. openraft
+            // backs off only before it yields a request, and would otherwise retry in a busy loop.
             let mut session: Option<Session> = None;
-            let answers = told_together(input)
+            let answers = batch_commits(input)
                 .map(move |request| {
                     let (prev, term) = (request.prev_log_id, request.vote.leader_id.term);
                     let last = request.entries.last().map(|e| e.log_id).or(prev);
                     let begun = match &session {
-                        Some(session) => Ok(session.conversation.clone()),
-                        None => self.appends.converse().inspect(|conversation| {
+                        Some(session) => Ok(session.link.clone()),
+                        None => self.appends.open().inspect(|link| {
                             let end = Some(self.frame(number, Body::End(EndSession {})));
-                            session = Some(Session { conversation: conversation.clone(), end });
+                            session = Some(Session { link: link.clone(), end });
                         }),
                     };
                     let begun = match self.silent.load(Ordering::Relaxed) {
                         true => Err(Unreachable("this leader has no majority and has paused its appends".into())),
                         false => begun,
                     };
-                    // Made before the request is on its way: had this process stood still in between, the lease would begin after the promise.
+                    // Take the send time before sending. If the process stalled in between, the leader's lease would
+                    // start later than the follower's.
                     let acknowledged = self.acknowledged(term);
-                    // Put in line here, where requests come in order; only the waiting is concurrent.
+                    // Queue the request here, to keep the order. Only waiting for replies is concurrent.
                     let request = self.frame(number, Body::Append(request.into()));
-                    let answer = begun.and_then(|c| c.ask_before(Some(acknowledged), request));
+                    let answer = begun.and_then(|c| c.ask_with(Some(acknowledged), request));
                     let (host, me, target) = (self.host.clone(), self.me, self.target);
                     async move {
                         let answer = answer.map_err(unreachable)?;
@@ -338,7 +339,7 @@ mod tests {
 
     use futures::stream;
 
-    use super::super::link::Introduction;
+    use super::super::link::Dialer;
     use super::*;
     use crate::replica::Replica;
     use crate::wire::{OrderReply, order};
@@ -369,19 +370,19 @@ mod tests {
         }
     }
 
-    /// Turns red when `stream_append` connects before it has taken a request, which is where openraft waits between attempts.
+    /// Fails if `stream_append` connects before it takes a request, which would bypass openraft's backoff.
     #[tokio::test]
     async fn a_peer_out_of_reach_is_an_error_of_the_first_request() {
-        let introduction = Introduction::new("test", 1, Arc::new(crate::Plain));
+        let dialer = Dialer::new("test", 1, Arc::new(crate::Plain));
         let mut network = Network {
             host: Arc::new(Nobody),
-            links: Arc::new(Links::new(introduction, Default::default())),
+            links: Arc::new(Links::new(dialer, Default::default())),
             partition: 0,
             me: 1,
             acks: Arc::default(),
             silent: Arc::default(),
         };
-        // Nobody listens on a port that was just given back.
+        // Nothing listens on a port that was just released.
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let member = Member { peer_endpoint: port.to_string(), ..Member::default() };
         let mut client = network.new_client(2, &member).await;

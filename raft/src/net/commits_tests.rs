@@ -1,4 +1,4 @@
-//! When followers hear of commits.
+//! Tests of `raft_tuning::commits`, which batches commit notifications.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::types::{Entry, TypeConfig, Vote, log_id};
-use raft_tuning::commits::{TOLD_EVERY, told_together};
+use raft_tuning::commits::{COMMIT_INTERVAL, batch_commits};
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// An append of entries after `prev` up to `last`, that says what is committed.
+/// Builds an append of the entries after `prev` up to `last`, with the given commit index.
 fn append(prev: u64, last: u64, committed: u64) -> Append {
     let entry = |index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank };
     AppendEntriesRequest {
@@ -25,17 +25,17 @@ fn append(prev: u64, last: u64, committed: u64) -> Append {
     }
 }
 
-/// Up to which entry, and what it says is committed.
+/// Returns the last index and the commit index of an append.
 fn seen(append: Append) -> (u64, u64) {
     let last = append.entries.last().map(|entry| entry.log_id).or(append.prev_log_id);
     (last.map_or(0, |id| id.index), append.leader_commit.map_or(0, |id| id.index))
 }
 
-/// Turns red when every commit travels by itself, or when the last one is never told.
+/// Fails if each commit is sent separately, or the last one is never sent.
 #[tokio::test(start_paused = true)]
 async fn commits_travel_together_and_the_last_one_arrives() {
     let (send, appends) = mpsc::unbounded_channel();
-    let mut told = told_together(UnboundedReceiverStream::new(appends));
+    let mut told = batch_commits(UnboundedReceiverStream::new(appends));
     let begun = Instant::now();
     for number in 1..=100 {
         send.send(append(number - 1, number, number - 1)).unwrap();
@@ -46,31 +46,31 @@ async fn commits_travel_together_and_the_last_one_arrives() {
     }
     assert_eq!(begun.elapsed(), Duration::ZERO, "entries do not wait");
     assert_eq!(seen(told.next().await.unwrap()), (100, 100));
-    assert!(begun.elapsed() >= TOLD_EVERY);
-    // After a while the next append says it again.
-    tokio::time::advance(TOLD_EVERY).await;
+    assert!(begun.elapsed() >= COMMIT_INTERVAL);
+    // After the interval, the next append carries the new commit index.
+    tokio::time::advance(COMMIT_INTERVAL).await;
     send.send(append(100, 101, 100)).unwrap();
     assert_eq!(seen(told.next().await.unwrap()), (101, 100));
 }
 
-/// Turns red when an append that is held when the stream ends is forgotten, or the first one is held.
+/// Fails if the first append is delayed, or if a delayed append is lost when the stream ends.
 #[tokio::test(start_paused = true)]
 async fn nothing_is_held_at_either_end() {
     let begun = Instant::now();
-    // As openraft's own, it panics when it is asked again after its end.
+    // Like openraft's stream, this one panics if it is polled after its end.
     let appends = stream::unfold(5, |commit| async move { (commit < 7).then(|| (append(5, 5, commit), commit + 1)) });
-    let mut told = told_together(Box::pin(appends));
+    let mut told = batch_commits(Box::pin(appends));
     assert_eq!(seen(told.next().await.unwrap()), (5, 5));
     assert_eq!(seen(told.next().await.unwrap()), (5, 6));
     assert!(told.next().await.is_none());
     assert_eq!(begun.elapsed(), Duration::ZERO);
 }
 
-/// Turns red when a follower that is sent what was committed long ago does not hear that it is, if nothing follows.
+/// Fails if a follower that receives already committed entries does not get their commit index with them.
 #[tokio::test(start_paused = true)]
 async fn what_is_committed_already_is_told_with_its_entries() {
     let (send, appends) = mpsc::unbounded_channel();
-    let mut told = told_together(UnboundedReceiverStream::new(appends));
+    let mut told = batch_commits(UnboundedReceiverStream::new(appends));
     send.send(append(0, 1, 0)).unwrap();
     send.send(append(1, 9, 9)).unwrap();
     assert_eq!(seen(told.next().await.unwrap()), (1, 0));

@@ -1,4 +1,4 @@
-//! The accept loop of the peers' port: handshakes side by side, and a limit of connections for each node.
+//! The accept loop of the peer port, with concurrent handshakes and a connection limit per node.
 
 use std::collections::{HashMap, VecDeque};
 use std::io;
@@ -18,12 +18,12 @@ use super::throttle::Throttle;
 use super::transport::{Accepted, Transport};
 use crate::progress::lock;
 
-/// Connections of one node, beside one for the snapshot of each partition.
+/// Most connections from one node, plus one per partition for snapshots.
 const CONNECTIONS_MAX: usize = 8;
-/// Handshakes under way. One more ends the oldest, so that silent callers cannot keep nodes out.
+/// Most concurrent handshakes. Another one aborts the oldest, so that idle connections cannot lock out real nodes.
 const HANDSHAKES_MAX: usize = 256;
 const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(5);
-/// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
+/// Delay after a failed accept. Without a free file descriptor, the next one would fail at once.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Decides which connections are served.
@@ -34,13 +34,13 @@ pub(crate) struct Acceptor {
     refusals: Throttle,
 }
 
-/// A connection that is served.
+/// An accepted connection.
 pub(crate) struct Incoming {
     accepted: Accepted,
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-/// In the extensions of each request: the node that the caller proved to be.
+/// A request extension with the authenticated node id of the caller, if any.
 #[derive(Clone, Copy)]
 pub(crate) struct Proven(pub(super) Option<u64>);
 
@@ -50,7 +50,7 @@ impl Acceptor {
         Arc::new(Acceptor { transport, connections_max, permits: Mutex::default(), refusals: Throttle::default() })
     }
 
-    /// Passes connections to `served` until `stop`.
+    /// Sends accepted connections to `served` until `stop` is cancelled.
     pub(crate) async fn run(
         self: Arc<Self>,
         listener: TcpListener,
@@ -89,7 +89,7 @@ impl Acceptor {
     }
 
     async fn admit(&self, stream: TcpStream) -> io::Result<Incoming> {
-        // Without it an acknowledgement that is sent after another waits for the peer's delayed ACK, up to 40 ms.
+        // Without it, the second of two consecutive replies waits up to 40 ms for the peer's delayed ACK.
         stream.set_nodelay(true)?;
         let accepted = tokio::time::timeout(HANDSHAKE_DEADLINE, self.transport.accept(stream)).await??;
         let permit = accepted.node.map(|node| self.permit(node)).transpose()?;

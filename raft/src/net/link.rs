@@ -1,4 +1,4 @@
-//! Connections to peers. One is made when something is to be sent and none is there; retrying is the caller's business.
+//! Connections to peers, opened on demand. Retrying is up to the caller.
 
 use std::collections::HashMap;
 use std::io;
@@ -24,27 +24,27 @@ use crate::wire::Frame;
 use crate::wire::frame::Body;
 use crate::wire::peer_client::PeerClient;
 
-/// Metadata that open every stream.
+/// Metadata keys sent at the start of every stream.
 pub(super) const CLUSTER: &str = "bosingak-cluster-bin";
 pub(super) const NODE: &str = "bosingak-node";
 
 const CONNECT_DEADLINE: Duration = Duration::from_secs(1);
 
-/// After a connection failed nobody tries again for this long: many groups ask at once.
+/// How long requests fail at once after a connection failed. Otherwise every group would reconnect.
 const REST: Duration = Duration::from_millis(50);
 
-/// Who this node is to its peers, and how it reaches them.
+/// This node's identity for its peers, and the transport that reaches them.
 #[derive(Clone, Debug)]
-pub(crate) struct Introduction {
+pub(crate) struct Dialer {
     pub(crate) cluster: String,
     pub(crate) node: u64,
     transport: Arc<dyn Transport>,
     refusals: Arc<Throttle>,
 }
 
-impl Introduction {
+impl Dialer {
     pub(crate) fn new(cluster: &str, node: u64, transport: Arc<dyn Transport>) -> Self {
-        Introduction { cluster: cluster.into(), node, transport, refusals: Arc::default() }
+        Dialer { cluster: cluster.into(), node, transport, refusals: Arc::default() }
     }
 
     async fn dial(self, peer: u64, address: String) -> io::Result<TokioIo<Box<dyn Connection>>> {
@@ -66,19 +66,19 @@ impl Introduction {
 
 /// The connections of a node, by peer, address and lane.
 pub(crate) struct Links {
-    introduction: Introduction,
+    dialer: Dialer,
     links: Mutex<HashMap<(u64, String, Lane), Arc<Link>>>,
-    /// Where nodes said they are.
+    /// The addresses that nodes have announced.
     pub(crate) addresses: Addresses,
     stop: CancellationToken,
 }
 
 impl Links {
-    pub(crate) fn new(introduction: Introduction, stop: CancellationToken) -> Self {
-        Links { introduction, links: Mutex::default(), addresses: Addresses::default(), stop }
+    pub(crate) fn new(dialer: Dialer, stop: CancellationToken) -> Self {
+        Links { dialer, links: Mutex::default(), addresses: Addresses::default(), stop }
     }
 
-    /// The connection for a lane to a node at an address, whether it is up or not.
+    /// Returns the link to a node at an address for one lane. It may not be connected.
     pub(crate) fn get(&self, node: u64, address: &str, lane: Lane) -> Arc<Link> {
         lock(&self.links)
             .entry((node, address.to_owned(), lane))
@@ -87,7 +87,7 @@ impl Links {
                     node,
                     address: address.to_owned(),
                     lane,
-                    introduction: self.introduction.clone(),
+                    dialer: self.dialer.clone(),
                     state: Mutex::default(),
                     answered: Arc::new(Mutex::new(Instant::now())),
                     stop: self.stop.clone(),
@@ -96,50 +96,49 @@ impl Links {
             .clone()
     }
 
-    /// How long ago a node at an address last answered, in whatever lane; since it was first asked, if it never did.
+    /// Returns the time since the node last replied on any lane, or since the first request if it never did.
     pub(crate) fn silence(&self, node: u64, address: &str) -> Duration {
         let links = lock(&self.links);
         let lanes = [Lane::Log, Lane::Control].map(|lane| links.get(&(node, address.to_owned(), lane)));
         lanes.into_iter().flatten().map(|link| lock(&link.answered).elapsed()).min().unwrap_or_default()
     }
 
-    /// Who this node is.
-    pub(crate) fn introduction(&self) -> &Introduction {
-        &self.introduction
+    pub(crate) fn dialer(&self) -> &Dialer {
+        &self.dialer
     }
 
-    /// Closes connections to addresses that are no longer anybody's.
+    /// Closes the connections to addresses that no member has any more.
     pub(crate) fn retain(&self, known: impl Fn(&str) -> bool) {
         lock(&self.links).retain(|(_, address, _), _| known(address));
     }
 }
 
-/// See the module.
+/// One lane to one peer. It reconnects on demand.
 pub(crate) struct Link {
     node: u64,
     address: String,
     lane: Lane,
-    introduction: Introduction,
+    dialer: Dialer,
     state: Mutex<State>,
-    /// When the last answer came, or the connection was first thought of.
+    /// When the last reply arrived, or the link was created.
     answered: Arc<Mutex<Instant>>,
     stop: CancellationToken,
 }
 
 #[derive(Default)]
 struct State {
-    live: Option<Conversation>,
+    live: Option<OpenLink>,
     failed: Option<(Instant, String)>,
 }
 
-/// Why there is no answer.
+/// Why a request got no reply.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Unreachable(pub(crate) String);
 
-/// One connection from its beginning to its end. What is sent in it arrives in order or not at all.
+/// One connection. Frames sent on it arrive in order or not at all.
 #[derive(Clone)]
-pub(crate) struct Conversation {
+pub(crate) struct OpenLink {
     out: mpsc::UnboundedSender<Frame>,
     waiting: Arc<Waiting>,
 }
@@ -147,18 +146,18 @@ pub(crate) struct Conversation {
 #[derive(Default)]
 struct Waiting {
     next: AtomicU64,
-    /// `Err` holds why the connection ended.
+    /// The waiters by sequence number, or the reason why the connection ended.
     answers: Mutex<Answers>,
 }
 
 struct Answers(Result<HashMap<u64, Waiter>, String>);
 
-/// Sees an answer as it arrives, whether or not its asker still waits.
-pub(crate) type Witness = Box<dyn FnOnce(&Frame) + Send>;
+/// A callback that sees a reply when it arrives, even if the requester no longer waits.
+pub(crate) type OnReply = Box<dyn FnOnce(&Frame) + Send>;
 
 struct Waiter {
     asker: oneshot::Sender<Frame>,
-    witness: Option<Witness>,
+    on_reply: Option<OnReply>,
 }
 
 impl Default for Answers {
@@ -171,7 +170,7 @@ impl Waiting {
     fn end(&self, reason: String) {
         let mut answers = lock(&self.answers);
         if answers.0.is_ok() {
-            // Dropping the senders tells the waiters.
+            // Dropping the senders wakes the waiters.
             answers.0 = Err(reason);
         }
     }
@@ -181,52 +180,51 @@ impl Waiting {
     }
 }
 
-/// An answer on its way.
+/// A pending reply.
 pub(crate) struct Answer {
     frame: oneshot::Receiver<Frame>,
     waiting: Arc<Waiting>,
 }
 
 impl Answer {
-    /// Waits for it.
     pub(crate) async fn get(self) -> Result<Frame, Unreachable> {
         self.frame.await.map_err(|_| Unreachable(self.waiting.reason().unwrap_or_else(|| "no answer".to_owned())))
     }
 }
 
-impl Conversation {
-    /// Sends a question; it is in line when this returns.
+impl OpenLink {
+    /// Sends a request. It is queued when this returns.
     pub(crate) fn ask(&self, frame: Frame) -> Result<Answer, Unreachable> {
-        self.ask_before(None, frame)
+        self.ask_with(None, frame)
     }
 
-    /// As [`ask`](Self::ask), before a witness.
-    pub(crate) fn ask_before(&self, witness: Option<Witness>, mut frame: Frame) -> Result<Answer, Unreachable> {
+    /// Like [`ask`](Self::ask), and passes the reply to `on_reply` when it arrives.
+    pub(crate) fn ask_with(&self, on_reply: Option<OnReply>, mut frame: Frame) -> Result<Answer, Unreachable> {
         let (asker, rx) = oneshot::channel();
         frame.seq = self.waiting.next.fetch_add(1, Ordering::Relaxed);
         {
             let mut answers = lock(&self.waiting.answers);
             let answers = answers.0.as_mut().map_err(|e| Unreachable(e.clone()))?;
-            // Those whose askers gave up; their answers may never come.
+            // Drop abandoned requests, whose replies may never arrive.
             if answers.len() >= 1024 {
                 answers.retain(|_, waiter| !waiter.asker.is_closed());
             }
-            answers.insert(frame.seq, Waiter { asker, witness });
+            answers.insert(frame.seq, Waiter { asker, on_reply });
         }
         self.tell(frame);
         Ok(Answer { frame: rx, waiting: self.waiting.clone() })
     }
 
-    /// Sends something that is not answered.
+    /// Sends a frame without waiting for a reply.
     pub(crate) fn tell(&self, frame: Frame) {
-        // A connection that ended has told its waiters already.
+        // If the connection has ended, its waiters already know.
         let _ = self.out.send(frame);
     }
 }
 
 impl Link {
-    /// The present connection, or a new one that is being made; what is sent meanwhile waits for it.
-    pub(crate) fn converse(self: &Arc<Self>) -> Result<Conversation, Unreachable> {
+    /// Returns the current connection, or starts a new one. Frames are queued until it is established.
+    pub(crate) fn open(self: &Arc<Self>) -> Result<OpenLink, Unreachable> {
         let mut state = lock(&self.state);
         if let Some(live) = &state.live {
             match live.waiting.reason() {
@@ -246,14 +244,13 @@ impl Link {
             return Err(Unreachable("shutting down".into()));
         }
         let (out, frames) = mpsc::unbounded_channel();
-        let live = Conversation { out, waiting: Arc::default() };
+        let live = OpenLink { out, waiting: Arc::default() };
         state.live = Some(live.clone());
-        let (node, address, lane, introduction) =
-            (self.node, self.address.clone(), self.lane, self.introduction.clone());
+        let (node, address, lane, dialer) = (self.node, self.address.clone(), self.lane, self.dialer.clone());
         let (waiting, answered, stop) = (live.waiting.clone(), self.answered.clone(), self.stop.clone());
         tokio::spawn(async move {
             let outcome = tokio::select! {
-                outcome = run(node, &address, lane, &introduction, frames, (&waiting, &answered)) => outcome,
+                outcome = run(node, &address, lane, &dialer, frames, (&waiting, &answered)) => outcome,
                 () = stop.cancelled() => Err("shutting down".to_owned()),
             };
             let reason = outcome.err().unwrap_or_else(|| "the peer closed the connection".into());
@@ -263,9 +260,9 @@ impl Link {
         Ok(live)
     }
 
-    /// Asks and waits for the answer until the deadline; `Err` also when the peer refuses.
+    /// Sends a request and waits up to `deadline` for the reply. A rejection by the peer is an error too.
     pub(crate) async fn ask(self: &Arc<Self>, frame: Frame, deadline: Duration) -> Result<Frame, Unreachable> {
-        let answer = self.converse()?.ask(frame)?;
+        let answer = self.open()?.ask(frame)?;
         let frame = tokio::time::timeout(deadline, answer.get())
             .await
             .map_err(|_| Unreachable(format!("no answer within {deadline:?}")))??;
@@ -277,13 +274,9 @@ impl Link {
 }
 
 /// Connects to a peer.
-pub(super) async fn connect(
-    introduction: &Introduction,
-    node: u64,
-    address: &str,
-) -> Result<PeerClient<Channel>, String> {
-    let (introduction, to) = (introduction.clone(), address.to_owned());
-    let connector = tower::service_fn(move |_| introduction.clone().dial(node, to.clone()));
+pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result<PeerClient<Channel>, String> {
+    let (dialer, to) = (dialer.clone(), address.to_owned());
+    let connector = tower::service_fn(move |_| dialer.clone().dial(node, to.clone()));
     let channel = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|e| format!("address {address:?}: {e}"))?
         .connect_timeout(CONNECT_DEADLINE)
@@ -314,12 +307,12 @@ async fn run(
     node: u64,
     address: &str,
     lane: Lane,
-    introduction: &Introduction,
+    dialer: &Dialer,
     frames: mpsc::UnboundedReceiver<Frame>,
     (waiting, answered): (&Waiting, &Mutex<Instant>),
 ) -> Result<(), String> {
-    let mut client = connect(introduction, node, address).await?;
-    let request = introduction.request(UnboundedReceiverStream::new(frames));
+    let mut client = connect(dialer, node, address).await?;
+    let request = dialer.request(UnboundedReceiverStream::new(frames));
     let response = match lane {
         Lane::Log => client.log(request).await,
         Lane::Control => client.control(request).await,
@@ -332,9 +325,9 @@ async fn run(
             Ok(answers) => answers.remove(&frame.seq),
             Err(_) => None,
         };
-        if let Some(Waiter { asker, witness }) = waiter {
-            if let Some(witness) = witness {
-                witness(&frame);
+        if let Some(Waiter { asker, on_reply }) = waiter {
+            if let Some(on_reply) = on_reply {
+                on_reply(&frame);
             }
             let _ = asker.send(frame);
         }

@@ -1,4 +1,6 @@
-//! Between nodes: three lanes, each a connection of its own, shared by all groups.
+//! The network between nodes. All groups share three lanes to each peer: log, control and snapshot.
+//!
+//! Each lane has its own connections, so that heartbeats and votes never wait behind bulk data.
 
 pub(crate) mod client;
 #[cfg(test)]
@@ -19,43 +21,43 @@ use futures::future::BoxFuture;
 use crate::replica::Replica;
 use crate::wire;
 
-/// Largest message either way. Appends are cut to a few MiB by the log; one entry may be larger than that, but not than this.
+/// Size limit of a message in either direction. The log limits appends to a few MiB, but a single entry may be larger.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// How long an answer on the log lane may take. A disk that stalls is slow, not gone; a connection that hangs is noticed by keep-alive.
+/// Timeout of a reply on the log lane. It is long enough for a stalled disk. Keep-alive detects a dead connection.
 pub(crate) const APPEND_DEADLINE: Duration = Duration::from_secs(5);
 
-/// A connection's traffic.
+/// The kind of traffic on a long-lived connection. A snapshot opens a connection per transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Lane {
     /// Appends in bulk.
     Log,
-    /// Heartbeats, votes, and whatever else is small and urgent.
+    /// Heartbeats, votes, and other small, urgent messages.
     Control,
 }
 
-/// What the peer server asks of the node it serves.
+/// The node's interface to the network code.
 pub(crate) trait Host: Send + Sync + 'static {
-    /// The cluster.
+    /// Returns the cluster name.
     fn cluster(&self) -> &str;
 
-    /// The replica `to` of a partition, if it is the one that lives here; or why not.
+    /// Returns the local replica of a partition if its id is `to`, or the reason why it is unavailable.
     fn replica(&self, partition: u32, to: u64) -> Result<Arc<Replica>, String>;
 
-    /// Remembers for good that a replica spoke; nothing it said may be used before this returns `Ok`.
+    /// Records durably that a replica sent a message. The message must not be used before this returns `Ok`.
     fn heard(&self, replica: u64) -> Result<(), String>;
 
-    /// A connection from a node has ended.
+    /// Reports that a connection from `node` has closed.
     fn parted(&self, node: u64);
 
-    /// Passes a request to the layer above.
+    /// Passes a request to the call handler.
     fn call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
 
-    /// Carries out an order of another node.
+    /// Handles an admin request from another node.
     fn order(self: Arc<Self>, partition: u32, order: wire::order::Order) -> BoxFuture<'static, wire::OrderReply>;
 }
 
-/// A node speaks only for its own replicas.
+/// Checks that `replica` belongs to the sending node.
 fn check_sender(node: u64, replica: u64) -> Result<(), String> {
     match crate::types::node_of(replica) {
         owner if owner == node => Ok(()),

@@ -1,4 +1,4 @@
-//! What peers send here, passed to the replica that each frame names.
+//! The peer server. It passes each frame to the replica that the frame names.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -23,13 +23,13 @@ use crate::wire::frame::Body;
 use crate::wire::peer_server::{Peer, PeerServer};
 use crate::wire::{self, Appended, Frame, Refusal, SnapshotFrame};
 
-/// Requests of one session that wait for the core; more than a well-behaved sender has under way.
+/// Most requests of one session that wait for the core. A correct sender has fewer in flight.
 const SESSION_BACKLOG: usize = 64;
 
-/// Control requests of one peer that are worked on at a time.
+/// Most control requests of one peer that are handled concurrently.
 const CONTROL_CONCURRENCY: usize = 256;
 
-/// See the module.
+/// The gRPC service for peers.
 pub(crate) struct Server<H> {
     host: Arc<H>,
     stop: CancellationToken,
@@ -43,7 +43,8 @@ impl<H: Host> Server<H> {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// The node at the other end, if it is of this cluster and its certificate does not name another.
+    /// Returns the caller's node id. Rejects a caller from another cluster, or one whose certificate names another
+    /// node.
     fn admit<T>(&self, request: &Request<T>) -> Result<u64, Status> {
         let cluster = request.metadata().get_bin(link::CLUSTER).and_then(|v| v.to_bytes().ok()).unwrap_or_default();
         if cluster != self.host.cluster().as_bytes() {
@@ -85,7 +86,7 @@ impl<H: Host> Server<H> {
                 () = stop.cancelled() => {}
             }
         });
-        // The stream ends when every task that could still answer is gone, or at once when the node stops.
+        // The stream ends when all tasks that could reply have ended, or at once when the node stops.
         let stop = self.stop.clone().cancelled_owned();
         Response::new(ReceiverStream::new(outgoing).take_until(stop).boxed())
     }
@@ -139,7 +140,7 @@ struct Session {
     frames: mpsc::UnboundedSender<Frame>,
 }
 
-/// The log lane: requests of a session reach the core in their order, sessions do not wait for each other.
+/// Serves the log lane. The requests of a session reach the core in order, and sessions do not block each other.
 async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out: Outgoing, stop: CancellationToken) {
     let mut sessions: HashMap<(u32, u64, u64), Session> = HashMap::new();
     while let Some(Ok(mut frame)) = frames.next().await {
@@ -178,7 +179,7 @@ async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out
         };
         session.contact.note(request.vote.leader_id.term, node);
         let late = answer(&frame, refusal("the session has ended"));
-        // The frame first: the session's task pairs the two in order.
+        // Send the frame first. The session's task pairs frames and results in order.
         if session.frames.send(frame).is_err() {
             sessions.remove(&key);
             let _ = out.send(Ok(late)).await;
@@ -191,7 +192,7 @@ async fn log<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out
                 let _ = out.send(Ok(late)).await;
             }
             Err(mpsc::error::TrySendError::Full(_)) => {
-                // A sender that ignores the limit would make everybody on this connection wait.
+                // Waiting for space would block every session on this connection.
                 tracing::warn!(group = key.0, "a peer has too many appends in flight; closing its connection");
                 return;
             }
@@ -228,7 +229,7 @@ fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &Cancellat
                 return;
             }
         }
-        // The core is gone: whoever still waits learns it now and not by a deadline.
+        // The core has stopped. Reject the remaining requests now, so that they do not wait for a timeout.
         asked.close();
         while let Some(frame) = asked.recv().await {
             if out.send(Ok(answer(&frame, refusal("the replica stopped")))).await.is_err() {
@@ -239,7 +240,7 @@ fn begin<H: Host>(host: &Arc<H>, frame: &Frame, out: &Outgoing, stop: &Cancellat
     Ok(Session { contact, requests, frames })
 }
 
-/// The control lane: every request for itself.
+/// Serves the control lane, with one task per request.
 async fn control<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<Frame>, out: Outgoing) {
     let room = Arc::new(Semaphore::new(CONTROL_CONCURRENCY));
     while let Some(Ok(mut frame)) = frames.next().await {

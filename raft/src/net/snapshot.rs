@@ -1,4 +1,5 @@
-//! A snapshot on its way: the files of a checkpoint, resumed where the last attempt broke off, checked and synced before they count.
+//! Snapshot transfer. It sends the files of a checkpoint, resumes an interrupted attempt, and verifies and syncs the
+//! files before installing them.
 
 #[cfg(any(test, feature = "fuzzing"))]
 pub(crate) mod fuzzing;
@@ -34,14 +35,14 @@ use crate::wire::{
 const CHUNK_BYTES: usize = 256 << 10;
 const FILES_MAX: usize = 100_000;
 
-/// How long either side waits for the other's next frame. Checking and installing may take as long as the caller allows.
+/// How long either side waits for the next frame. Verifying and installing are limited only by the caller's timeout.
 const IDLE: Duration = Duration::from_secs(30);
 
 fn frame(body: Body) -> SnapshotFrame {
     SnapshotFrame { body: Some(body) }
 }
 
-/// Sends the rows as they are now; returns the receiver's vote once they are installed there.
+/// Sends the current rows, and returns the receiver's vote once it has installed them.
 pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result<Vote, String> {
     let partition = client.partition;
     let made = tokio::task::spawn_blocking(move || {
@@ -52,7 +53,7 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
     let (made, files) = made.await.map_err(|e| e.to_string())?.map_err(|e| format!("checkpoint: {e}"))?;
     let MarkedCheckpoint { checkpoint, mark } = made;
     crash::point("snapshot-made");
-    // The rows may have moved on under another leader since this replica led; no receiver may take them for what `vote` owns.
+    // The rows may now include entries of a newer leader. They must not be sent under the older `vote`.
     if mark.applied.is_some_and(|id| id.leader_id.term > vote.leader_id.term) {
         return Err("this replica is no longer the leader".into());
     }
@@ -70,8 +71,8 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
         files: files.clone(),
     };
     push(&out, Body::Begin(begin)).await?;
-    let mut peer = link::connect(client.links.introduction(), node_of(client.target), &client.address).await?;
-    let request = client.links.introduction().request(ReceiverStream::new(frames));
+    let mut peer = link::connect(client.links.dialer(), node_of(client.target), &client.address).await?;
+    let request = client.links.dialer().request(ReceiverStream::new(frames));
     let mut answers = peer.snapshot(request).await.map_err(|e| e.message().to_owned())?.into_inner();
 
     let have = match tokio::time::timeout(IDLE, next(&mut answers)).await {
@@ -83,7 +84,7 @@ pub(super) async fn send(client: &Client, vote: Vote, rows: Arc<Rows>) -> Result
     let sending = async {
         let sent = send_files(&out, &checkpoint.dir, &files, &have).await;
         drop(out);
-        // A receiver that gave up says why; the broken pipe alone does not.
+        // Read the receiver's reply even after an error. It gives the reason, which a broken pipe does not.
         match sent {
             Ok(bytes) => Ok(bytes),
             Err(e) => Err(e),
@@ -175,7 +176,7 @@ fn list(dir: &Path) -> io::Result<Vec<SnapshotFile>> {
     Ok(files)
 }
 
-/// Files that RocksDB makes anew and nobody needs: the lock and its own diagnostics.
+/// Returns whether this is RocksDB's lock file or diagnostic log, which need not be sent.
 fn is_scratch(name: &str) -> bool {
     name == "LOCK" || name.starts_with("LOG")
 }
@@ -211,7 +212,7 @@ pub(super) async fn receive<H: Host>(host: Arc<H>, node: u64, mut frames: Stream
     let _ = out.send(Ok(frame(body))).await;
 }
 
-/// One transfer per replica at a time.
+/// A guard that allows one transfer per replica at a time.
 struct Turn(Arc<Replica>);
 
 impl Turn {
@@ -257,7 +258,7 @@ async fn take<H: Host>(
     host.heard(begin.from)?;
     let turn = Turn::take(replica)?;
     let replica = turn.0.clone();
-    // Asked before anything is deleted or written: a leader of the past must not disturb what a newer one sends.
+    // Check before deleting or writing anything, so that a stale leader cannot disturb a newer leader's transfer.
     if replica.current_vote() > vote {
         return Ok(replica.current_vote());
     }
@@ -313,7 +314,7 @@ async fn within(frames: &mut Streaming<SnapshotFrame>) -> Result<Result<Body, St
     tokio::time::timeout(IDLE, next(frames)).await.map_err(|_| format!("the sender sent nothing for {IDLE:?}"))
 }
 
-/// Puts chunks where they belong.
+/// Writes received chunks to their files.
 struct Writer {
     dir: PathBuf,
     files: Vec<SnapshotFile>,
@@ -321,7 +322,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// Keeps of an earlier attempt what fits the list, and tells how much that is.
+    /// Keeps the usable files of an earlier attempt. Returns how many bytes of each listed file are already there.
     fn open(dir: PathBuf, files: Vec<SnapshotFile>) -> io::Result<(Vec<u64>, Writer)> {
         fs::create_dir_all(&dir)?;
         let wanted: HashMap<&str, &SnapshotFile> = files.iter().map(|f| (f.name.as_str(), f)).collect();
@@ -333,7 +334,7 @@ impl Writer {
                 if length == file.size {
                     checksum(&path).is_ok_and(|crc| crc == file.crc32)
                 } else {
-                    // Only table files never change under their name, so only of them half a file is worth keeping.
+                    // Only table files are immutable, so only they can be resumed.
                     length < file.size && name.ends_with(".sst")
                 }
             });
@@ -386,7 +387,7 @@ impl Writer {
     }
 }
 
-/// Every file is there, whole and durable; what is not is deleted, to be sent again.
+/// Verifies and syncs every file. Deletes the first damaged one, so that the next attempt sends it again.
 fn seal(dir: &Path, files: &[SnapshotFile]) -> io::Result<()> {
     for file in files {
         let path = dir.join(&file.name);
@@ -394,7 +395,7 @@ fn seal(dir: &Path, files: &[SnapshotFile]) -> io::Result<()> {
             fs::remove_file(&path)?;
             return Err(io::Error::new(io::ErrorKind::InvalidData, format!("{} arrived damaged", file.name)));
         }
-        // Those kept from an earlier attempt may never have been synced.
+        // Files kept from an earlier attempt may not have been synced.
         File::open(&path)?.sync_all()?;
     }
     sync_dir(dir)
@@ -408,7 +409,7 @@ mod tests {
         SnapshotFile { name: name.into(), size: content.len() as u64, crc32: crc32fast::hash(content) }
     }
 
-    /// Turns red when `Writer::open` keeps a whole file without comparing its checksum.
+    /// Fails if `Writer::open` keeps a complete file without checking its checksum.
     #[test]
     fn an_attempt_is_resumed_from_what_fits() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! A refused peer tries again many times a second. The log says so once a minute.
+//! Limits repeated log lines to one per minute, because a rejected peer retries many times a second.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::progress::lock;
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// Subjects in one interval. Further ones are not logged.
+/// Most subjects logged per interval.
 const SUBJECTS_MAX: usize = 64;
 
 /// When each subject was last logged.
@@ -15,7 +15,7 @@ const SUBJECTS_MAX: usize = 64;
 pub(super) struct Throttle(Mutex<HashMap<String, Instant>>);
 
 impl Throttle {
-    /// Whether a line about `subject` is due.
+    /// Returns whether a line about `subject` may be logged now.
     pub(super) fn allows(&self, subject: &str, now: Instant) -> bool {
         let mut logged = lock(&self.0);
         logged.retain(|_, at| now.duration_since(*at) < INTERVAL);

@@ -1,4 +1,4 @@
-//! How connections between nodes are made. The layer above can put TLS here.
+//! The transport between nodes. The server plugs in TLS here.
 
 use std::fmt::Debug;
 use std::io;
@@ -7,31 +7,30 @@ use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
-/// Makes and accepts the connections of a node. Errors of the kind `InvalidData` are refusals, and are logged.
+/// Opens and accepts a node's connections. Errors of kind `InvalidData` are rejections, and are logged.
 pub trait Transport: Debug + Send + Sync + 'static {
     /// Connects to `node` at `address`, which is `host:port`.
     fn connect<'a>(&'a self, node: u64, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>>;
 
-    /// Takes a connection that came to the peers' port, or refuses it.
+    /// Accepts or rejects a connection to the peer port.
     fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<Accepted>>;
 }
 
-/// Bytes in both directions.
+/// A bidirectional byte stream.
 pub trait Connection: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Connection for T {}
 
-/// A connection that a [`Transport`] took.
+/// A connection that a [`Transport`] accepted.
 pub struct Accepted {
-    /// The connection.
     pub stream: Box<dyn Connection>,
-    /// The node that the caller proved to be. Without a proof its introduction is believed.
+    /// The authenticated node id of the caller. If it is `None`, the id that the caller claims is trusted.
     pub node: Option<u64>,
     /// Dropped when the connection ends.
     pub guard: Option<Box<dyn Send>>,
 }
 
-/// TCP without encryption or proof.
+/// TCP without encryption or authentication.
 #[derive(Clone, Copy, Debug)]
 pub struct Plain;
 

@@ -1,6 +1,7 @@
 //! Builds the data directory of a new one-node cluster from the rows of an old cluster.
 //!
-//! The file `RESTORING` is written first and removed last. No node starts on a directory that has it, and the next restore may empty it.
+//! The file `RESTORING` is written first and removed last. While it exists, no node starts on the directory, and
+//! another restore may empty it.
 
 mod source;
 
@@ -19,14 +20,14 @@ use crate::identity::Identity;
 use crate::log::{FileIo, Log};
 use crate::node::Config;
 use crate::replica::log_group;
-use crate::store::{Batch, Current, Place, Shared, Store, make_dir, sync_dir};
+use crate::store::{Batch, Current, GroupDir, Shared, Store, make_dir, sync_dir};
 use crate::types::{Membership, StoredMembership, Vote, log_id, replica_id};
 
 const RESTORING: &str = "RESTORING";
 /// Everything else that a restore creates.
 const CREATED: [&str; 6] = ["NODE", "NODE.tmp", "HEARD", "LOCK", "log", "state"];
 
-/// A data directory under construction. Dropped before [`finish`](Self::finish), it is emptied again.
+/// A data directory under construction. If it is dropped before [`finish`](Self::finish), the directory is emptied.
 pub struct Target {
     config: Config,
     shared: Shared,
@@ -51,7 +52,7 @@ impl Target {
         }
     }
 
-    /// Takes the directory of this configuration.
+    /// Creates and locks the directory of this configuration.
     pub fn create(config: Config) -> Result<Target, Error> {
         config.check()?;
         let dir = &config.dir;
@@ -66,7 +67,7 @@ impl Target {
         Ok(Target { config, shared, is_finished: false, is_new, _lock: lock })
     }
 
-    /// Copies the rows of a partition and opens the copy for changes.
+    /// Copies the rows of a partition and opens the copy for writing.
     pub fn copy(&self, partition: u32, source: &Source) -> Result<Store, Error> {
         let rows = self.place(partition).rows(&self.current());
         let copy = || {
@@ -83,8 +84,8 @@ impl Target {
         Ok(Store::open(&rows, &self.shared, None)?)
     }
 
-    /// Makes this node the only voter of every partition. `stores` has, by partition, the rows and the index after which the new log
-    /// begins. Blocks until everything is durable; not for asynchronous tasks.
+    /// Makes this node the only voter of every partition. `stores` holds, for each partition, the rows and the index
+    /// after which the new log begins. Blocks until everything is durable, so do not call it from an async task.
     pub fn finish(mut self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
         let Config { dir, cluster, member, partitions, .. } = &self.config;
         let current = self.current();
@@ -116,8 +117,8 @@ impl Target {
         Ok(())
     }
 
-    fn place(&self, partition: u32) -> Place {
-        Place::new(self.config.dir.join("state").join(partition.to_string()))
+    fn place(&self, partition: u32) -> GroupDir {
+        GroupDir::new(self.config.dir.join("state").join(partition.to_string()))
     }
 
     fn current(&self) -> Current {
@@ -135,7 +136,8 @@ impl Drop for Target {
     }
 }
 
-/// Why no node may start on a directory: it would take it for an empty one, or serve half of the data.
+/// Returns the reason why a node must not start on `dir`, if it holds a backup or an unfinished restore. The node would
+/// treat it as empty or serve incomplete data.
 pub(crate) fn unfit(dir: &Path) -> Option<&'static str> {
     if dir.join(RESTORING).exists() {
         Some("a restore into it has not finished: run `bosingakd restore` again")

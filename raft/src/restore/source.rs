@@ -1,4 +1,4 @@
-//! What a partition is restored from. Sources are only read.
+//! The sources from which a partition is restored. They are never modified.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use crate::log::verify::Reader;
 use crate::machine::Committed;
 use crate::replica::log_group;
 use crate::skipped::Skipped;
-use crate::store::{Place, Store};
+use crate::store::{GroupDir, Store};
 use crate::types::{LogId, log_id};
 
-/// The data directory of a stopped node. No node starts on it while this exists.
+/// The data directory of a stopped node. It stays locked while this value exists.
 pub struct Survivor {
     dir: PathBuf,
     owner: offline::Owner,
@@ -33,15 +33,15 @@ impl Survivor {
         Ok(Survivor { dir: dir.to_owned(), owner, log: Arc::new(Reader::open(&dir.join("log"))?), _lock: lock })
     }
 
-    /// The name of its cluster, and the number of partitions.
+    /// Returns the cluster name and the number of partitions.
     pub fn cluster(&self) -> (&str, u32) {
         (&self.owner.cluster, self.owner.partitions)
     }
 
-    /// Its replica of a partition, if it has one.
+    /// Returns its replica of a partition, if it has one.
     pub fn source(&self, partition: u32) -> Result<Option<Source>, Error> {
         let dir = self.dir.join("state").join(partition.to_string());
-        let place = Place::new(dir.clone());
+        let place = GroupDir::new(dir.clone());
         let current = place.read()?.filter(|current| current.replica != 0 && place.rows(current).exists());
         let Some(current) = current else { return Ok(None) };
         let mut source = Source::of_backup(&place.rows(&current))?;
@@ -63,18 +63,19 @@ pub struct Source {
 }
 
 impl Source {
-    /// The copy of a checkpoint in this directory.
+    /// Opens the copy of a checkpoint in directory `rows`.
     pub fn of_backup(rows: &Path) -> Result<Source, Error> {
         let last = Store::open_for_reading(rows)?.mark()?.applied.unwrap_or(log_id(0, 0));
         Ok(Source { rows: rows.to_owned(), applied: last.index, last, log: None })
     }
 
-    /// Term and index of its last entry. Of two sources the greater one is newer, as in an election.
+    /// Returns the term and index of the last entry. As in an election, the source with the greater pair is newer.
     pub fn last(&self) -> (u64, u64) {
         (self.last.leader_id.term, self.last.index)
     }
 
-    /// The entries that its rows lack, to the end of the log: a follower may not know yet that the last ones were acknowledged.
+    /// Returns the entries after the rows, up to the end of the log. That includes entries not marked as committed,
+    /// because a follower may not know yet that they were acknowledged.
     pub fn entries(&self) -> impl Iterator<Item = Result<Committed, Error>> {
         (self.applied + 1..=self.last.index).filter_map(|index| self.entry(index).transpose())
     }

@@ -1,10 +1,8 @@
-//! What one apply writes.
+//! The write batch of one apply.
 
-/// Changes to be made together, in their order: all of them or none.
+/// Changes that are written atomically and in order.
 ///
-/// # Panics
-///
-/// Its methods panic on a key that is empty or starts with a zero byte: those are this crate's own.
+/// The methods panic on a key that is empty or starts with a zero byte. Such keys are reserved for this crate.
 #[derive(Default)]
 pub struct Batch {
     pub(super) inner: rocksdb::WriteBatch,
@@ -15,7 +13,7 @@ fn check(key: &[u8]) {
 }
 
 impl Batch {
-    /// Makes room for so many bytes, if it is still empty. Growing step by step would copy them again and again.
+    /// Preallocates `bytes` if the batch is still empty, to avoid repeated copying as it grows.
     pub fn reserve(&mut self, bytes: usize) {
         if self.is_empty() {
             self.inner = rocksdb::WriteBatch::with_capacity_bytes(bytes);
@@ -28,7 +26,7 @@ impl Batch {
         self.inner.put(key, value);
     }
 
-    /// Removes one row; fine when absent.
+    /// Removes one row, if it exists.
     pub fn delete(&mut self, key: &[u8]) {
         check(key);
         self.inner.delete(key);
@@ -42,23 +40,22 @@ impl Batch {
         }
     }
 
-    /// Adds to a counter: an `i64` in 8 little-endian bytes, zero when absent. Wraps.
+    /// Adds to a counter, which is an `i64` in 8 little-endian bytes and zero if absent. Wraps on overflow.
     pub fn add(&mut self, key: &[u8], delta: i64) {
         check(key);
         self.inner.merge(key, delta.to_le_bytes());
     }
 
-    /// How many changes there are.
+    /// Returns the number of changes.
     pub fn len(&self) -> usize {
         self.inner.len()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.inner.is_empty()
     }
 
-    /// Size of the changes as they go to the store.
+    /// Returns the encoded size of the changes.
     pub fn bytes(&self) -> usize {
         self.inner.size_in_bytes()
     }

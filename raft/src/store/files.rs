@@ -1,12 +1,14 @@
-//! How many files may be open. RocksDB would keep every table open, and a process at its limit can open neither a table nor a connection.
+//! Limits on open files. By default RocksDB keeps every table open, and a process at its limit can open neither tables
+//! nor connections.
 
-/// Tables of one store that should stay open; with fewer they are opened again and again.
+/// Recommended number of open tables per store. With fewer, tables are reopened often.
 const PER_STORE: u64 = 128;
 
-/// The stores of a node have this part of the limit. The log, connections, and the nodes of one process share the rest.
+/// A node's stores get one in this many file descriptors. The log, connections and other nodes in the process share the
+/// rest.
 const PART: u64 = 4;
 
-/// Raises the limit of this process as far as it may, and says how many files may be open then.
+/// Raises the process's limit of open files to the hard limit, and returns the limit in effect.
 pub(super) fn raise_limit() -> u64 {
     let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
     #[expect(unsafe_code, reason = "no safe form in std; both calls read and write the one value they are given")]
@@ -22,13 +24,13 @@ pub(super) fn raise_limit() -> u64 {
     limit.rlim_cur
 }
 
-/// How many tables each of so many stores may keep open.
+/// Returns how many tables each store may keep open.
 pub(super) fn per_store(limit: u64, stores: usize) -> i32 {
-    // RocksDB wants at least 20, ten of them for itself.
+    // RocksDB needs at least 20, and reserves ten of them for other files.
     i32::try_from(limit / PART / stores as u64).unwrap_or(i32::MAX).max(32)
 }
 
-/// The limit that so many stores should have, if this one is too low for them.
+/// Returns the recommended limit for this many stores, if `limit` is lower.
 pub(super) fn wanted(limit: u64, stores: usize) -> Option<u64> {
     let wanted = PER_STORE * PART * stores as u64;
     (limit < wanted).then_some(wanted)
@@ -47,7 +49,6 @@ mod tests {
         assert_eq!(per_store(u64::MAX, 1), i32::MAX);
     }
 
-    /// Red when the limit stays where a shell leaves it.
     #[test]
     fn opening_a_store_raises_the_limit() {
         let limit = || {

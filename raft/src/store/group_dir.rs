@@ -1,8 +1,8 @@
-//! Where a replica's rows lie, and how one directory takes another's place in one step.
+//! The directory layout of one group, and the atomic switch from one store to another.
 //!
-//! `CURRENT` names the replica and the directory of its rows, and says its own checksum, because a digit that flipped would name another
-//! directory and have the right one deleted; it is replaced by renaming a synced file over it. Every other directory
-//! is left over from a crash and deleted at start, except `incoming`, where a snapshot on its way can be resumed.
+//! `CURRENT` names the replica and the directory of its rows, and is replaced by renaming a synced file over it. It has
+//! a checksum, because a flipped digit would name another directory and get the right one deleted. All other
+//! directories are leftovers and are deleted at startup, except `incoming`, from which a snapshot transfer can resume.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -16,29 +16,29 @@ const CURRENT: &str = "CURRENT";
 const INCOMING: &str = "incoming";
 const OUTGOING: &str = "outgoing";
 
-/// What `CURRENT` says.
+/// The content of `CURRENT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Current {
-    /// The replica.
+    /// The replica id, or 0 after the replica was removed.
     pub(crate) replica: u64,
-    /// How many replicas of the group this directory has had, from 1: each has a log of its own.
+    /// Counts the replicas that this directory has held, from 1. Each has its own group id in the log.
     pub(crate) incarnation: u32,
-    /// Counts the directories of rows.
+    /// The number in the name of the rows directory.
     pub(crate) epoch: u64,
 }
 
 /// The directory of one group.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct GroupDir {
     dir: PathBuf,
 }
 
-impl Place {
+impl GroupDir {
     pub(crate) fn new(dir: PathBuf) -> Self {
-        Place { dir }
+        GroupDir { dir }
     }
 
-    /// What is here; `None` when no replica is. Deletes what a crash left over.
+    /// Reads `CURRENT`, if it exists, and deletes leftover directories.
     pub(crate) fn open(&self) -> Result<Option<Current>, Error> {
         make_dir(&self.dir).map_err(|e| Error::io(format!("create {}", self.dir.display()), e))?;
         let current = self.read()?;
@@ -47,7 +47,7 @@ impl Place {
         Ok(current)
     }
 
-    /// What `CURRENT` says; `None` when there is none.
+    /// Reads `CURRENT`. Returns `None` if it does not exist.
     pub(crate) fn read(&self) -> Result<Option<Current>, Error> {
         let path = self.dir.join(CURRENT);
         match fs::read_to_string(&path) {
@@ -68,17 +68,16 @@ impl Place {
         Ok(())
     }
 
-    /// The directory of the rows.
+    /// Returns the rows directory that `current` names.
     pub(crate) fn rows(&self, current: &Current) -> PathBuf {
         self.dir.join(format!("rows-{}", current.epoch))
     }
 
-    /// The file that says which rows count.
     pub(crate) fn current_file(&self) -> PathBuf {
         self.dir.join(CURRENT)
     }
 
-    /// Every directory of rows, whether it counts or not.
+    /// Lists all rows directories, including obsolete ones.
     pub(crate) fn all_rows(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let mut rows: Vec<PathBuf> =
@@ -87,30 +86,30 @@ impl Place {
         rows
     }
 
-    /// Where checkpoints for other replicas are made.
+    /// Returns the directory for checkpoints that are being sent.
     pub(crate) fn outgoing_dir(&self) -> PathBuf {
         self.dir.join(OUTGOING)
     }
 
-    /// Where a snapshot from the leader is gathered.
+    /// Returns the directory for a snapshot that is being received.
     pub(crate) fn incoming(&self) -> PathBuf {
         self.dir.join(INCOMING)
     }
 
-    /// Where a checkpoint for another replica may be made; a new name each time.
+    /// Returns the path for the outgoing checkpoint `serial`, and creates its parent.
     pub(crate) fn outgoing(&self, serial: u64) -> io::Result<PathBuf> {
         let dir = self.outgoing_dir();
         fs::create_dir_all(&dir)?;
         Ok(dir.join(serial.to_string()))
     }
 
-    /// Makes `current` what is here, durably: before this returns the old is, after it the new.
+    /// Replaces `CURRENT` atomically and durably.
     pub(crate) fn set(&self, current: &Current) -> io::Result<()> {
         let text = checksummed::line(&format!("{} {} {}", current.replica, current.incarnation, current.epoch));
         write_atomic(&self.dir, CURRENT, text.as_bytes())
     }
 
-    /// Removes the replica, keeping only how many there were.
+    /// Deletes the replica's data, keeping only the counters in `CURRENT`.
     pub(crate) fn vacate(&self, current: &Current) -> io::Result<()> {
         self.set(&Current { replica: 0, incarnation: current.incarnation, epoch: current.epoch + 1 })?;
         self.sweep(None)
@@ -139,23 +138,23 @@ pub(crate) fn write_atomic(dir: &Path, name: &str, content: &[u8]) -> io::Result
     sync_dir(dir)
 }
 
-/// Creates a directory and those above it that are missing, each durably.
+/// Creates a directory and its missing parents, durably.
 pub(crate) fn make_dir(dir: &Path) -> io::Result<()> {
     let made = missing(dir);
     fs::create_dir_all(dir)?;
-    // A name is in the directory above.
+    // A directory's name is stored in its parent, so sync that.
     made.iter()
         .try_for_each(|made| sync_dir(made.parent().filter(|above| *above != Path::new("")).unwrap_or(Path::new("."))))
 }
 
-/// What has to be created for a directory to be there, from the top.
+/// Returns `dir` and its ancestors that do not exist, outermost first.
 fn missing(dir: &Path) -> Vec<&Path> {
     let mut missing: Vec<&Path> = dir.ancestors().take_while(|dir| *dir != Path::new("") && !dir.exists()).collect();
     missing.reverse();
     missing
 }
 
-/// Makes names in a directory durable.
+/// Makes the entries of a directory durable.
 pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
@@ -167,7 +166,7 @@ mod tests {
     #[test]
     fn what_a_crash_left_over_is_deleted_and_what_is_current_stays() {
         let dir = tempfile::tempdir().unwrap();
-        let place = Place::new(dir.path().join("0"));
+        let place = GroupDir::new(dir.path().join("0"));
         assert_eq!(place.open().unwrap(), None);
         let current = Current { replica: 1 << 32 | 1, incarnation: 1, epoch: 3 };
         place.set(&current).unwrap();
@@ -183,7 +182,7 @@ mod tests {
         assert_eq!(left, ["CURRENT", "incoming", "rows-3"]);
     }
 
-    /// Red when a new directory on the way is passed over: its name could be gone after a power failure, and with it all that is below.
+    /// Fails if a new parent directory is not synced. A power failure could then lose it with all its content.
     #[test]
     fn every_new_directory_is_made_durable() {
         let dir = tempfile::tempdir().unwrap();
@@ -199,15 +198,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         for text in ["what", "1 2 x\n", "1 2 3 4\n", "1 2 3", "1 4294967296 3\n", "1 2 3\n4 5 6\n", "", "\n"] {
             fs::write(dir.path().join("CURRENT"), text).unwrap();
-            assert!(matches!(Place::new(dir.path().to_owned()).open(), Err(Error::Foreign { .. })), "{text:?}");
+            assert!(matches!(GroupDir::new(dir.path().to_owned()).open(), Err(Error::Foreign { .. })), "{text:?}");
         }
     }
 
-    /// Red when `parse` does not compare the checksum: the epoch of another directory has this one's rows deleted.
+    /// Fails if `parse` ignores the checksum. A wrong epoch would get the current rows deleted.
     #[test]
     fn no_flipped_bit_is_believed_and_no_rows_are_deleted_for_it() {
         let dir = tempfile::tempdir().unwrap();
-        let place = Place::new(dir.path().to_owned());
+        let place = GroupDir::new(dir.path().to_owned());
         let current = Current { replica: 7 << 32 | 1, incarnation: 2, epoch: 13 };
         place.set(&current).unwrap();
         fs::create_dir(place.rows(&current)).unwrap();
@@ -228,7 +227,7 @@ mod tests {
         assert!(place.rows(&current).exists());
         fs::write(&path, &whole).unwrap();
         assert_eq!(place.open().unwrap(), Some(current.clone()));
-        // As it was written before it had a checksum.
+        // The older format without a checksum.
         fs::write(&path, format!("{} 2 13\n", 7u64 << 32 | 1)).unwrap();
         assert_eq!(place.open().unwrap(), Some(current));
     }

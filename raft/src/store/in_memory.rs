@@ -8,8 +8,8 @@ use rocksdb::{ErrorKind, ReadOptions, ReadTier};
 use super::{ReadRows, Snapshot, Visit, get, scan};
 use crate::error::StoreError;
 
-/// The rows of a snapshot as far as they are in memory: in memtables or among the blocks that were read before. A read that needs others
-/// fails at once, and [`missed`](Self::missed) is true from then on.
+/// The rows of a snapshot that are in memtables or in the block cache. A read that needs the disk fails at once and
+/// sets [`missed`](Self::missed).
 pub struct InMemory<'a> {
     snapshot: &'a Snapshot,
     missed: Cell<bool>,
@@ -20,7 +20,7 @@ impl<'a> InMemory<'a> {
         InMemory { snapshot, missed: Cell::new(false) }
     }
 
-    /// Whether a read failed because a row may be on disk. Whatever was made of the answers then says nothing about the rows.
+    /// Returns whether a read failed because it needed the disk. If so, discard any result computed from this view.
     pub fn missed(&self) -> bool {
         self.missed.get()
     }
@@ -47,7 +47,7 @@ impl ReadRows for InMemory<'_> {
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StoreError> {
-        // One by one: RocksDB's MultiGet goes to the disk whatever the tier says.
+        // Read one by one, because RocksDB's MultiGet ignores the read tier and goes to the disk.
         keys.iter().map(|key| self.get(key)).collect()
     }
 
@@ -63,7 +63,7 @@ mod tests {
     use super::super::{Batch, Store, StoreConfig};
     use super::*;
 
-    /// Turns red when a row on disk is taken for none, or one in memory for one on disk.
+    /// Fails if a row on disk is reported as absent, or a row in memory as being on disk.
     #[test]
     fn rows_on_disk_are_missed_until_somebody_has_read_them() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! How far a store is: the last entry applied and the members as of then, kept under this crate's own keys.
+//! The mark of a store: its last applied entry and the membership at that entry, stored under reserved keys.
 
 use prost::Message;
 
@@ -7,18 +7,16 @@ use crate::error::StoreError;
 use crate::types::{LogId, StoredMembership, log_id};
 use crate::wire;
 
-/// Smallest key that is not this crate's own.
+/// The smallest key that is not reserved.
 pub(super) const FIRST_ROW: &[u8] = &[1];
 
 const APPLIED: &[u8] = &[0, 1];
 const MEMBERSHIP: &[u8] = &[0, 2];
 
-/// How far a store is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
-    /// The last entry applied.
     pub(crate) applied: Option<LogId>,
-    /// The members as of then.
+    /// The membership as of `applied`.
     pub(crate) membership: StoredMembership,
 }
 
@@ -59,7 +57,6 @@ impl Snapshot {
 }
 
 impl Batch {
-    /// The batch takes the store to this entry.
     pub(crate) fn set_applied(&mut self, applied: LogId) {
         let mut row = [0; 16];
         row[..8].copy_from_slice(&applied.leader_id.term.to_be_bytes());
@@ -67,7 +64,6 @@ impl Batch {
         self.inner.put(APPLIED, row);
     }
 
-    /// The members change with this batch.
     pub(crate) fn set_membership(&mut self, membership: &StoredMembership) {
         let row = wire::StoredMembership::from(membership).encode_to_vec();
         self.inner.put(MEMBERSHIP, row);

@@ -21,78 +21,80 @@ pub use batch::Batch;
 pub use in_memory::InMemory;
 pub use options::StoreConfig;
 
-pub(crate) use group_dir::{Current, Place, make_dir, sync_dir, write_atomic};
+pub(crate) use group_dir::{Current, GroupDir, make_dir, sync_dir, write_atomic};
 pub(crate) use mark::Mark;
 pub(crate) use options::Shared;
 
 use crate::error::StoreError;
 use crate::machine::CompactionFilter;
 
-/// The rows; cheap to clone, closed when the last clone is gone.
+/// The rows of one group. Cheap to clone, and closed when the last clone is dropped.
 ///
-/// Keys starting with a zero byte are this crate's own: reads do not show them.
+/// Keys that start with a zero byte are reserved for this crate. Scans skip them.
 #[derive(Clone)]
 pub struct Store {
     tablet: Arc<Tablet>,
 }
 
-/// The rows as they were at one moment; cheap to clone. Holding it keeps overwritten rows on disk: seconds, not hours.
+/// A point-in-time view of the rows, cheap to clone. It keeps overwritten rows on disk, so hold it for seconds, not
+/// hours.
 #[derive(Clone)]
 pub struct Snapshot {
     view: Arc<View>,
 }
 
-/// How far the compaction of stores is behind their writes.
+/// The compaction backlog of one or more stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Strain {
-    /// As RocksDB estimates it.
+pub(crate) struct Backlog {
+    /// RocksDB's estimate.
     pub(crate) compaction_pending_bytes: u64,
-    /// Whether writes are held until it has caught up.
+    /// Whether writes are stalled until compaction catches up.
     pub(crate) write_stopped: bool,
 }
 
-impl Strain {
-    /// That of both.
-    pub(crate) fn and(self, other: Strain) -> Strain {
-        Strain {
+impl Backlog {
+    /// Returns the combined backlog.
+    pub(crate) fn and(self, other: Backlog) -> Backlog {
+        Backlog {
             compaction_pending_bytes: self.compaction_pending_bytes + other.compaction_pending_bytes,
             write_stopped: self.write_stopped || other.write_stopped,
         }
     }
 }
 
-/// Sees rows one by one, key and value, until it breaks.
+/// A callback that gets each key and value until it returns `Break`.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
-/// Rows that can be read: those of a [`Store`], of a [`Snapshot`], or what is [`InMemory`] of it.
+/// Read access to a [`Store`], a [`Snapshot`], or its [`InMemory`] part.
 pub trait ReadRows {
-    /// The value under `key`.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
-    /// The values under many keys, in their order; cheaper than as many [`get`](Self::get)s. A store's are read one after the other, so a
-    /// write meanwhile may show in some only; use a [`snapshot`](Store::snapshot) where that matters. Only for keys that lie in no range that
-    /// was ever deleted: such deletions are not looked at.
+    /// Returns the values of `keys`, in order. This is cheaper than separate [`get`](Self::get)s.
+    ///
+    /// On a store the reads are not atomic; use a [`snapshot`](Store::snapshot) if that matters. Range deletions are
+    /// ignored, so use this only for keys that no deleted range has ever covered.
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StoreError>;
 
-    /// Visits the rows with `from <= key < to` in ascending order until the visitor breaks; an empty `to` means no bound.
+    /// Visits the rows with `from <= key < to` in ascending order until the visitor breaks. An empty `to` means no
+    /// bound.
     ///
-    /// It sees the rows as they were when it began.
+    /// The scan sees the rows as they were when it began.
     fn scan(&self, from: &[u8], to: &[u8], visit: Visit<'_>) -> Result<(), StoreError>;
 }
 
 struct Tablet {
-    // `None` only while dropping: the directory may be deleted once RocksDB has let go of it.
+    // `None` only during drop, because RocksDB must close before the directory is deleted.
     db: Option<DB>,
     dir: PathBuf,
-    doomed: AtomicBool,
-    // Dropped last: tells whoever waits that nothing is open in the directory any more.
+    delete_on_close: AtomicBool,
+    // Dropped last, to signal that no file in the directory is open any more.
     open: watch::Sender<()>,
 }
 
 impl Tablet {
     fn new(db: DB, dir: &Path) -> Arc<Tablet> {
         let (db, dir) = (Some(db), dir.to_owned());
-        Arc::new(Tablet { db, dir, doomed: AtomicBool::new(false), open: watch::Sender::default() })
+        Arc::new(Tablet { db, dir, delete_on_close: AtomicBool::new(false), open: watch::Sender::default() })
     }
 
     fn db(&self) -> &DB {
@@ -103,7 +105,7 @@ impl Tablet {
 impl Drop for Tablet {
     fn drop(&mut self) {
         drop(self.db.take());
-        if self.doomed.load(Ordering::Acquire)
+        if self.delete_on_close.load(Ordering::Acquire)
             && let Err(error) = std::fs::remove_dir_all(&self.dir)
         {
             // The next start deletes it.
@@ -125,8 +127,9 @@ impl View {
     )]
     fn new(tablet: Arc<Tablet>) -> View {
         let db: *const DB = tablet.db();
-        // SAFETY: the database lives inside an `Arc` that this value holds for as long as the snapshot, at an address that never
-        // changes, and is neither moved nor closed before the last `Arc` is dropped; `inner` is dropped before `tablet`.
+        // SAFETY: the database lives inside an `Arc` that this value holds for as long as the snapshot, at an address
+        // that never changes, and is neither moved nor closed before the last `Arc` is dropped; `inner` is dropped
+        // before `tablet`.
         let db: &'static DB = unsafe { &*db };
         View { inner: db.snapshot(), tablet }
     }
@@ -137,7 +140,8 @@ fn get(db: &DB, options: &ReadOptions, key: &[u8]) -> Result<Option<Bytes>, rock
 }
 
 fn multi_get(db: &DB, mut options: ReadOptions, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, rocksdb::Error> {
-    // With any deleted range in a memtable RocksDB asks it for every key; without, its Bloom filter answers for those that are new.
+    // Once a memtable has a range deletion, RocksDB searches it for every key. Ignoring them lets the Bloom filter rule
+    // out new keys.
     #[expect(deprecated, reason = "RocksDB wants to drop it for stores that delete no ranges; this one does")]
     options.set_ignore_range_deletions(true);
     db.multi_get_opt(keys, &options).into_iter().map(|row| Ok(row?.map(Bytes::from))).collect()
@@ -174,17 +178,17 @@ impl Store {
         Ok(Store { tablet: Tablet::new(db, dir) })
     }
 
-    /// How far the rows in `dir` are, without changing a file there.
+    /// Reads the mark of the rows in `dir` without changing any file.
     pub(crate) fn mark_of(dir: &Path, shared: &Shared) -> Result<Mark, StoreError> {
         let db = DB::open_for_read_only(&shared.options(None)?, dir, false)?;
         Store { tablet: Tablet::new(db, dir) }.mark()
     }
 
-    /// Opens rows that no node has open, without writing anything beside them. Writes to it fail.
+    /// Opens rows that no node has open, read-only and without creating any file.
     pub(crate) fn open_for_reading(dir: &Path) -> Result<Store, StoreError> {
         let config = StoreConfig::default();
         let mut options = Shared::new(&config, 1)?.options(None)?;
-        // Without one of our own RocksDB begins a LOG in the directory.
+        // Without a custom logger, RocksDB creates a LOG file in the directory.
         options.set_info_logger(InfoLogger::new_callback_logger(LogLevel::Fatal, |_, _| ()));
         let db = DB::open_for_read_only(&options, dir, false)?;
         Ok(Store { tablet: Tablet::new(db, dir) })
@@ -194,21 +198,21 @@ impl Store {
         self.tablet.db()
     }
 
-    /// The rows as they are now, whatever is written later.
+    /// Returns a view of the current rows that later writes do not change.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot { view: Arc::new(View::new(self.tablet.clone())) }
     }
 
-    /// Writes a batch: all of it or nothing. Not durable before [`flush`](Self::flush).
+    /// Writes a batch atomically. It is not durable before [`flush`](Self::flush).
     ///
-    /// Only for stores opened with [`open_alone`](Self::open_alone): a group writes its own, and a replica that writes besides its log
-    /// differs from the others.
+    /// Use this only on stores opened with [`open_alone`](Self::open_alone). A write that bypasses the log would make a
+    /// replica diverge.
     pub fn write(&self, batch: Batch) -> Result<(), StoreError> {
         self.db().write_opt(batch.inner, &options::unlogged())?;
         Ok(())
     }
 
-    /// Brings everything written so far into files that survive a crash. Blocks for as long as the disk takes.
+    /// Makes all earlier writes durable. Blocks.
     pub fn flush(&self) -> Result<(), StoreError> {
         self.db().flush()?;
         Ok(())
@@ -219,36 +223,36 @@ impl Store {
         self.db().compact_range(None::<&[u8]>, None::<&[u8]>);
     }
 
-    /// Bytes on disk, about.
+    /// Returns the approximate size on disk.
     pub fn disk_bytes(&self) -> u64 {
         self.db().property_int_value("rocksdb.total-sst-files-size").ok().flatten().unwrap_or(0)
     }
 
-    /// How far compaction is behind the writes.
-    pub(crate) fn strain(&self) -> Strain {
+    /// Returns the compaction backlog.
+    pub(crate) fn backlog(&self) -> Backlog {
         let number = |property: &str| self.db().property_int_value(property).ok().flatten().unwrap_or(0);
-        Strain {
+        Backlog {
             compaction_pending_bytes: number("rocksdb.estimate-pending-compaction-bytes"),
             write_stopped: number("rocksdb.is-write-stopped") > 0,
         }
     }
 
-    /// Links the files that hold everything written so far into `dir`, which must not exist. Flushes first.
+    /// Flushes, then hard-links the store's files into `dir`, which must not exist.
     pub(crate) fn checkpoint(&self, dir: &Path) -> Result<(), StoreError> {
         Checkpoint::new(self.db())?.create_checkpoint(dir)?;
         Ok(())
     }
 
-    /// Completes when the last reader has let go and the files are closed.
+    /// Returns a future that completes when the last reader is gone and the files are closed.
     pub(crate) fn closed(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut open = self.tablet.open.subscribe();
-        // Nothing is ever sent: it ends with the sender.
+        // Nothing is ever sent. The loop ends when the sender is dropped.
         async move { while open.changed().await.is_ok() {} }
     }
 
-    /// Deletes the directory once the last reader lets go.
-    pub(crate) fn doom(&self) {
-        self.tablet.doomed.store(true, Ordering::Release);
+    /// Marks the directory for deletion when the last reader is gone.
+    pub(crate) fn delete_on_close(&self) {
+        self.tablet.delete_on_close.store(true, Ordering::Release);
     }
 }
 
@@ -263,7 +267,7 @@ impl Snapshot {
         self.view.tablet.db()
     }
 
-    /// What of them is in memory.
+    /// Returns a view that reads only rows that are in memory.
     pub fn in_memory(&self) -> InMemory<'_> {
         InMemory::new(self)
     }

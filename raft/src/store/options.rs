@@ -1,4 +1,5 @@
-//! How RocksDB is set up: rows of a few hundred bytes, written in order of apply, read by key and in long runs.
+//! RocksDB options, tuned for rows of a few hundred bytes that are written in apply order and read by key or in long
+//! scans.
 
 use rocksdb::{
     BlockBasedOptions, Cache, DBCompressionType, Env, MergeOperands, Options, WriteBufferManager, WriteOptions,
@@ -9,20 +10,20 @@ use super::files;
 use crate::error::{Error, StoreError};
 use crate::machine::CompactionFilter;
 
-/// Memtables a store may have. Small ones stay in the processor's caches, where finding the place of a row is cheap.
+/// Most memtables per store. Small memtables fit in the CPU caches, which makes inserts cheap.
 const MEMTABLES: usize = 12;
-/// How many of them are flushed together, as one file, so that compaction has as little to merge as with one large memtable; the others take what
-/// is written meanwhile (docs/adr/0014).
+/// Memtables flushed together into one file, so that compaction has no more work than with one large memtable. The
+/// others take the writes during the flush (docs/adr/0014).
 const MEMTABLES_PER_FLUSH: usize = 9;
-/// The largest memtable: what a store alone on a node would have beyond this costs more to insert into than it saves in flushes.
+/// Size limit of a memtable. Above it, slower inserts cost more than fewer flushes save.
 const MEMTABLE_BYTES_MAX: usize = 4 << 20;
 
 /// Memory and threads of the stores of one node, shared by its groups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreConfig {
-    /// Bytes for blocks read from disk and for write buffers together. Default 256 MiB; at least 8 MiB.
+    /// Total size of the block cache and the write buffers. Default 256 MiB; at least 8 MiB.
     pub memory_bytes: usize,
-    /// Of those, how many may be written and not yet in files. Default 96 MiB; at least 1 MiB, at most half of the above.
+    /// The part of `memory_bytes` for write buffers. Default 96 MiB; at least 1 MiB, at most half of `memory_bytes`.
     pub write_buffer_bytes: usize,
     /// Threads that flush and compact. Default 2; 1 to 64.
     pub background_threads: u32,
@@ -35,7 +36,7 @@ impl Default for StoreConfig {
 }
 
 impl StoreConfig {
-    /// Refuses values out of bounds, naming the field and both numbers.
+    /// Rejects values that are out of range. The error gives the field, its value and the bounds.
     pub fn check(&self) -> Result<(), Error> {
         let refuse = |field, reason| Err(Error::Config { field, reason });
         if self.memory_bytes < 8 << 20 {
@@ -59,7 +60,7 @@ impl StoreConfig {
     }
 }
 
-/// What the stores of a node have in common.
+/// The resources that a node's stores share.
 #[derive(Clone)]
 pub(crate) struct Shared {
     config: StoreConfig,
@@ -72,11 +73,10 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// For `stores` stores.
     pub(crate) fn new(config: &StoreConfig, stores: usize) -> Result<Self, StoreError> {
         let cache = Cache::new_lru_cache(config.memory_bytes);
-        // Write buffers are charged to the cache, so that the two together stay within memory_bytes. No stalling: the manager makes the
-        // fullest store flush, and applies are already bounded by what the log lets through.
+        // Write buffers are charged to the cache, so that both stay within `memory_bytes`. The manager does not stall
+        // writes: it flushes the fullest store, and the log already limits the rate of applies.
         let buffers =
             WriteBufferManager::new_write_buffer_manager_with_cache(config.write_buffer_bytes, false, cache.clone());
         let mut env = Env::new()?;
@@ -95,7 +95,7 @@ impl Shared {
         Ok(Shared { config: config.clone(), cache, buffers, env, stores, files: files::per_store(limit, stores) })
     }
 
-    /// Options of one store.
+    /// Returns the options for one store.
     pub(super) fn options(&self, filter: Option<CompactionFilter>) -> Result<Options, StoreError> {
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&self.cache);
@@ -107,26 +107,27 @@ impl Shared {
         table.set_pin_l0_filter_and_index_blocks_in_cache(true);
         table.set_format_version(6);
 
-        // Rows of a batch come in order of their keys, so the place of one is near that of the one before it with the same first byte, the
-        // kind of row: the memtable goes on from there instead of from the top of its skip list. The binding has no method for it.
+        // The rows of a batch are sorted by key, so each is near the previous one with the same first byte (the row
+        // type). With this hint the memtable searches from there, not from the top of its skip list. The binding has no
+        // method for it.
         let mut options = Options::default()
             .get_options_from_string("memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.1")?;
         options.create_if_missing(true);
         options.set_block_based_table_factory(&table);
         options.set_env(&self.env);
         options.set_write_buffer_manager(&self.buffers);
-        // Every store has its share, and when that is full its writes wait.
+        // Each store gets an equal share, and its writes wait when that is full.
         let share = self.config.write_buffer_bytes / self.stores;
         options.set_write_buffer_size((share / MEMTABLES).clamp(64 << 10, MEMTABLE_BYTES_MAX));
         options.set_min_write_buffer_number_to_merge(i32::try_from(MEMTABLES_PER_FLUSH).expect("few"));
         options.set_max_write_buffer_number(i32::try_from(MEMTABLES).expect("few"));
         options.set_memtable_whole_key_filtering(true);
         options.set_memtable_prefix_bloom_ratio(0.05);
-        // Files of the first level are soon written anew.
+        // Level 0 is not compressed, because its files are soon rewritten.
         options.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_target_file_size_base(32 << 20);
-        // Every merge of the first level writes the whole of the second anew, so it waits for many files.
+        // Each compaction of level 0 rewrites the whole next level, so wait for many files.
         options.set_level_zero_file_num_compaction_trigger(12);
         options.set_level_zero_slowdown_writes_trigger(40);
         options.set_level_zero_stop_writes_trigger(60);
@@ -140,8 +141,8 @@ impl Shared {
         options.set_stats_dump_period_sec(0);
         options.set_stats_persist_period_sec(0);
         options.set_merge_operator_associative("bosingak.add", add);
-        // Counters are not folded as they are written, which would look each one up: a flush folds them, and until then a reader adds up what
-        // one memtable holds.
+        // Do not merge counters on write, which would need a lookup for each. A flush merges them, and until then
+        // readers add up the operands in the memtable.
         options.set_max_successive_merges(0);
         if let Some(filter) = filter {
             options.set_compaction_filter("bosingak.visible", move |_level, key, value| {
@@ -151,25 +152,26 @@ impl Shared {
         Ok(options)
     }
 
-    /// Bytes in the cache, the write buffers of all stores among them.
+    /// Returns the size of the cache, including the write buffers of all stores.
     pub(crate) fn cache_bytes(&self) -> usize {
         self.cache.get_usage()
     }
 
-    /// Bytes in write buffers of all stores.
+    /// Returns the size of the write buffers of all stores.
     pub(crate) fn write_buffer_bytes(&self) -> usize {
         self.buffers.get_usage()
     }
 }
 
-/// Writes go to the memtable only: the Raft log is the log, and what a crash takes is applied again from there.
+/// Returns options that disable the write-ahead log. Writes lost in a crash are applied again from the Raft log.
 pub(super) fn unlogged() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.disable_wal(true);
     options
 }
 
-/// `i64` addition that wraps, so that operands may be folded in any grouping. Anything but 8 bytes fails the read or the compaction.
+/// Adds `i64` operands with wrapping, so that they can be merged in any grouping. A value that is not 8 bytes long
+/// fails the read or the compaction.
 fn add(_key: &[u8], existing: Option<&[u8]>, operands: &MergeOperands) -> Option<Vec<u8>> {
     let number = |bytes: &[u8]| bytes.try_into().map(i64::from_le_bytes).ok();
     let mut sum = match existing {

@@ -1,12 +1,12 @@
-//! The small files: whose the directory is, and where the rows of each partition lie.
+//! Checks the small files, which name the directory's owner and each partition's rows directory.
 
 use std::fs;
 
-use super::{Damage, Look};
+use super::{Checker, Damage};
 use crate::identity::offline;
-use crate::store::{Current, Place};
+use crate::store::{Current, GroupDir};
 
-impl Look<'_> {
+impl Checker<'_> {
     pub(super) fn owner(&mut self) {
         let dir = self.dir;
         match offline::owner(dir) {
@@ -33,8 +33,8 @@ impl Look<'_> {
         }
     }
 
-    /// Every partition that has a directory, or should have one.
-    pub(super) fn places(&mut self) -> Vec<(u32, Place)> {
+    /// Returns the partitions that have a directory, and reports other entries under `state`.
+    pub(super) fn places(&mut self) -> Vec<(u32, GroupDir)> {
         let state = self.dir.join("state");
         let partitions = self.summary.owner.as_ref().map(|owner| owner.2);
         let mut numbers = Vec::new();
@@ -54,13 +54,13 @@ impl Look<'_> {
             Err(e) => self.found(&state, None, format!("cannot be read: {e}"), Some(Damage::Unreadable)),
         }
         numbers.sort_unstable();
-        numbers.into_iter().map(|number| (number, Place::new(state.join(number.to_string())))).collect()
+        numbers.into_iter().map(|number| (number, GroupDir::new(state.join(number.to_string())))).collect()
     }
 
-    /// The replica in a place, if one is there.
-    pub(super) fn current(&mut self, place: &Place) -> Option<Current> {
+    /// Returns the partition's `CURRENT` record if it has a replica.
+    pub(super) fn current(&mut self, place: &GroupDir) -> Option<Current> {
         match place.read() {
-            // Replica 0 says that there was one.
+            // Replica id 0 means that the replica was removed.
             Ok(current) => {
                 let rows = place.all_rows();
                 if current.is_none() && !rows.is_empty() {
@@ -80,8 +80,8 @@ impl Look<'_> {
         }
     }
 
-    /// Names what a start deletes or goes on with. Whether other rows are among it.
-    pub(super) fn leftovers(&mut self, place: &Place, current: &Current) -> bool {
+    /// Reports leftovers that a start would delete or resume. Returns whether they include other rows directories.
+    pub(super) fn leftovers(&mut self, place: &GroupDir, current: &Current) -> bool {
         let rows = place.rows(current);
         let others: Vec<_> = place.all_rows().into_iter().filter(|dir| *dir != rows).collect();
         for dir in &others {

@@ -1,4 +1,4 @@
-//! RocksDB's `CURRENT` and MANIFEST, as whoever verifies a directory reads them.
+//! Fuzzes the check of RocksDB's MANIFEST.
 
 use fuzz::Target;
 
@@ -17,7 +17,7 @@ fn check(input: &[u8]) -> bool {
         Ok(None) => true,
         Ok(Some((_, end, torn))) => {
             assert!(torn > 0 && end + torn == input.len() as u64, "{end} and {torn} of {}", input.len());
-            // What is not torn is whole.
+            // The part before the torn tail must be valid.
             std::fs::write(dir.join("MANIFEST-000001"), &input[..end as usize]).expect("a file can be written");
             assert!(matches!(manifest::check(dir), Ok(None)), "the part that counts is whole");
             true

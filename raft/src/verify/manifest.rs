@@ -1,24 +1,25 @@
-//! RocksDB's `CURRENT` and MANIFEST, record by record.
+//! Checks RocksDB's `CURRENT` and every record of its MANIFEST.
 //!
-//! RocksDB takes a record that is longer than the file for a torn write and one of zeros for padding, and goes on with fewer or older
-//! tables than there are. The records are `masked crc32c | length | type | payload` in blocks of 32 KiB.
+//! RocksDB treats a record that extends past the end of the file as a torn write, and zeros as padding. It then opens
+//! with fewer or older tables and reports no error. Records are `masked crc32c | length | type | payload`, in blocks of
+//! 32 KiB.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 const BLOCK: usize = 32 << 10;
 const HEAD: usize = 7;
-/// The types with a number of the log behind the head, which a file that is reused has.
+/// The record types of recycled files, which have a log number after the head.
 const RECYCLABLE: std::ops::RangeInclusive<u8> = 5..=8;
 
-/// Damage.
+/// Damage found in a file.
 pub(super) struct Bad {
     pub(super) path: PathBuf,
     pub(super) offset: Option<u64>,
     pub(super) what: String,
 }
 
-/// Reads both. The end of the MANIFEST when that is torn: where it begins and how long it is.
+/// Checks both files. Returns the path, offset and length of the MANIFEST's torn tail, if it has one.
 pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, Bad> {
     let bad = |path: &Path, offset, what: String| Bad { path: path.to_owned(), offset, what };
     let current = dir.join("CURRENT");
@@ -39,10 +40,10 @@ pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, Bad> {
     }
 }
 
-/// Where the whole records end; what is behind is a record cut off by the end of the file.
+/// Returns the offset after the last complete record. Anything beyond it was cut off by the end of the file.
 fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
     let mut at = 0;
-    // A record may be in several pieces: none of it counts before the last is there.
+    // A record may have several fragments, and is complete only with the last one.
     let mut whole = 0;
     let mut inside = false;
     while at < bytes.len() {
@@ -79,11 +80,11 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
             whole = at;
         }
     }
-    // Padding behind the last record belongs to it.
+    // Padding after the last record belongs to it.
     Ok(if inside || at < bytes.len() { whole } else { bytes.len() })
 }
 
-/// As RocksDB stores it, so that a checksum of something that holds checksums is still one.
+/// Masks a checksum as RocksDB does, so that data with embedded checksums can be checksummed safely.
 fn masked(crc: u32) -> u32 {
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
@@ -104,7 +105,7 @@ const TABLE: [u32; 256] = {
     table
 };
 
-/// CRC-32 with Castagnoli's polynomial; `crc32fast` has the other one.
+/// Computes CRC-32C (Castagnoli). `crc32fast` implements only the IEEE polynomial.
 fn crc32c(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0, |crc: u32, byte| crc >> 8 ^ TABLE[usize::from(crc as u8 ^ byte)])
 }
@@ -127,7 +128,7 @@ mod tests {
         record
     }
 
-    /// Red when a record of zeros is passed over, or a checksum is not compared.
+    /// Fails if a record of zeros is skipped, or a checksum is ignored.
     #[test]
     fn every_flip_is_told_or_takes_the_end_for_torn() {
         let file = [record(1, b"first"), record(2, b"second"), record(4, b"'s end"), record(1, b"third")].concat();
@@ -137,7 +138,7 @@ mod tests {
             for bit in 0..8 {
                 let mut flipped = file.clone();
                 flipped[at] ^= 1 << bit;
-                // A length beyond the end is what a torn record looks like too.
+                // A length beyond the end of the file looks the same as a torn record.
                 let found = records(&flipped);
                 assert!(found.is_err() || found.is_ok_and(|end| end < file.len()), "byte {at}, bit {bit}: {found:?}");
             }

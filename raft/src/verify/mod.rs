@@ -1,11 +1,11 @@
-//! Looks through a data directory that no node has open, without writing to it, and says what is wrong.
+//! Checks the data directory of a stopped node, without writing to it.
 //!
-//! - `files`: whose it is, where the rows of each partition lie, what else is there.
-//! - the log (`log::verify`): record by record, as a start would read it.
-//! - `manifest`: the file in which RocksDB says which tables count. RocksDB reads over some kinds of damage in it.
+//! - `files`: the owner, each partition's rows directory, and unexpected files.
+//! - `log::verify`: every record of the log, as recovery would read it.
+//! - `manifest`: RocksDB's list of live tables. RocksDB itself ignores some kinds of damage in it.
 //! - `tables`: the checksum of every block of every table.
 //!
-//! What the rows mean is checked by whoever knows: [`directory`] hands out every store it could open.
+//! The caller checks the meaning of the rows: [`directory`] passes it every store that opens.
 
 mod files;
 #[cfg(any(test, feature = "fuzzing"))]
@@ -22,40 +22,40 @@ use crate::identity::offline;
 use crate::log;
 use crate::replica::log_group;
 use crate::skipped::{self, Skipped};
-use crate::store::{Current, Place, Store};
+use crate::store::{Current, GroupDir, Store};
 
-/// What was found somewhere in a data directory.
+/// An irregularity in a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// File or directory, below the data directory.
+    /// The file or directory, relative to the data directory.
     pub path: PathBuf,
-    /// Byte offset in it, where one is known.
+    /// The byte offset in the file, if known.
     pub offset: Option<u64>,
-    /// What is the matter.
+    /// A description for the operator.
     pub what: String,
-    /// What it means and what to do; `None` when it is harmless: a start puts it right or does not look at it.
+    /// The kind of damage, or `None` if the finding is harmless because a start repairs or ignores it.
     pub damage: Option<Damage>,
 }
 
-/// What is lost, and what can be done.
+/// The kind of damage, which determines its effect and remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// Whose directory it is, or where its rows are, cannot be told.
+    /// The owner of the directory or the location of its rows is unknown.
     Identity,
-    /// Something that this node had acknowledged may be lost.
+    /// Votes or entries that this node acknowledged may be lost.
     Log,
     /// Rows of one partition cannot be read.
     Rows,
-    /// Rows of one partition are older than what the log can bring them to.
+    /// The rows of one partition are older than the first entry in the log.
     Behind,
-    /// A file cannot be read, or is missing: for the disk or its permissions to explain.
+    /// A file is missing or unreadable, because of the disk or its permissions.
     Unreadable,
     /// A file of a backup is missing or has changed.
     Backup,
 }
 
 impl Damage {
-    /// What it means.
+    /// Describes the effect for the operator.
     pub fn means(self) -> &'static str {
         match self {
             Damage::Identity => {
@@ -71,7 +71,7 @@ impl Damage {
         }
     }
 
-    /// What to do.
+    /// Describes the remedy for the operator.
     pub fn remedy(self) -> &'static str {
         match self {
             Damage::Identity | Damage::Log | Damage::Rows | Damage::Behind => {
@@ -83,56 +83,46 @@ impl Damage {
     }
 }
 
-/// What was looked at.
+/// The amount of data that was checked.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Cluster, node and number of partitions; `None` when that cannot be told.
+    /// The cluster name, node id and partition count, or `None` if they cannot be read.
     pub owner: Option<(String, u64, u32)>,
-    /// Segments of the log.
     pub log_segments: usize,
-    /// Records in them.
     pub log_records: u64,
     /// Partitions that have a replica here.
     pub replicas: usize,
-    /// Tables of rows.
+    /// RocksDB table files.
     pub tables: usize,
-    /// Their bytes.
     pub table_bytes: u64,
 }
 
-/// Why nothing was looked at.
+/// Why the directory could not be checked at all.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A node has it open.
+    /// A node has the directory open.
     #[error("{} is in use: stop the node first, or verify a copy", .0.display())]
     InUse(PathBuf),
-    /// Nothing in it is what a node writes.
+    /// The directory has none of a node's files.
     #[error("{} is not a node's data directory", .0.display())]
     Foreign(PathBuf),
-    /// It cannot be read at all.
+    /// The directory cannot be read.
     #[error("cannot read {}: {source}", dir.display())]
-    Io {
-        /// The directory.
-        dir: PathBuf,
-        /// What the operating system said.
-        source: io::Error,
-    },
+    Io { dir: PathBuf, source: io::Error },
 }
 
-/// The rows of one partition, to be read only.
+/// Read-only access to the rows of one partition.
 pub struct Partition<'a> {
-    /// Its number.
     pub number: u32,
-    /// Where they lie, below the data directory.
+    /// The rows directory, relative to the data directory.
     pub path: &'a Path,
-    /// The rows.
     pub store: &'a Store,
     /// Index of the last entry applied; 0 before the first.
     pub applied: u64,
 }
 
-/// Looks through `dir` and tells `tell` of everything, `rows` of every store that opens. Takes the directory as a node does, so that
-/// none starts meanwhile.
+/// Checks `dir`. Calls `tell` for every finding, and `rows` for every store that opens. Locks the directory, so that no
+/// node starts during the check.
 pub fn directory(
     dir: &Path,
     tell: &mut dyn FnMut(Finding),
@@ -148,7 +138,7 @@ pub fn directory(
         return Err(Error::Foreign(dir.to_owned()));
     }
     let Some(_held) = offline::hold(dir).map_err(unreadable)? else { return Err(Error::InUse(dir.to_owned())) };
-    let mut look = Look { dir, tell, summary: Summary::default() };
+    let mut look = Checker { dir, tell, summary: Summary::default() };
     look.owner();
     let groups = look.log();
     for (number, place) in look.places() {
@@ -157,38 +147,38 @@ pub fn directory(
     Ok(look.summary)
 }
 
-type Groups = BTreeMap<u32, log::verify::Marked>;
+type Groups = BTreeMap<u32, log::verify::GroupMarks>;
 
-struct Look<'a> {
+struct Checker<'a> {
     dir: &'a Path,
     tell: &'a mut dyn FnMut(Finding),
     summary: Summary,
 }
 
-impl Look<'_> {
+impl Checker<'_> {
     fn found(&mut self, path: &Path, offset: Option<u64>, what: impl Into<String>, damage: Option<Damage>) {
         let path = path.strip_prefix(self.dir).unwrap_or(path).to_owned();
         (self.tell)(Finding { path, offset, what: what.into(), damage });
     }
 
-    /// Marks of every group of the log; `None` when they cannot be known.
+    /// Checks the log. Returns the marks of every group, or `None` if the log is damaged.
     fn log(&mut self) -> Option<Groups> {
         let dir = self.dir.join("log");
-        let looked = match log::verify::look(&dir) {
-            Ok(looked) => looked,
+        let report = match log::verify::look(&dir) {
+            Ok(report) => report,
             Err(error) => {
                 self.found(&dir, None, format!("cannot be read: {error}"), Some(Damage::Log));
                 return None;
             }
         };
-        (self.summary.log_segments, self.summary.log_records) = (looked.segments, looked.records);
-        if let Some((path, offset, bytes)) = &looked.torn {
+        (self.summary.log_segments, self.summary.log_records) = (report.segments, report.records);
+        if let Some((path, offset, bytes)) = &report.torn {
             let what = format!(
                 "the last write is torn: the next start discards these {bytes} bytes, which were never acknowledged"
             );
             self.found(path, Some(*offset), what, None);
         }
-        for error in &looked.damage {
+        for error in &report.damage {
             let path = log::verify::path_of(error).unwrap_or(&dir);
             let (offset, what) = match error {
                 log::Error::Corrupt { offset, reason, .. } => (Some(*offset), reason.clone()),
@@ -196,10 +186,16 @@ impl Look<'_> {
             };
             self.found(path, offset, what, Some(Damage::Log));
         }
-        looked.groups
+        report.groups
     }
 
-    fn partition(&mut self, number: u32, place: &Place, groups: Option<&Groups>, rows: &mut dyn FnMut(Partition<'_>)) {
+    fn partition(
+        &mut self,
+        number: u32,
+        place: &GroupDir,
+        groups: Option<&Groups>,
+        rows: &mut dyn FnMut(Partition<'_>),
+    ) {
         let Some(current) = self.current(place) else { return };
         self.summary.replicas += 1;
         let state = self.dir.join("state").join(number.to_string());
@@ -209,7 +205,7 @@ impl Look<'_> {
         let dir = place.rows(&current);
         let before = self.leftovers(place, &current);
         if !dir.join("CURRENT").exists() {
-            // A replica that was cut off while it began has no rows yet, and nothing in the log either.
+            // A replica whose creation was interrupted has neither rows nor log records.
             let empty = groups.is_some_and(|groups| !groups.contains_key(&log_group(number, current.incarnation)));
             if empty && !dir.exists() && !before {
                 self.found(&dir, None, "there are no rows yet", None);
@@ -233,7 +229,7 @@ impl Look<'_> {
         }
     }
 
-    /// Rows and log must meet: what the rows lack the log must have.
+    /// Checks that the log has every entry after the last applied one.
     fn against_the_log(&mut self, number: u32, current: &Current, dir: &Path, applied: u64, groups: Option<&Groups>) {
         let Some(groups) = groups else { return };
         match groups.get(&log_group(number, current.incarnation)) {
@@ -251,7 +247,7 @@ impl Look<'_> {
         }
     }
 
-    /// Whether RocksDB may be asked to open it.
+    /// Checks the MANIFEST and the tables. Returns whether the store is safe to open.
     fn rocksdb_files(&mut self, dir: &Path) -> bool {
         match manifest::check(dir) {
             Ok(None) => {}

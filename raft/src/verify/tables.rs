@@ -1,4 +1,4 @@
-//! Every block of every table that counts, by RocksDB's own means. The binding has no method for them.
+//! Verifies every block of every live table through RocksDB's C interface. The Rust binding has no method for this.
 
 #![expect(
     unsafe_code,
@@ -12,10 +12,10 @@ use std::ptr::null_mut;
 
 use librocksdb_sys as ffi;
 
-/// Says nothing: a logger of our own keeps RocksDB from writing a LOG into the directory.
+/// Discards a log message. A custom logger keeps RocksDB from creating a LOG file in the directory.
 unsafe extern "C" fn mute(_: *mut c_void, _: c_uint, _: *mut c_char, _: usize) {}
 
-/// What RocksDB wants for one look, given back when dropped.
+/// The RocksDB handles for one check, freed on drop.
 struct Handles {
     options: *mut ffi::rocksdb_options_t,
     logger: *mut ffi::rocksdb_logger_t,
@@ -24,7 +24,8 @@ struct Handles {
 
 impl Drop for Handles {
     fn drop(&mut self) {
-        // SAFETY: each is null or came from RocksDB and is given back once; the database goes before what it was opened with.
+        // SAFETY: each pointer is null or came from RocksDB, and is freed once. The database is closed before its
+        // options and logger are destroyed.
         unsafe {
             if !self.db.is_null() {
                 ffi::rocksdb_close(self.db);
@@ -35,12 +36,12 @@ impl Drop for Handles {
     }
 }
 
-/// Compares all checksums of the tables that the MANIFEST in `dir` names. The first that is wrong ends it.
+/// Verifies the checksums of all tables in the MANIFEST in `dir`. Stops at the first mismatch.
 pub(crate) fn check(dir: &Path) -> Result<(), String> {
     let path = CString::new(dir.as_os_str().as_bytes()).map_err(|_| "a zero byte in the path".to_owned())?;
     let mut error: *mut c_char = null_mut();
-    // SAFETY: every pointer handed over is one that RocksDB made, the path, which ends with a zero byte and outlives the call, or the
-    // address of `error`, into which RocksDB puts null or a string of its own.
+    // SAFETY: every pointer is one of these: a handle that RocksDB created; the path, which is zero-terminated and
+    // outlives the call; or the address of `error`, which RocksDB sets to null or to a string that it allocated.
     unsafe {
         let logger = ffi::rocksdb_logger_create_callback_logger(4, Some(mute), null_mut());
         let options = ffi::rocksdb_options_create();
@@ -54,7 +55,8 @@ pub(crate) fn check(dir: &Path) -> Result<(), String> {
     if error.is_null() {
         return Ok(());
     }
-    // SAFETY: not null, so it is a string that RocksDB allocated, ending with a zero byte, and it is given back once after it was copied.
+    // SAFETY: `error` is not null, so it is a zero-terminated string that RocksDB allocated. It is freed once, after
+    // the copy.
     let text = unsafe {
         let text = CStr::from_ptr(error).to_string_lossy().into_owned();
         ffi::rocksdb_free(error.cast());
@@ -63,7 +65,7 @@ pub(crate) fn check(dir: &Path) -> Result<(), String> {
     Err(text)
 }
 
-/// The file and the offset in a message of RocksDB's, which says `… in FILE offset N size M`.
+/// Extracts the file and offset from a RocksDB message of the form `… in FILE offset N size M`.
 pub(super) fn named(error: &str) -> Option<(PathBuf, Option<u64>)> {
     let words: Vec<&str> = error.split_whitespace().collect();
     let at = words.iter().position(|word| word.ends_with(".sst"))?;

@@ -13,10 +13,10 @@ use raft::{
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 
-/// No condition in these tests takes longer, however busy the machine is.
+/// The timeout of every wait in these tests, generous enough for a busy machine.
 pub const LIMIT: Duration = Duration::from_secs(60);
 
-/// Counts: `add NAME NUMBER`. Keeps a digest of all entries, so that replicas that differ anywhere differ there.
+/// A state machine of counters (`add NAME NUMBER`). It keeps a digest of all entries, which reveals any divergence.
 #[derive(Default)]
 pub struct Counters {
     digest: u64,
@@ -78,7 +78,7 @@ pub fn counter(store: &Store, name: &str) -> i64 {
     row.map_or(0, |row| i64::from_le_bytes(row.as_ref().try_into().expect("eight bytes")))
 }
 
-/// Waits until `check` says something; panics with `what` when it does not in time.
+/// Polls `check` until it returns a value. Panics with `what` on timeout.
 pub async fn until<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
@@ -105,7 +105,7 @@ async fn free_port() -> (TcpListener, u16) {
     (listener, port)
 }
 
-/// Checkpoints and purges as soon as there is anything.
+/// Returns settings that checkpoint and purge as early as possible.
 pub fn eager() -> Checkpoints {
     Checkpoints {
         log_bytes: 1,
@@ -121,7 +121,7 @@ impl Cluster {
         Cluster::with(nodes, partitions, false, Checkpoints::default()).await
     }
 
-    /// Opens and founds a cluster of so many nodes.
+    /// Opens `nodes` nodes and bootstraps a cluster of them.
     pub async fn with(nodes: usize, partitions: u32, balance: bool, checkpoints: Checkpoints) -> Cluster {
         let mut cluster = Cluster {
             dir: tempfile::tempdir().expect("a directory"),
@@ -143,7 +143,7 @@ impl Cluster {
         cluster
     }
 
-    /// Opens one more node, a member of nothing yet.
+    /// Opens one more node, which is not a member yet.
     pub async fn open_next(&mut self) -> Member {
         let (listener, port) = free_port().await;
         let node = self.members.len() as u64 + 1;
@@ -194,7 +194,7 @@ impl Cluster {
         node.shutdown().await;
     }
 
-    /// Gives a node that is stopped other addresses.
+    /// Gives a stopped node new addresses.
     pub async fn move_node(&mut self, at: usize) {
         let (_, port) = free_port().await;
         let member = &mut self.members[at];
@@ -210,7 +210,7 @@ impl Cluster {
         self.nodes[at] = Some(node.expect("opens again"));
     }
 
-    /// Waits for a leader that the layer above could use; returns where it is and its term.
+    /// Waits for a leader that passes a read barrier. Returns its position in `nodes` and its term.
     pub async fn leader(&self, partition: u32) -> (usize, u64) {
         let begun = Instant::now();
         loop {
@@ -228,7 +228,7 @@ impl Cluster {
         }
     }
 
-    /// Proposes until it is certain that the entry was applied; returns its index.
+    /// Proposes an entry, retrying rejections, and returns its index once it is applied.
     pub async fn propose(&self, partition: u32, entry: &str) -> u64 {
         let begun = Instant::now();
         loop {
@@ -271,14 +271,14 @@ impl Cluster {
     }
 }
 
-/// Waits until a group tells `what` of its leadership.
+/// Waits until the group's leadership satisfies `what`.
 pub async fn leadership(group: &Group<Counters>, what: impl Fn(&Leadership) -> bool) -> Leadership {
     let mut leadership = group.leadership();
     let found = tokio::time::timeout(LIMIT, leadership.wait_for(|l| what(l))).await;
     found.expect("in time").expect("open").clone()
 }
 
-/// A call handler that answers with who asked and what.
+/// A call handler that replies with the sender and the request.
 pub struct Echo;
 
 impl raft::CallHandler for Echo {

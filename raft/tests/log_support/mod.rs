@@ -1,4 +1,4 @@
-//! What the tests of the log share: entries, waiting, and a disk that fails on demand.
+//! Helpers for the tests of the log: entries, waiting, and a disk that fails on demand.
 
 use std::any::Any;
 use std::io;
@@ -21,7 +21,7 @@ pub type Entry = openraft::alias::EntryOf<TypeConfig>;
 pub type LogId = openraft::alias::LogIdOf<TypeConfig>;
 pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 
-/// Small segments, so that tests cross their borders.
+/// Returns a configuration with small segments, so that tests cross segment boundaries.
 pub fn small() -> LogConfig {
     LogConfig { segment_bytes: 64 << 10, ..LogConfig::default() }
 }
@@ -42,7 +42,7 @@ pub fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
     Entry::new(log_id(term, index), EntryPayload::Normal(Payload(payload.into())))
 }
 
-/// A payload that depends on where it is, so that a mixed-up record shows.
+/// Returns a payload that encodes its position, so that a misplaced record is detected.
 pub fn payload(gid: u32, term: u64, index: u64, bytes: usize) -> Vec<u8> {
     let tag = format!("{gid}/{term}/{index};");
     tag.bytes().cycle().take(bytes).collect()
@@ -55,7 +55,7 @@ pub async fn append(log: &mut GroupLog, entries: Vec<Entry>) -> io::Result<()> {
     told.await
 }
 
-/// A callback for an append, and what it is told.
+/// Returns a callback for an append, and a future of its result.
 pub fn flushed() -> (IOFlushed<TypeConfig>, BoxFuture<'static, io::Result<()>>) {
     let (tx, rx) = TypeConfig::oneshot();
     (IOFlushed::signal(tx), rx.map(|told| told.unwrap_or_else(|_| Err(io::Error::other("dropped")))).boxed())
@@ -72,7 +72,7 @@ pub async fn read(log: &GroupLog) -> Vec<Entry> {
     log.clone().try_get_log_entries(..).await.expect("reads")
 }
 
-/// Index and payload of everything in the log.
+/// Returns the index and payload of every entry.
 pub async fn contents(log: &GroupLog) -> Vec<(u64, Bytes)> {
     let body = |entry: Entry| match entry.payload {
         EntryPayload::Normal(payload) => (entry.log_id.index, payload.0),
@@ -85,9 +85,9 @@ pub fn indexes(entries: &[Entry]) -> Vec<u64> {
     entries.iter().map(|e| e.index()).collect()
 }
 
-/// Waits for the next sync, after which everything that was asked for before is durable and tidied up.
+/// Waits until all earlier requests are durable and the writer has cleaned up after them.
 pub async fn settle(log: &GroupLog) {
-    // Two: the first may share its write with the request that is waited for, and tidying comes after the answer.
+    // Flush twice. The first may share a batch with the earlier requests, and cleanup runs after the reply.
     log.flush().await.expect("flushes");
     log.flush().await.expect("flushes");
 }
@@ -100,7 +100,7 @@ pub fn segments(dir: &Path) -> Vec<PathBuf> {
     segments
 }
 
-/// Real files that begin to fail when told to.
+/// Real files with injectable failures.
 #[derive(Clone, Debug)]
 pub struct Faulty {
     pub faults: Arc<Faults>,
@@ -108,11 +108,11 @@ pub struct Faulty {
 
 #[derive(Debug)]
 pub struct Faults {
-    /// Syncs that still succeed; negative: all.
+    /// The number of syncs that still succeed. Negative means no limit.
     pub syncs_left: AtomicI64,
-    /// Bytes that can still be written; negative: all. The write that goes over is cut off there.
+    /// The number of bytes that can still be written. Negative means no limit. A longer write is cut off.
     pub bytes_left: AtomicI64,
-    /// Syncs tried, failed ones included.
+    /// The number of syncs started, including failed ones.
     pub syncs: AtomicU64,
     /// While true, syncs wait.
     closed: Mutex<bool>,
@@ -131,13 +131,13 @@ impl Faulty {
         Faulty { faults: Arc::new(faults) }
     }
 
-    /// Syncs from now on wait until the result is dropped.
+    /// Blocks all syncs until the result is dropped.
     pub fn close_gate(&self) -> Gate {
         *self.faults.closed.lock().expect("a gate") = true;
         Gate(self.faults.clone())
     }
 
-    /// Returns when `count` syncs were begun.
+    /// Waits until `count` syncs have started.
     pub fn wait_for_sync(&self, count: u64) {
         let mut closed = self.faults.closed.lock().expect("a gate");
         while self.faults.syncs.load(Ordering::SeqCst) < count {
@@ -180,7 +180,7 @@ impl LogIo for Faulty {
     }
 }
 
-/// A closed gate; it opens when this is dropped, also by a test that fails.
+/// Blocks syncs until it is dropped, which also happens when a test panics.
 pub struct Gate(Arc<Faults>);
 
 impl Drop for Gate {

@@ -1,4 +1,9 @@
-//! How openraft is set up. Nodes and the simulation both use this crate, so it has no runtime, transport or storage.
+//! The openraft settings that real nodes and the simulation share.
+//!
+//! Invariant: this crate depends on no particular runtime, transport or storage, so both run the same code.
+//!
+//! - [`timing`]: the timeouts, the leader lease derived from them, and openraft's configuration.
+//! - [`commits`]: batching of commit notifications to followers. Its tests are in the crate `raft`.
 
 pub mod commits;
 pub mod timing;

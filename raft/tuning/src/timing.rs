@@ -1,18 +1,17 @@
-//! The time-outs of the protocol, and how openraft is configured with them.
+//! The protocol's timeouts, and the openraft configuration derived from them.
 
 use std::time::Duration;
 
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// Time-outs of the protocol; all nodes should have the same.
+/// The protocol's timeouts. All nodes should use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// How often a leader lets itself be heard. Default 100 ms; 10 ms to 10 s.
+    /// The interval between a leader's heartbeats. Default 100 ms; 10 ms to 10 s.
     pub heartbeat: Duration,
-    /// The shortest silence after which a follower stands for election. Default 700 ms; more than half of the longest
-    /// silence and two and a half heartbeats.
+    /// The shortest election timeout. Default 700 ms; at least half of `election_max` plus two and a half heartbeats.
     pub election_min: Duration,
-    /// The longest such silence. Default 900 ms; more than the shortest, at most 60 s.
+    /// The longest election timeout. Default 900 ms; above `election_min` and at most 60 s.
     pub election_max: Duration,
 }
 
@@ -27,45 +26,42 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// How long a follower is loyal to a leader it has heard: until then it neither stands for election nor votes for
-    /// anybody else. Then it waits a random time up to [`election_max`](Self::election_max) before it stands itself.
+    /// Returns how long a follower neither starts an election nor votes after a message from its leader. It starts an
+    /// election at a random later time, up to [`election_max`](Self::election_max) after the message.
     ///
-    /// Half of the longest silence, because openraft adds an election time-out, drawn anew each time, to a lease that is as
-    /// long as the longest of these.
+    /// This is half of `election_max`, because openraft adds a random election timeout to a lease that equals the
+    /// longest such timeout.
     pub fn lease(&self) -> Duration {
         self.election_max / 2
     }
 
-    /// How long after a majority acknowledged it a leader may trust that nobody else leads. Less than the followers'
-    /// [`lease`](Self::lease), so that their clocks may run half as fast again as the leader's.
+    /// Returns how long after a majority's acknowledgement a leader may assume that no other node leads. It is shorter
+    /// than the followers' [`lease`](Self::lease), so that their clocks may run up to 50% faster than the leader's.
     pub fn trust(&self) -> Duration {
         self.lease() * 2 / 3
     }
 }
 
-/// openraft's configuration. `heartbeat_interval` is what it is told to keep between two heartbeats.
-///
-/// # Errors
-///
-/// openraft refuses these time-outs.
+/// Builds openraft's configuration. Fails if openraft rejects the timeouts.
 pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration) -> Result<Config, ConfigError> {
     let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
     Config {
         cluster_name: cluster.to_owned(),
         heartbeat_interval: ms(heartbeat_interval),
         heartbeat_min_interval: Some(ms(heartbeat_interval)),
-        // Both are counted from the end of the lease, which is as long as the second.
+        // Both count from the end of the lease, whose length is `election_timeout_max`.
         election_timeout_min: ms(timing.election_min - timing.lease()),
         election_timeout_max: ms(timing.lease()),
         enable_pre_vote: Some(true),
-        // A leader that restarts has lost what it had not synced, its lease and its read positions: it stands for election like anybody.
+        // A restarted leader has lost its unsynced entries, its lease and its read positions, so it must be elected
+        // again.
         enable_leader_restore: Some(false),
-        // What a torn end took from a restarted follower is sent again by the leader it had acknowledged it to; without this
-        // the leader would wait for that follower for the rest of its term. A replica that lost everything does not get
-        // here: a data directory without its identity begins as another replica.
+        // Lets the leader resend entries that a restarted follower lost in a torn write. Otherwise it would wait for
+        // that follower for the rest of its term. This does not apply to a replica that lost everything: a data
+        // directory without its identity starts as a new replica.
         allow_log_reversion: Some(true),
-        // A leader that hears no majority but is heard by some would keep them from electing another. A node does without this and falls silent
-        // later (`elections`), for a majority that is busy is slow to answer.
+        // A leader without a majority that still reaches some followers would keep them from electing another. Real
+        // nodes disable this and pause later (`elections` in the crate `raft`), because a busy majority replies slowly.
         quorum_loss_probe_interval: Some(ms(timing.election_max * 2)),
         max_payload_entries: 128,
         max_append_entries: Some(512),

@@ -1,4 +1,4 @@
-//! A snapshot from a peer that says anything: nothing is written outside its directory, and only what is whole counts.
+//! Fuzzes the snapshot receiver. It must write only inside its directory and accept only intact files.
 
 use fuzz::Target;
 use prost::Message;
@@ -9,7 +9,7 @@ use crate::fuzzing::{Scratch, Several, snapshot_frame};
 /// The frames of a transfer.
 pub const SNAPSHOT: Target = Target::new("raft-snapshot", transfer).rounds(3_000).allocates(1 << 20);
 
-/// Files of one input.
+/// Most files in one input.
 const FILES: usize = 8;
 
 fn transfer(input: &[u8]) -> bool {
@@ -58,7 +58,7 @@ mod tests {
         SnapshotFile { name: name.into(), size: content.len() as u64, crc32: crc32fast::hash(content) }
     }
 
-    /// Red when a chunk is written where it does not belong, or a name leaves the directory.
+    /// Fails if a chunk is written at the wrong place, or a file name escapes the directory.
     #[test]
     fn any_transfer_is_taken_or_refused() {
         let begin = |files| {

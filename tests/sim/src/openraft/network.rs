@@ -19,7 +19,7 @@ use super::machine::{Snapshot, SnapshotData};
 use super::port::{Ask, Met, Port};
 use super::runtime::{Instant, Runtime};
 use super::types::{TypeConfig, Vote, node_of};
-use raft_tuning::commits::told_together;
+use raft_tuning::commits::batch_commits;
 
 /// Appends of one session that may be under way.
 const PIPELINE: usize = 32;
@@ -164,7 +164,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             let (lane, to) = (self.appends, node_of(self.target));
             let number = self.port.session();
             let mut session: Option<Session> = None;
-            let answers = told_together(input)
+            let answers = batch_commits(input)
                 .map(move |request| {
                     let (prev, vote) = (request.prev_log_id, request.vote);
                     let last = request.entries.last().map(|entry| entry.log_id).or(prev);
