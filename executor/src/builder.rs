@@ -1,4 +1,4 @@
-//! How an executor is set up.
+//! Configures an [`Executor`] and validates its settings.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,31 +14,32 @@ use crate::trouble::Trouble;
 type OnSettled = dyn Fn(&Settled) + Send + Sync;
 type OnTrouble = dyn Fn(Option<&Trouble>) + Send + Sync;
 
-/// Who is told what happens.
+/// The callbacks that report an executor's progress to the application.
 #[derive(Clone, Default)]
 pub(crate) struct Observers {
-    /// Called with every answered report.
+    /// Called with the result of each handler's report.
     pub settled: Option<Arc<OnSettled>>,
-    /// Called with what keeps the executor from its work, and with nothing when that is over.
+    /// Called when a problem keeps the executor from getting work, and with `None` when the problem is over.
     pub trouble: Option<Arc<OnTrouble>>,
 }
 
-/// Topics one executor may name.
+/// The maximum number of topics of one executor.
 const TOPICS_MAX: usize = 64;
-/// Deliveries one stream may hold.
+/// The maximum number of deliveries that one stream may hold.
 const IN_FLIGHT_MAX: u32 = 65_536;
 
-/// What is wrong with the settings of an executor.
+/// An invalid setting of an executor.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {message}")]
 pub struct Error {
-    /// Which setting.
+    /// The name of the setting.
     pub field: &'static str,
-    /// What is wrong with it.
+    /// The reason why its value is invalid.
     pub message: String,
 }
 
-/// Settings of an [`Executor`], each with its default.
+/// A builder for an [`Executor`]. At least one [handler](Builder::handler) is required; all other settings have
+/// defaults.
 pub struct Builder {
     client: Client,
     handlers: HashMap<String, Arc<dyn Handler>>,
@@ -60,7 +61,6 @@ impl Builder {
         }
     }
 
-    /// The cluster it will work for.
     pub(crate) fn client(&self) -> Client {
         self.client.clone()
     }
@@ -70,26 +70,26 @@ impl Builder {
         &mut self.handlers
     }
 
-    /// Works on the triggers of a topic with this handler. At most 64 topics.
+    /// Sets the handler for the triggers of a topic. An executor can have at most 64 topics.
     pub fn handler(mut self, topic: impl Into<String>, handler: impl Handler) -> Self {
         self.handlers.insert(topic.into(), Arc::new(handler));
         self
     }
 
-    /// Stable name of this process, 1..128 characters: it decides which shards it gets. Default: a fresh id, so that
-    /// shards move with every restart.
+    /// Sets the name of this executor, at most 128 characters. The name determines which shards it gets, so keep it
+    /// stable across restarts. The default is a newly generated id, which makes shards move at every restart.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.settings.name = name.into();
         self
     }
 
-    /// Namespace whose triggers it works on. Default `default`.
+    /// Sets the namespace whose triggers the executor handles. The default is `default`.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.settings.namespace = namespace.into();
         self
     }
 
-    /// Handlers that run at the same time. Default 64.
+    /// Limits the number of handlers that run at the same time, from 1 to 65,536. The default is 64.
     pub fn concurrency(mut self, handlers: usize) -> Self {
         self.settings.concurrency = handlers;
         self
@@ -103,8 +103,8 @@ impl Builder {
         self
     }
 
-    /// A handler is dropped this long before its lease ends, so that the report arrives in time. Default 500 ms, at most
-    /// a quarter of the lease.
+    /// Sets how long before the end of its lease a handler is dropped, so that its report arrives in time. The default
+    /// is 500 ms. At most a quarter of the lease is used as the margin.
     pub fn lease_margin(mut self, margin: Duration) -> Self {
         self.settings.lease_margin = margin;
         self
@@ -130,14 +130,16 @@ impl Builder {
         self
     }
 
-    /// Is told what keeps the executor from its work: no cluster, no leader, a key that is not wanted. At once, then every minute, and `None`
-    /// when it is over; at the same moments it is logged. It should return at once.
+    /// Calls `observer` when a problem keeps the executor from getting work, such as an unreachable cluster, a
+    /// partition without a leader, or a rejected API key. The call is repeated every minute while the problem lasts,
+    /// and made with `None` when it is over. The executor logs the problem at the same times. The observer must not
+    /// block.
     pub fn observe_trouble(mut self, observer: impl Fn(Option<&Trouble>) + Send + Sync + 'static) -> Self {
         self.observers.trouble = Some(Arc::new(observer));
         self
     }
 
-    /// Checks the settings.
+    /// Validates the settings and creates the executor. It does not connect until [`Executor::run`] is called.
     pub fn build(mut self) -> Result<Executor, Error> {
         let refuse = |field, message: String| Err(Error { field, message });
         if self.handlers.is_empty() {

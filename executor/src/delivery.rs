@@ -1,4 +1,4 @@
-//! A fired trigger, handed to a handler.
+//! The input of a handler.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::outcome::Outcome;
 
-/// A fired trigger, handed to a handler under a lease. Cheap to clone.
+/// A fired trigger that is passed to a handler under a lease. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Delivery {
     facts: Arc<proto::v1::Delivery>,
@@ -55,87 +55,90 @@ impl Delivery {
         Outcome::Retry { error: reason.to_string(), after: Some(after) }
     }
 
-    /// Whether [`Delivery::snooze`] was called on this delivery or on a clone of it.
+    /// Returns whether [`Delivery::snooze`] was called on this delivery or on a clone of it.
     pub fn is_snoozed(&self) -> bool {
         self.snoozed.load(Ordering::Relaxed)
     }
 
-    /// A delivery of these facts, whose lease begins now: for tests of handlers.
+    /// Creates a delivery from its protocol message, with a lease that starts now. Use it to test handlers.
     pub fn from_proto(facts: proto::v1::Delivery) -> Self {
         let lease = facts.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default();
-        // A lease nobody could wait for ends now.
+        // A lease so long that it overflows the clock ends now.
         let now = Instant::now();
         Delivery::new(Arc::new(facts), now.checked_add(lease).unwrap_or(now))
     }
 
-    /// Tenant boundary.
+    /// Returns the namespace (tenant) of the trigger.
     pub fn namespace(&self) -> &str {
         &self.facts.namespace
     }
 
-    /// Id of the trigger, unique within the namespace.
+    /// Returns the id of the trigger, which is unique within its namespace.
     pub fn id(&self) -> &str {
         &self.facts.id
     }
 
-    /// Name of the handler it is for.
+    /// Returns the topic of the trigger, which selects the handler.
     pub fn topic(&self) -> &str {
         &self.facts.topic
     }
 
-    /// What the scheduling side gave.
+    /// Returns the payload that the trigger was scheduled with.
     pub fn payload(&self) -> &Bytes {
         &self.facts.payload
     }
 
-    /// Labels of the trigger.
+    /// Returns the labels of the trigger.
     pub fn labels(&self) -> &BTreeMap<String, String> {
         &self.facts.labels
     }
 
-    /// What decided that this executor got it.
+    /// Returns the shard key, which determined the executor that got this delivery.
     pub fn shard_key(&self) -> &str {
         &self.facts.shard_key
     }
 
-    /// The millisecond it was meant to fire.
+    /// Returns the time at which the trigger was due, to the millisecond.
     pub fn due(&self) -> SystemTime {
         moment(self.facts.due)
     }
 
-    /// Replicated time at which it fired; never before it was due.
+    /// Returns the replicated time at which the trigger fired. It is never before the due time.
     pub fn fired(&self) -> SystemTime {
         moment(self.facts.fired)
     }
 
-    /// Version of the trigger; with the id, the identity of this piece of work.
+    /// Returns the version of the trigger. Together with the id, it identifies this piece of work.
     pub fn generation(&self) -> u64 {
         self.facts.generation
     }
 
-    /// Counted from 1.
+    /// Returns the number of this attempt, starting at 1.
     pub fn attempt(&self) -> u32 {
         self.facts.attempt
     }
 
-    /// Whether nobody was handed it before, for certain. `false` says nothing: a new leader delivers again what the one before it may
+    /// Returns `true` if this is certainly the first delivery of the trigger.
+    ///
+    /// `false` does not prove an earlier delivery: a new leader redelivers the triggers that the previous leader may
     /// have delivered, with the same attempt number.
     pub fn is_first(&self) -> bool {
         self.facts.first
     }
 
-    /// W3C trace context of the call that scheduled it. Start a new trace that links to it: the call may be months old.
+    /// Returns the W3C trace context of the call that scheduled the trigger. That call may be months old, so start a
+    /// new trace and link it to this one.
     pub fn traceparent(&self) -> Option<&str> {
         Some(self.facts.traceparent.as_str()).filter(|text| !text.is_empty())
     }
 
-    /// Partition it lives in.
+    /// Returns the partition that stores the trigger.
     pub fn partition(&self) -> u32 {
         self.facts.partition
     }
 
-    /// Grows with every delivery; compare epoch, then term, then counter. For downstream systems that refuse what is
-    /// older than what they have seen.
+    /// Returns a token that increases with every delivery. Compare the epoch first, then the term, then the counter. A
+    /// downstream system can block stale attempts by rejecting any token that is lower than the highest it has seen.
     pub fn fencing_token(&self) -> FencingToken {
         self.facts.token.unwrap_or_default()
     }
@@ -155,17 +158,17 @@ impl Delivery {
         self.facts.lease.and_then(|lease| lease.try_into().ok()).unwrap_or_default()
     }
 
-    /// When the handler is dropped.
+    /// Returns the time at which the handler is dropped.
     pub fn deadline(&self) -> Instant {
         self.deadline
     }
 
-    /// Time until the handler is dropped.
+    /// Returns the time that is left until the handler is dropped.
     pub fn time_left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// As it came over the wire.
+    /// Returns the protocol message of this delivery.
     pub fn as_proto(&self) -> &proto::v1::Delivery {
         &self.facts
     }

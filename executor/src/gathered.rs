@@ -1,6 +1,6 @@
-//! What is asked for at nearly the same moment is asked for in one call: at midnight that is one call for dozens.
+//! Batches requests that are made at nearly the same time into one call. At the midnight peak, one call carries dozens.
 //!
-//! The first one goes at once; what comes within [`APART`] of a call waits for the next.
+//! The first request is sent at once. Requests that arrive within [`INTERVAL`] of a call wait for the next one.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,19 +10,19 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::pace::Pace;
 
-/// From one call to the next.
+/// The minimum time between two calls.
 const APART: Duration = Duration::from_millis(20);
-/// Items in one call by default: when no answer comes, each of them has to be looked into.
+/// The default limit of items in one call. If a call gets no response, each of its items has to be looked up.
 const TOGETHER_MAX: usize = 100;
 
-/// Something that waits for a call, and whom to tell what came of it. Dropped untold, it says that nobody knows.
+/// A queued item, with the channel for its result. If it is dropped without a result, the outcome is unknown.
 #[derive(Debug)]
 pub(crate) struct Waiting<I, A> {
     pub(crate) item: I,
     pub(crate) answer: oneshot::Sender<A>,
 }
 
-/// Those that wait for the next call. Clones are the same queue.
+/// A queue of items that wait for the next call. Clones share the queue.
 #[derive(Debug)]
 pub(crate) struct Gathered<I, A> {
     state: Arc<Mutex<State<I, A>>>,
@@ -33,9 +33,9 @@ pub(crate) struct Gathered<I, A> {
 #[derive(Debug)]
 struct State<I, A> {
     waiting: Vec<Waiting<I, A>>,
-    /// Before this, no call is made.
+    /// The earliest time of the next call.
     next_call: Option<Instant>,
-    /// Whether a task looks after them.
+    /// Whether a task is serving the queue.
     is_served: bool,
 }
 
@@ -61,7 +61,7 @@ impl<I, A> Clone for Gathered<I, A> {
 
 impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
     fn state(&self) -> MutexGuard<'_, State<I, A>> {
-        // Nothing between lock and unlock leaves it half done.
+        // No code under this lock can leave the state inconsistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -84,7 +84,7 @@ impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
         told.await.ok()
     }
 
-    /// Makes calls until nobody waits.
+    /// Makes calls until the queue is empty.
     async fn serve<C, F>(self, call: C)
     where
         C: Fn(Vec<Waiting<I, A>>) -> F,
@@ -101,7 +101,7 @@ impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
             self.pace.turn().await;
             let together: Vec<Waiting<I, A>> = {
                 let mut state = self.state();
-                // Whoever is gone may have been told something else about it since.
+                // Skip items whose caller has gone: it may have reported another outcome since.
                 state.waiting.retain(|waiting| !waiting.answer.is_closed());
                 state.next_call = Some(Instant::now() + APART);
                 let together = state.waiting.len().min(self.together_max);
@@ -127,7 +127,7 @@ mod tests {
 
     use super::*;
 
-    /// Answers each number with how many were asked for together, but for multiples of ten.
+    /// Responds to each number with the size of its batch, but not to multiples of ten.
     async fn count(together: Vec<Waiting<usize, usize>>) {
         let number = together.len();
         for one in together.into_iter().filter(|one| one.item % 10 != 0) {
@@ -135,7 +135,7 @@ mod tests {
         }
     }
 
-    /// Red when the first waits for others, when others go one by one, or when one is not told what came of it.
+    /// Fails if the first item waits for others, if the others go one by one, or if an item gets the wrong result.
     #[tokio::test(start_paused = true)]
     async fn the_first_goes_alone_and_the_rest_together() {
         let queue = Gathered::default();

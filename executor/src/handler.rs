@@ -1,4 +1,4 @@
-//! Whatever does the work.
+//! The trait for the code that processes deliveries.
 
 use std::future::Future;
 
@@ -7,12 +7,13 @@ use futures::future::BoxFuture;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 
-/// Does the work of one topic. Async closures from [`Delivery`] to anything that becomes an [`Outcome`] are handlers.
+/// The code that processes the triggers of one topic. Any async closure that takes a [`Delivery`] and returns a value
+/// that converts into an [`Outcome`] is a handler.
 ///
-/// The future is dropped when the lease ends, at its next await; work that blocks a thread belongs in
-/// `tokio::task::spawn_blocking`. A panic is reported as a failure to be retried.
+/// When the lease ends, the future is dropped at its next `await`. Put work that blocks a thread in
+/// `tokio::task::spawn_blocking`. A panic is reported as a failure and retried.
 pub trait Handler: Send + Sync + 'static {
-    /// Works on one delivery.
+    /// Processes one delivery and returns its outcome.
     fn handle(&self, delivery: Delivery) -> BoxFuture<'static, Outcome>;
 }
 

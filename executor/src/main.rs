@@ -1,4 +1,8 @@
-//! `bosingak-executor`: runs a command or makes an HTTP call per trigger, or does the work of the gift business.
+//! `bosingak-executor`: runs a command or sends an HTTP request for each trigger, or processes the payments and
+//! messages of gifts.
+//!
+//! This file only sets up logging, the client and the exit code. The flags are in [`executor::options`], because
+//! `bosingak executor run` shares them, and the library has all other code.
 
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -10,29 +14,32 @@ use clap::{CommandFactory, Parser};
 use executor::Reloader;
 use executor::options::RunOptions;
 
-/// A message is hundreds of small allocations: a fifth of the time of executors and providers went to glibc's allocator.
+/// One message causes hundreds of small allocations. With glibc's allocator, they cost executors and fake providers a
+/// fifth of their CPU time.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Runs a command or makes an HTTP call per trigger of a topic, or does the work of the gift business.
+/// Run a command or send an HTTP request for each trigger of a topic, or process the payments and messages of gifts.
 ///
-/// It logs connection problems at once and then every minute, and keeps trying. On SIGTERM or SIGINT it releases the
-/// jobs that have not started, finishes those that are running, and exits. Exit codes: 0 a clean stop; 1 an error, work
-/// was left unfinished or unreported, or it never connected; 2 wrong usage. SIGHUP reloads the files of --gift,
-/// --header and --sign-key-file.
+/// Connection problems are logged when they begin and then every minute, and the executor keeps trying. On SIGTERM or
+/// SIGINT, it releases the jobs that have not started, finishes the running ones, and exits. SIGHUP reloads the files
+/// of --gift, --header and --sign-key-file.
+///
+/// Exit codes: 0 after a clean stop; 1 after an error, if work was left unfinished or unreported, or if the executor
+/// never connected; 2 for wrong usage.
 #[derive(Parser)]
 #[command(name = "bosingak-executor", version)]
 struct Args {
-    /// Nodes of the cluster, separated by commas [default: those of --access, or `http://127.0.0.1:7300`].
+    /// Addresses of the cluster's nodes, separated by commas [default: those of --access, or `http://127.0.0.1:7300`].
     #[arg(long, env = "BOSINGAK_ADDRESS")]
     address: Option<String>,
     /// Access file with addresses, CA, certificate and API key; see `bosingak setup`.
     #[arg(long, env = "BOSINGAK_ACCESS", value_name = "FILE")]
     access: Option<std::path::PathBuf>,
-    /// Namespace whose triggers it works on.
+    /// Namespace whose triggers to process.
     #[arg(short, long, env = "BOSINGAK_NAMESPACE", default_value = "default")]
     namespace: String,
-    /// File with the API key to show, ID.SECRET in one line.
+    /// File that contains the API key, as one line of the form ID.SECRET.
     #[arg(long, env = "BOSINGAK_API_KEY_FILE", value_name = "FILE")]
     api_key_file: Option<std::path::PathBuf>,
     #[command(flatten)]
@@ -81,7 +88,7 @@ async fn main() -> anyhow::Result<ExitCode> {
     tracing::info!(name = executor.name(), topics = ?executor.topics(), address, "executor starts");
     let summary = executor.run(reloader.until_shutdown()).await;
     tracing::info!(?summary, "executor ends");
-    // What is left is delivered again; whoever stops us may want to know that it is, or that nothing was ever done.
+    // The exit code reports work that is left for redelivery, and an executor that never connected.
     let idle = summary.partitions == 0 && troubled.load(Ordering::Relaxed);
     Ok(if summary.left == 0 && !idle { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -1,11 +1,12 @@
-//! What executors of the gift business tell Prometheus.
+//! The Prometheus metrics of executors that process gifts and payments.
 //!
 //! | metric | meaning |
 //! |---|---|
-//! | `bosingak_gift_sends_total{channel, result}` | messages: `begun`, and of those `accepted` by the provider |
-//! | `bosingak_payment_confirms_total{provider, result}` | payments to be captured: `begun`, and of those `decided`: captured or declined |
+//! | `bosingak_gift_sends_total{channel, result}` | messages `begun`, and those `accepted` by the provider |
+//! | `bosingak_payment_confirms_total{provider, result}` | captures `begun`, and those `decided` (captured or declined) |
 //!
-//! What was begun and is missing from the other result was refused or put off, or its fate is not known.
+//! The difference between `begun` and the other result counts the calls that were rejected or postponed, or whose
+//! outcome is unknown.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,7 +21,7 @@ use tokio::net::TcpListener;
 const SENDS: &str = "bosingak_gift_sends_total";
 const CONFIRMS: &str = "bosingak_payment_confirms_total";
 
-/// Shows the counters at 0: an increase from nothing is none for Prometheus.
+/// Exports the counters of a channel as 0. Prometheus would not count their first value as an increase.
 pub(crate) fn channel_is_there(channel: &'static str) {
     counter!(SENDS, "channel" => channel, "result" => "begun").increment(0);
     counter!(SENDS, "channel" => channel, "result" => "accepted").increment(0);
@@ -34,7 +35,7 @@ pub(crate) fn send_accepted(channel: &'static str) {
     counter!(SENDS, "channel" => channel, "result" => "accepted").increment(1);
 }
 
-/// As [`channel_is_there`].
+/// Exports the counters of a payment provider as 0, like [`register_channel`].
 pub(crate) fn provider_is_there(provider: &'static str) {
     counter!(CONFIRMS, "provider" => provider, "result" => "begun").increment(0);
     counter!(CONFIRMS, "provider" => provider, "result" => "decided").increment(0);
@@ -48,12 +49,10 @@ pub(crate) fn confirm_decided(provider: &'static str) {
     counter!(CONFIRMS, "provider" => provider, "result" => "decided").increment(1);
 }
 
-/// Serves them at `http://ADDRESS/metrics` for as long as the process lives. Needs a runtime, and is to be called once, before anything is
-/// counted.
+/// Serves the metrics at `http://ADDRESS/metrics` until the process ends. Call it once, inside a Tokio runtime, before
+/// anything is counted.
 ///
-/// # Errors
-///
-/// When the address cannot be listened on, or somebody else takes the metrics of this process.
+/// Returns an error if the address cannot be bound, or if the process already has a metrics recorder.
 pub fn serve(address: SocketAddr) -> io::Result<()> {
     let listener = std::net::TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;

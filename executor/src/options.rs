@@ -1,4 +1,4 @@
-//! Flags that `bosingak-executor` and `bosingak executor run` share.
+//! The command-line flags that `bosingak-executor` and `bosingak executor run` share.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -15,41 +15,42 @@ use crate::runtime::Executor;
 /// The value of [`RunOptions::drain_timeout`] that stands for "auto".
 const DRAIN_AUTO: u64 = u64::MAX;
 
-/// What to run, and how much of it at a time.
+/// The flags that select a built-in handler and limit its work.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RunOptions {
-    /// Topic to work on; may be given more than once. With --gift the file says which.
+    /// Topic to process; can be repeated. With --gift, the file selects the topics instead.
     #[arg(long = "topic", required_unless_present = "gift", conflicts_with = "gift", value_name = "TOPIC")]
     pub topics: Vec<String>,
-    /// Run this line of shell per trigger: payload on standard input, facts in BOSINGAK_* variables. Exit 0 is success,
-    /// 65 fails for good, everything else is retried. To postpone the job without using an attempt, write "retry-after:
-    /// SECONDS" as the last line of standard error and exit with 75. A command that must stop gets SIGTERM, then
-    /// SIGKILL.
+    /// Run this shell command for each trigger. It gets the payload on standard input, and the trigger's metadata in
+    /// BOSINGAK_* variables. Exit code 0 is success, 65 is a permanent failure, and any other code is retried. To
+    /// postpone the job without using an attempt, write "retry-after: SECONDS" as the last line of standard error and
+    /// exit with 75. A command that must stop gets SIGTERM, then SIGKILL.
     #[arg(long, value_name = "COMMAND", group = "work", conflicts_with = "headers")]
     pub exec: Option<String>,
-    /// POST the payload to this URL per trigger, as application/json when it is JSON. 2xx is success; 400, 409, 410 and the
-    /// like fail for good; no answer, 5xx, 401, 403, 404, 405, 408, 415, 422, 425 and 429 are retried. 429 with
-    /// Retry-After uses no attempt. See docs/guides/http-delivery.md.
+    /// POST the payload of each trigger to this URL, as application/json if it is JSON. 2xx is success. No response,
+    /// 5xx, 401, 403, 404, 405, 407, 408, 413, 415, 421, 422, 425 and 429 are retried; 429 with Retry-After uses no
+    /// attempt. Any other 4xx, such as 400, 409 or 410, is a permanent failure. See docs/guides/http-delivery.md.
     #[arg(long, value_name = "URL", group = "work")]
     pub http: Option<String>,
-    /// With --http: send this header too; may be given more than once. @FILE reads headers from a file, one a line, which
-    /// keeps secrets out of the list of processes.
+    /// With --http: add this header to each request; can be repeated. @FILE reads headers from a file, one per line,
+    /// which keeps secrets out of the process list.
     #[arg(long = "header", value_name = "NAME: VALUE", requires = "http")]
     pub headers: Vec<String>,
     /// With --http: sign each request with the key in this file, as the Standard Webhooks specification defines. During
     /// a rotation the file has a second key, on a line that starts with "whsec_". See docs/guides/http-delivery.md.
     #[arg(long, requires = "http", value_name = "FILE")]
     pub sign_key_file: Option<PathBuf>,
-    /// Do the work of the gift business (payments, messages) with the providers in this TOML file.
+    /// Process the payments and messages of gifts, with the providers that this TOML file configures.
     #[arg(long, value_name = "FILE", group = "work", conflicts_with = "headers")]
     pub gift: Option<PathBuf>,
-    /// Serve metrics for Prometheus at http://ADDRESS/metrics, such as 127.0.0.1:7303: what became of messages and payments, with --gift.
+    /// Serve Prometheus metrics at http://ADDRESS/metrics, for example on 127.0.0.1:7303. They count the messages and
+    /// payments of --gift.
     #[arg(long, value_name = "ADDRESS")]
     pub metrics: Option<SocketAddr>,
-    /// Stable name of this process; it decides which shards it gets. A fresh one by default.
+    /// Stable name of this executor, which determines the shards it gets. By default, each start generates a new name.
     #[arg(long, env = "BOSINGAK_EXECUTOR", value_name = "NAME")]
     pub name: Option<String>,
-    /// Handlers that run at the same time.
+    /// Maximum number of jobs that run at the same time.
     #[arg(long, default_value_t = 16, value_name = "N")]
     pub concurrency: usize,
     /// Let a handler run for this many seconds from its start, by extending its lease.
@@ -61,7 +62,7 @@ pub struct RunOptions {
 }
 
 impl RunOptions {
-    /// An executor with these settings but no handlers.
+    /// Returns a builder that has these settings but no handlers.
     pub fn builder(&self, client: Client, namespace: &str) -> Builder {
         let mut builder = Executor::builder(client).namespace(namespace).concurrency(self.concurrency);
         if self.drain_timeout != DRAIN_AUTO {
@@ -76,7 +77,8 @@ impl RunOptions {
         builder
     }
 
-    /// The handlers that were asked for, on every topic. `None` when neither a command, a URL nor a file was given.
+    /// Adds the selected handlers to `builder`, and starts the metrics server if `metrics` is set. Returns `None` if
+    /// none of `exec`, `http` and `gift` is set.
     pub fn with_handlers(&self, mut builder: Builder) -> Result<Option<Builder>, Error> {
         if let Some(address) = self.metrics {
             let refuse = |error: std::io::Error| Error { field: "metrics", message: format!("{address}: {error}") };
@@ -129,7 +131,7 @@ fn seconds(text: &str) -> Result<u64, &'static str> {
     seconds.ok_or("expected whole seconds, such as 90 or 1m30s")
 }
 
-/// Adds headers as they are given on the command line. The text of an error shows no value: it may be a secret.
+/// Adds the headers of `--header`. Errors never contain a header's value, which may be a secret.
 fn with_headers(mut http: Http, given: &[String]) -> Result<Http, String> {
     let add = |http: Http, line: &str| {
         let (name, value) = line.split_once(':').ok_or("a colon expected, as in 'Authorization: Bearer TOKEN'")?;
@@ -148,12 +150,12 @@ fn with_headers(mut http: Http, given: &[String]) -> Result<Http, String> {
     Ok(http)
 }
 
-/// Ready at the first SIGINT or SIGTERM. The second one ends the process at once.
+/// Completes at the first SIGINT or SIGTERM. A second signal ends the process at once, with exit code 130.
 pub async fn shutdown_signal() {
     use tokio::signal::unix::{SignalKind, signal};
     let (Ok(mut interrupt), Ok(mut terminate)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
     else {
-        // Without handlers the default applies: the process ends, leases run out, triggers are delivered again.
+        // Without signal handlers, a signal ends the process. Its leases expire, and the triggers are redelivered.
         return std::future::pending().await;
     };
     tokio::select! {

@@ -1,4 +1,4 @@
-//! What every HTTP call to the outside has in common.
+//! Shared code for HTTP calls to receivers and providers: TLS roots, proxies, Retry-After and error texts.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,20 +14,21 @@ use rustls_platform_verifier::BuilderVerifierExt;
 
 use crate::outcome::RETRY_AFTER_MAX;
 
-/// Whose certificates are trusted.
+/// The root certificates to trust.
 #[derive(Clone, Debug)]
 pub(crate) enum Roots {
-    /// Nobody's: for `http://`, where the system need not have any.
+    /// None. This is for `http://`, which must work on a system without root certificates.
     Nobody,
-    /// Those the system trusts.
+    /// The system's root certificates.
     System,
-    /// Those in this PEM file, and no others.
+    /// Only the certificates in this PEM file.
     File(PathBuf),
 }
 
-/// A builder of clients that follow no redirects. The text of an error says what is wrong with the certificates.
+/// Returns a builder of clients that follow no redirects, or a description of a problem with the root certificates.
 ///
-/// The configuration of TLS is always ours: left to itself, reqwest panics unless the process has installed a provider of ciphers.
+/// TLS is always configured here, because reqwest would otherwise panic unless the process has installed a crypto
+/// provider.
 pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -48,7 +49,7 @@ pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
             config.with_root_certificates(store)
         }
     };
-    // For a proxy, "localhost" is another machine.
+    // Local addresses bypass the proxy, for which "localhost" is another machine.
     let builder = if is_local(url) { Client::builder().no_proxy() } else { Client::builder() };
     Ok(builder
         .tls_backend_preconfigured(config.with_no_client_auth())
@@ -71,7 +72,7 @@ pub(crate) fn retry_after_or_zero(headers: &HeaderMap, now: SystemTime) -> Optio
     Some(wait.min(RETRY_AFTER_MAX))
 }
 
-/// The innermost cause says what happened; the outer ones name the URL, which may hold what is nobody's business.
+/// Describes an error by its innermost cause. The outer errors contain the URL, which may contain a secret.
 pub(crate) fn cause_of(error: &reqwest::Error) -> String {
     let mut cause: &dyn std::error::Error = error;
     while let Some(inner) = cause.source() {
@@ -89,7 +90,7 @@ fn is_local(url: &Url) -> bool {
     host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// The environment variable that names a proxy for it. Its value may hold a password.
+/// Returns the name of the environment variable that sets a proxy for the URL. Its value may contain a password.
 fn proxy_variable(url: &Url) -> Option<String> {
     let names = [url.scheme(), "all"].map(|scheme| format!("{scheme}_proxy"));
     let mut names = names.into_iter().flat_map(|name| [name.to_uppercase(), name]);

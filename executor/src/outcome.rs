@@ -1,49 +1,50 @@
-//! What became of a delivery, as a handler says it.
+//! The result of a handler, and its conversion to a report.
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use proto::v1::{Failure, Snooze, Success, delivery_outcome};
 
-/// Characters of an error text that are kept.
+/// The number of characters of an error text that are kept.
 const ERROR_CHARS_MAX: usize = 1_024;
-/// The longest wait that the server takes.
+/// The longest retry delay that the server accepts.
 pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
 
 /// The result of a handler. To postpone it without using an attempt, see [`crate::Delivery::snooze`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Done; the trigger is completed.
+    /// The work is done, and the trigger is completed.
     Success,
-    /// Done, and this came of it: a message of the business services, applied in the same step as the completion. When it is refused,
-    /// the trigger is delivered again.
+    /// The work is done and has a result: a message of the business services, which the server applies atomically with
+    /// the completion. If the server rejects the result, the trigger is delivered again.
     Result(prost_types::Any),
-    /// Not done this time: again after the policy's backoff, or after `after` when given, until attempts are used up.
+    /// The work failed and is retried, until the trigger has no attempts left.
     Retry {
-        /// For a human: 1,024 characters are kept.
+        /// A description for operators. The first 1,024 characters are kept.
         error: String,
-        /// Replaces the policy's backoff. At most 24 hours; a longer wait counts as 24 hours, and a warning says so.
+        /// A delay that replaces the backoff of the retry policy. A delay above 24 hours is cut to 24 hours, and a
+        /// warning is logged.
         after: Option<Duration>,
     },
-    /// Never to be done: to the dead letters at once.
+    /// The work failed permanently. The trigger becomes a dead letter at once.
     Fail {
-        /// For a human: 1,024 characters are kept.
+        /// A description for operators. The first 1,024 characters are kept.
         error: String,
     },
 }
 
 impl Outcome {
-    /// Not done this time, for this reason.
+    /// Returns a failure that is retried after the backoff of the retry policy.
     pub fn retry(error: impl Display) -> Self {
         Outcome::Retry { error: error.to_string(), after: None }
     }
 
-    /// Never to be done, for this reason.
+    /// Returns a permanent failure.
     pub fn fail(error: impl Display) -> Self {
         Outcome::Fail { error: error.to_string() }
     }
 
-    /// The wait that is asked for, if it is longer than the server takes.
+    /// Returns the requested retry delay if it is longer than the server accepts.
     pub(crate) fn too_long_a_wait(&self) -> Option<Duration> {
         match self {
             Outcome::Retry { after, .. } => after.filter(|after| *after > RETRY_AFTER_MAX),
@@ -80,7 +81,7 @@ fn cut(error: String) -> String {
 }
 
 impl<E: Display> From<Result<(), E>> for Outcome {
-    /// An error is taken for a passing one; say [`Outcome::fail`] for one that is not.
+    /// Treats every error as transient. Use [`Outcome::fail`] for a permanent one.
     fn from(result: Result<(), E>) -> Self {
         match result {
             Ok(()) => Outcome::Success,
@@ -106,7 +107,6 @@ mod tests {
         assert_eq!(failure.error.chars().count(), ERROR_CHARS_MAX);
     }
 
-    /// Red when an outcome leaves that the server refuses.
     #[test]
     fn a_wait_is_no_longer_than_the_server_takes() {
         let day = 24 * 3_600;

@@ -1,12 +1,12 @@
-//! Calls to a provider, spread over time.
+//! Limits the rate of calls to a provider.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Lets calls through one by one, so many a second; clones share the count. Whoever waits is a handler that runs, so the queue is
-/// as long as the executor has handlers.
+/// A rate limiter that spaces calls evenly. Clones share the limit. Only running handlers wait for it, so the
+/// executor's concurrency limits its queue.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pace(Option<Arc<Spread>>);
 
@@ -24,7 +24,7 @@ struct Slots {
 }
 
 impl Pace {
-    /// So many a second, evenly; `None` or 0: no limit.
+    /// Allows `per_second` calls per second. `None` and 0 mean no limit.
     pub(crate) fn new(per_second: Option<u32>) -> Self {
         per_second.and_then(|rate| Duration::from_secs(1).checked_div(rate)).map_or(Pace(None), Pace::every)
     }
@@ -34,7 +34,7 @@ impl Pace {
         Pace(Some(Arc::new(Spread { apart: interval, slots: Mutex::default() })))
     }
 
-    /// Returns when the next call may be made.
+    /// Waits until the next call is allowed.
     pub(crate) async fn turn(&self) {
         let Some(spread) = &self.0 else { return };
         loop {

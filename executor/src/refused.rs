@@ -1,9 +1,10 @@
-//! Servers of the first release end a stream for one outcome that they do not take, and name it. It is taken for a verdict on that outcome: sent
-//! again it would end every stream that follows.
+//! Handles an outcome that a server of release 0.1.0 rejects. Such a server ends the whole stream, with an error that
+//! names the outcome. The error is treated as the verdict on that outcome, because resending it would end every later
+//! stream too.
 
 use proto::v1::{OutcomeResult, OutcomeResults, OutcomeVerdict, WorkResponse, work_response};
 
-/// The verdicts that the error of a stream stands for; `None` when it is not about outcomes.
+/// Converts the error of a stream to verdicts on the outcomes that it names. Returns `None` if it names none.
 pub(crate) fn refused_outcomes(error: &client::Error) -> Option<WorkResponse> {
     let refusal = error.refusal()?;
     let mut sequences: Vec<u64> = refusal.fields.iter().filter_map(|field| sequence_in(&field.field)).collect();
@@ -25,7 +26,7 @@ pub(crate) fn refused_outcomes(error: &client::Error) -> Option<WorkResponse> {
     Some(WorkResponse { message: Some(work_response::Message::Results(results)) })
 }
 
-/// `outcomes[17].retry.retry_after` is about the outcome with the sequence 17.
+/// Extracts the sequence number from a field path: 17 from `outcomes[17].retry.retry_after`.
 fn sequence_in(field: &str) -> Option<u64> {
     field.strip_prefix("outcomes[")?.split_once(']')?.0.parse().ok()
 }

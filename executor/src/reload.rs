@@ -12,7 +12,8 @@ use crate::builder::{Builder, Error};
 use crate::options::{RunOptions, shutdown_signal};
 use crate::{Delivery, Executor, Handler, Outcome};
 
-/// Replaces the handlers of [`RunOptions`] on SIGHUP. Running jobs finish with the handlers that started them.
+/// A SIGHUP listener that replaces the handlers of [`RunOptions`]. Running jobs finish with the handlers that started
+/// them.
 pub struct Reloader {
     handlers: Arc<Handlers>,
     hangup: Signal,
@@ -30,11 +31,8 @@ struct Handlers {
 struct Slot(Arc<RwLock<Arc<dyn Handler>>>);
 
 impl Reloader {
-    /// Installs the handler of SIGHUP, and makes the handlers that `builder` has now replaceable.
-    ///
-    /// # Errors
-    ///
-    /// The operating system rejects the signal handler.
+    /// Installs the SIGHUP handler, and makes the current handlers of `builder` replaceable. Returns an error if the
+    /// operating system rejects the signal handler.
     pub fn install(options: &RunOptions, builder: &mut Builder) -> io::Result<Reloader> {
         let mut slots = BTreeMap::new();
         for (topic, handler) in builder.handlers_mut() {

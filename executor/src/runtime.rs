@@ -1,4 +1,4 @@
-//! Carries out what the engine decides: streams, handlers, time.
+//! Drives the engine with real streams, tasks and time.
 
 use std::any::Any;
 use std::collections::{BTreeSet, HashMap};
@@ -27,19 +27,19 @@ use crate::refused::refused_outcomes;
 use crate::shutdown::Deadline;
 use crate::trouble::{Watch, Word};
 
-/// Messages read ahead of the engine; beyond that the streams' own flow control holds.
+/// The number of messages that are read ahead of the engine. Beyond it, the flow control of the streams applies.
 const EVENTS_MAX: usize = 1_024;
-/// Events taken in one go: what they lead to shares messages.
+/// The number of events that are handled together, so that the resulting reports and credit share messages.
 const GATHER: usize = 256;
 
-/// A node that does not want this executor is not asked many times a second whether it has changed its mind. Below what a stream has to greet
-/// back, 4 s.
+/// The pause after a node has rejected the executor's credentials, so that it is not asked many times a second. It is
+/// below the 4 s that a stream waits for its welcome.
 const UNWANTED_PAUSE: Duration = Duration::from_secs(3);
 
 /// The shortest interval between two warnings about a rejected cluster epoch.
 const EPOCH_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Asking who leads: a node that does not say so at once is passed over for another.
+/// The retry policy for looking up leaders. If a node does not respond quickly, the next one is tried.
 const ASKING: Policy = Policy {
     total: Duration::from_secs(3),
     attempt: Duration::from_millis(700),
@@ -47,7 +47,8 @@ const ASKING: Policy = Policy {
     backoff: Backoff { initial: Duration::from_millis(50), max: Duration::from_millis(400), multiplier_percent: 200 },
 };
 
-/// An executor that is set up; see the crate's example.
+/// A configured executor. Create one with [`Executor::builder`] and start it with [`Executor::run`]; the [crate
+/// documentation](crate) has an example.
 pub struct Executor {
     client: Client,
     settings: Settings,
@@ -56,31 +57,33 @@ pub struct Executor {
     observers: Observers,
 }
 
-/// What an executor did in its life.
+/// The totals of one run of an executor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// Handlers started.
+    /// The number of handlers that were started.
     pub started: u64,
-    /// Reports that decided.
+    /// The number of reports that the server accepted.
     pub accepted: u64,
-    /// Reports of what had been decided before, for example by a report whose answer was lost.
+    /// The number of reports for triggers that were already decided, for example by a report whose result was lost.
     pub already_decided: u64,
-    /// Reports of a delivery that a newer one had replaced.
+    /// The number of reports for deliveries that a newer delivery had replaced.
     pub superseded: u64,
-    /// Reports that were refused for good.
+    /// The number of reports that were rejected permanently.
     pub refused: u64,
-    /// Handlers dropped because their lease ended or was taken away.
+    /// The number of handlers that were dropped because their lease expired or was revoked.
     pub aborted: u64,
-    /// Streams that were opened.
+    /// The number of streams that were opened.
     pub streams: u64,
-    /// Partitions whose leader took it on, at least for a while: 0 when it never had a chance to work.
+    /// The number of partitions whose leader accepted a stream at least once. 0 means that the executor never
+    /// connected.
     pub partitions: u64,
-    /// Deliveries in hand and reports without an answer when it ended: not zero after a drain that took too long.
+    /// The number of unfinished deliveries and unconfirmed reports at the end. It is above 0 after a drain that timed
+    /// out.
     pub left: u64,
 }
 
 impl Executor {
-    /// Settings to begin with.
+    /// Returns a builder for an executor that works for the cluster of `client`.
     pub fn builder(client: Client) -> Builder {
         Builder::new(client)
     }
@@ -97,12 +100,12 @@ impl Executor {
         Executor { client, settings, handlers, drain_timeout, observers }
     }
 
-    /// Name it goes by.
+    /// Returns the name of the executor.
     pub fn name(&self) -> &str {
         &self.settings.name
     }
 
-    /// Topics it works on, sorted.
+    /// Returns the topics of the executor, sorted.
     pub fn topics(&self) -> &[String] {
         &self.settings.topics
     }
@@ -182,15 +185,15 @@ async fn sleep_until(at: Option<Instant>) {
     }
 }
 
-/// What the tasks that talk to nodes tell.
+/// A message to the driver from a task that talks to a node.
 enum News {
-    /// For the engine.
+    /// An event for the engine.
     Event(Event),
     /// The response to a request for leaders.
     Leaders(LeadersResponse),
-    /// Somebody was asked who leads, and this went wrong, if anything.
+    /// A request for leaders ended, with its error if it failed.
     Asked(Option<client::Error>),
-    /// A stream to this partition ended, and this went wrong, if anything.
+    /// A stream to this partition ended, with its error if it failed.
     Ended(u32, Option<client::Error>),
 }
 
@@ -208,14 +211,14 @@ struct Driver {
     handlers: HashMap<String, Arc<dyn Handler>>,
     observers: Observers,
     trouble: Watch,
-    /// Partitions whose leader greeted back.
+    /// The partitions whose leader has sent a welcome.
     reached: BTreeSet<u32>,
     events: mpsc::Sender<News>,
     finished: mpsc::UnboundedSender<Finished>,
     /// See [`Delivery::cleanup_guard`].
     cleanup: mpsc::Sender<()>,
     epoch_warned_at: Option<Instant>,
-    /// Readers of streams and handlers; all end with the driver.
+    /// The tasks of streams and handlers. They all end with the driver.
     tasks: JoinSet<()>,
     streams: HashMap<StreamId, OpenStream>,
     works: HashMap<WorkId, AbortHandle>,
@@ -226,7 +229,7 @@ struct Driver {
 
 struct OpenStream {
     partition: u32,
-    /// Bounded by what the engine owes: one report per delivery held.
+    /// The engine bounds this queue: it sends one report for each delivery that it holds.
     requests: mpsc::UnboundedSender<WorkRequest>,
     reader: AbortHandle,
 }
@@ -250,7 +253,7 @@ impl Driver {
         self.handle(Event::Leaders(leaders.collect()));
     }
 
-    /// Says what is wrong, when it is time to.
+    /// Logs connection problems and notifies the observer, if that is due.
     fn look(&mut self) {
         if let Some((rejected, current)) = self.engine.take_rejected_epoch()
             && self.epoch_warned_at.is_none_or(|at| at.elapsed() >= EPOCH_WARNING_INTERVAL)
@@ -318,7 +321,8 @@ impl Driver {
                 }
             }
             Action::Send { stream, request } => {
-                // A stream whose reader has ended is about to be reported closed; the engine will say it all again.
+                // If the reader has ended, the stream is about to be reported as closed, and the engine resends on the
+                // next one.
                 if let Some(open) = self.streams.get(&stream) {
                     let _ = open.requests.send(request);
                 }
@@ -342,7 +346,7 @@ impl Driver {
         let (client, events) = (self.client.with_policy(ASKING), self.events.clone());
         self.tasks.spawn(async move {
             let answer = client.leaders().await;
-            // The receiver only goes with this task.
+            // Sending cannot fail: dropping the receiver also ends this task.
             let _ = events.send(News::Asked(answer.as_ref().err().cloned())).await;
             let news = match answer {
                 Ok(answer) => News::Leaders(answer),
@@ -364,7 +368,7 @@ impl Driver {
             _ => 0,
         };
         let (requests, outbound) = mpsc::unbounded_channel();
-        // The hello is first whatever the engine sends while the stream is being opened.
+        // The hello goes first, before anything that the engine sends while the stream is opening.
         let _ = requests.send(hello);
         let (client, events) = (self.client.clone(), self.events.clone());
         self.summary.streams += 1;
@@ -374,7 +378,7 @@ impl Driver {
                 tracing::debug!(endpoint, %error, "work stream lost");
             }
             match error.as_ref().and_then(refused_outcomes) {
-                // Nothing keeps it from the next stream.
+                // This is no connection problem: the next stream will work.
                 Some(message) => drop(events.send(News::Event(Event::Message { stream, message })).await),
                 None => drop(events.send(News::Ended(partition, error.clone())).await),
             }
@@ -439,7 +443,7 @@ impl Driver {
     }
 }
 
-/// Hands over what comes on a stream until it ends.
+/// Opens a stream, and forwards its messages to the driver until it ends.
 async fn read(
     client: Client,
     stream: StreamId,
@@ -456,14 +460,14 @@ async fn read(
     Ok(())
 }
 
-/// Whether a node said that it does not want this executor.
+/// Returns whether a node rejected the executor's credentials or permissions.
 fn is_unwanted(error: &client::Error) -> bool {
     matches!(error.reason(), Some(Reason::Unauthenticated | Reason::PermissionDenied))
 }
 
-/// Runs a handler so that its panic is an outcome.
+/// Runs a handler, and converts a panic into a retry.
 async fn guarded(handler: Arc<dyn Handler>, delivery: Delivery) -> Outcome {
-    // Also the part of a handler that runs before it returns its future.
+    // This also catches a panic in the part of a handler that runs before it returns its future.
     let work = async move { handler.handle(delivery).await };
     match AssertUnwindSafe(work).catch_unwind().await {
         Ok(outcome) => outcome,

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Without a timeout, a shutdown waits at least this long for the results of its reports,
+/// Without a timeout, the minimum time that a shutdown waits for the results of its reports.
 const WAIT_MIN: Duration = Duration::from_secs(30);
-/// and this long after the last handler has ended.
+/// Without a timeout, the minimum time that a shutdown waits for results after the last handler has ended.
 const LAST_REPORT_WAIT: Duration = Duration::from_secs(5);
 
 /// The deadline of a shutdown that has begun.

@@ -1,32 +1,32 @@
-//! What keeps an executor from its work, and when that is worth a word. A calculation over moments and failures.
+//! Tracks an executor's connection failures and decides when to log them. It has no clock or I/O.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use client::Error;
 
-/// Between two words about trouble that lasts.
+/// The interval between two reports of a problem that lasts.
 const AGAIN: Duration = Duration::from_secs(60);
-/// Trouble that may pass is given this long to do so: an election takes less.
+/// A transient problem is reported only after this time, which is longer than an election.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Partitions that are named one by one.
+/// The maximum number of partitions that a message lists.
 const NAMED_MAX: usize = 8;
 
-/// What keeps an executor from its work.
+/// A problem that keeps an executor from getting work. See [`crate::Builder::observe_trouble`].
 #[derive(Clone, Debug)]
 pub struct Trouble {
-    /// For people, in one line.
+    /// A one-line description for operators.
     pub message: String,
-    /// Why, as far as is known.
+    /// The cause, if it is known.
     pub error: Option<Error>,
 }
 
-/// What has been heard, and what has been said of it.
+/// The current failures, and the last report about them.
 #[derive(Debug, Default)]
 pub(crate) struct Watch {
-    /// Why nobody said who leads, when it was last asked for.
+    /// The error of the last request for leaders.
     asking: Option<Error>,
-    /// Why the last stream to a partition ended or could not be opened.
+    /// For each partition, the error with which its last stream ended or failed to open.
     streams: BTreeMap<u32, Error>,
     since: Option<Duration>,
     said: Option<Said>,
@@ -35,26 +35,26 @@ pub(crate) struct Watch {
 #[derive(Debug)]
 struct Said {
     at: Duration,
-    /// Of a cause that does not pass by itself, what kind it is.
+    /// The kind of the reported error, if it is permanent.
     lasting: Option<String>,
 }
 
-/// What is to be said.
+/// A change that must be logged and passed to the observer.
 #[derive(Debug)]
 pub(crate) enum Word {
-    /// This is wrong.
+    /// A problem has begun or continues.
     Trouble(Trouble),
-    /// All is well again.
+    /// The problem is over.
     Over,
 }
 
 impl Watch {
-    /// It was asked who leads, and this went wrong, if anything.
+    /// Records the end of a request for leaders, with its error if it failed.
     pub(crate) fn asked(&mut self, error: Option<Error>) {
         self.asking = error;
     }
 
-    /// A stream to this partition ended, and this went wrong, if anything.
+    /// Records the end of a stream to a partition, with its error if it failed.
     pub(crate) fn ended(&mut self, partition: u32, error: Option<Error>) {
         match error {
             Some(error) => drop(self.streams.insert(partition, error)),
@@ -62,10 +62,11 @@ impl Watch {
         }
     }
 
-    /// Looks at how things are: `missing` are the partitions without a stream, `None` while it is not known which there are.
+    /// Returns the report that is due, if any. `missing` lists the partitions without a stream, and is `None` until the
+    /// partitions are known.
     ///
-    /// What does not pass by itself, and that no node can be reached by an executor that has just begun, is said at once; the rest when it
-    /// has lasted for a while. Then once a minute.
+    /// A permanent error is reported at once, and so is an executor that cannot reach any node at its start. Other
+    /// problems are reported after [`PATIENCE`]. A report is then repeated once a minute.
     pub(crate) fn look(&mut self, now: Duration, missing: Option<&[u32]>) -> Option<Word> {
         if missing.is_some_and(<[u32]>::is_empty) {
             self.asking = None;
@@ -88,13 +89,13 @@ impl Watch {
         Some(Word::Trouble(trouble))
     }
 
-    /// When to look again if nothing happens.
+    /// Returns the time at which to call [`Monitor::poll`] if no event occurs.
     pub(crate) fn wake_at(&self) -> Option<Duration> {
         let since = self.since?;
         Some(self.said.as_ref().map_or(since + PATIENCE, |said| said.at + AGAIN))
     }
 
-    /// The one thing to name: what does not pass by itself rather than what may.
+    /// Returns the error to report. A permanent error is preferred to a transient one.
     fn cause(&self, missing: Option<&[u32]>) -> Option<&Error> {
         let streams = missing.into_iter().flatten().filter_map(|partition| self.streams.get(partition));
         let known = || self.asking.iter().chain(streams.clone());
@@ -102,7 +103,7 @@ impl Watch {
     }
 }
 
-/// The same for causes that are worth one word.
+/// Returns a key that is equal for errors that need only one report.
 fn kind(error: &Error) -> String {
     error.reason().map_or_else(|| error.to_string(), |reason| reason.as_str().to_owned())
 }
@@ -135,7 +136,7 @@ mod tests {
         Error::invalid("api_key", "not yours")
     }
 
-    /// Looks every second, and notes what is said when.
+    /// Polls once a second, and returns each report with its time.
     fn watched(watch: &mut Watch, seconds: std::ops::Range<u32>, missing: Option<&[u32]>) -> Vec<String> {
         let words = seconds.filter_map(|second| Some((second, watch.look(second * S, missing)?)));
         words

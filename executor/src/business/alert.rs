@@ -10,10 +10,11 @@ use crate::outcome::Outcome;
 use crate::providers::address::Address;
 use crate::providers::message::{Language, Message, SendOutcome};
 
-/// What a message has room for.
+/// The length limit of a message's body.
 const TEXT_CHARS_MAX: usize = 2_000;
 
-/// The handler of `operator.alert`. After an unknown outcome it sends again: an alert twice is better than none.
+/// The handler of `operator.alert`. After an unknown outcome it sends again, because a duplicate alert is better than a
+/// lost one.
 #[derive(Clone)]
 pub struct SendAlert(Messenger);
 
@@ -23,7 +24,7 @@ struct Alert {
 }
 
 impl SendAlert {
-    /// `None` without a provider for the operators' channel.
+    /// Creates the handler, or returns `None` if the operators' channel has no provider.
     pub fn new(messengers: &Messengers) -> Option<Self> {
         messengers.on(Channel::Operator).cloned().map(SendAlert)
     }

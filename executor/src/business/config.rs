@@ -1,9 +1,9 @@
-//! The settings of the gift executors, as a TOML file.
+//! The TOML file that configures the executors of gifts and payments.
 //!
 //! ```toml
-//! # Default: those whose providers are configured: payment.* with [toss], gift.* and notify.* with any other.
+//! # Default: all topics that have a provider. payment.* need [toss]; gift.* and notify.* need any other provider.
 //! topics = ["gift.send", "gift.find", "notify.sms"]
-//! # What operators read: "ko" (default) or "en".
+//! # The language of notifications to operators: "ko" (default) or "en".
 //! operator_language = "ko"
 //! # The longest time from the start of a call to SOLAPI until it lists the message: 0..=180,000 ms. Default: the
 //! # timeout_ms of [solapi] plus 5,000. With less than that timeout, a gift can be sent twice.
@@ -11,43 +11,47 @@
 //!
 //! [toss]
 //! secret_key_file = "toss.key"            # test_sk_… or live_sk_…
-//! # base_url, timeout_ms (default 10,000), ca_file, rate_per_s: as below
+//! # base_url, timeout_ms (default 10,000), ca_file, rate_per_s: see below
 //!
-//! [solapi]                                # SMS; Kakao too, with kakao_pf_id
+//! [solapi]                                # SMS, and KakaoTalk if kakao_pf_id is set
 //! api_key = "NCS…"
 //! api_secret_file = "solapi.secret"
-//! sender = "02-123-4567"                  # a number registered there
+//! sender = "02-123-4567"                  # a number that is registered with SOLAPI
 //! kakao_pf_id = "KA01PF…"
 //! rate_per_s = 100                        # messages of this process per channel; 1..=100,000. Default: no limit
 //! send_calls_per_5s = 100                 # default; this process's share of the account's limit, 5..=1,000,000
 //! read_calls_per_5s = 20                  # default; 1..=1,000,000
 //!
-//! [fcm]                                   # push
+//! [fcm]                                   # push notifications
 //! service_account_file = "firebase.json"
 //!
 //! [smtp]                                  # e-mail
 //! host = "smtp.example.com"
-//! port = 465                              # default 465, with starttls 587, with none 25
-//! tls = "implicit"                        # default; "starttls"; "none" to loopback hosts only
+//! port = 465                              # default: 465, or 587 with "starttls", or 25 with "none"
+//! tls = "implicit"                        # default; or "starttls"; or "none", only for a loopback host
 //! user = "gifts"
 //! password_file = "smtp.password"
 //! sender = "보신각 <gifts@example.com>"
-//! timeout_ms = 30000                      # default
+//! timeout_ms = 300000                     # default and maximum; for all steps before the content
+//! content_timeout_ms = 600000             # default and maximum; for the relay to accept the content
 //! connections_max = 4                     # default
 //!
-//! [slack]                                 # the operators' room
+//! [slack]                                 # the operators' channel
 //! webhook_file = "slack.url"
 //!
-//! [templates.gift.ko]                     # Kakao: one per subject and language
+//! [templates.gift.ko]                     # Kakao: one template per subject and language
 //! id = "KA01TP…"
 //! variables = { "보낸사람" = "sender", "상품" = "product" }
 //! ```
 //!
-//! Files are relative to the directory of the settings. Subjects are the [names](Subject::name) of [`Subject::ALL`]; what goes into
-//! the gaps of a template is one of [`TEMPLATE_FIELDS`](super::TEMPLATE_FIELDS). HTTP providers also take `base_url` (`https://…`,
-//! or `http://` to a loopback address), `timeout_ms` (100..=120,000) and `ca_file` (PEM; default: what the system trusts).
-//!
-//! A channel without a provider is skipped, as if it had refused. A line that is not known is an error.
+//! - Relative paths start at the directory of the TOML file.
+//! - The subject of a template is the [name](Subject::name) of one of [`Subject::ALL`]. `variables` maps each
+//!   placeholder to one of [`TEMPLATE_FIELDS`](super::TEMPLATE_FIELDS).
+//! - Every provider accepts `rate_per_s`. The HTTP providers accept `timeout_ms` (100..=120,000) and `ca_file` (PEM;
+//!   default: the system's root certificates). Except for Slack, they also accept `base_url` (`https://…`, or `http://`
+//!   to a loopback address).
+//! - A channel without a provider is skipped, as if it had rejected the message.
+//! - An unknown key is an error.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -67,13 +71,13 @@ const SETTLE_MS_MAX: u64 = 180_000;
 const LISTING_DELAY: Duration = Duration::from_secs(5);
 const RATE_MAX: u32 = 100_000;
 
-/// What is wrong with the settings.
+/// An invalid setting in the file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{key}: {message}")]
 pub struct Error {
-    /// Which setting, as in `smtp.port`.
+    /// The key of the setting, such as `smtp.port`.
     pub key: String,
-    /// What is wrong with it, and what was expected.
+    /// The reason why its value is invalid, and what was expected.
     pub message: String,
 }
 
@@ -82,7 +86,7 @@ impl Error {
         Error { key: key.into(), message: message.into() }
     }
 
-    /// Of an adapter, whose settings are those of this section.
+    /// Converts the error of an adapter, so that it names the key in the given section of the file.
     fn of(section: &str, error: providers::Error) -> Self {
         let field = match error.field {
             "timeout" => "timeout_ms",
@@ -94,7 +98,7 @@ impl Error {
     }
 }
 
-/// The settings, read and not yet tried. See the [module](self).
+/// A parsed configuration file, in the format of the [module](self). [`Config::services`] validates its values.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Config {
@@ -108,7 +112,7 @@ pub struct Config {
     slack: Option<SlackSection>,
     #[serde(default)]
     templates: BTreeMap<String, BTreeMap<String, TemplateSection>>,
-    /// Where relative files are.
+    /// The base of relative paths.
     #[serde(skip)]
     directory: PathBuf,
 }
@@ -189,11 +193,10 @@ struct TemplateSection {
 }
 
 impl Config {
-    /// Reads a file. Looks at no other and calls nobody.
+    /// Reads and parses a file. It does not read the secrets that the file names, and makes no network call.
     ///
-    /// # Errors
-    ///
-    /// When it cannot be read, is no TOML, or has a setting that is not known: its name and place.
+    /// Returns an error if the file cannot be read, is not valid TOML, or has an unknown key. A parse error names the
+    /// key and its position.
     pub fn read(path: &Path) -> Result<Self, Error> {
         let text =
             input::file::read(path).map_err(|error| Error::new(path.display().to_string(), error.to_string()))?;
@@ -202,21 +205,14 @@ impl Config {
         Ok(config)
     }
 
-    /// Reads a text, whose relative files are those of the working directory.
-    ///
-    /// # Errors
-    ///
-    /// As those of [`Config::read`].
+    /// Parses a text, like [`Config::read`]. Relative paths in it start at the working directory.
     pub fn parse(text: &str) -> Result<Self, Error> {
         input::file::parse(text, |text| toml::from_str(text))
             .map_err(|error: toml::de::Error| Error::new("settings", error.to_string().trim().to_owned()))
     }
 
-    /// Makes the providers, which read their secrets and call nobody, and the topics to be worked on.
-    ///
-    /// # Errors
-    ///
-    /// The first setting that is wrong, and what was expected.
+    /// Creates the providers, and returns them with the topics to process. It reads their secrets, but makes no network
+    /// call. The error describes the first invalid setting.
     pub fn services(&self, client: Client) -> Result<(Services, Vec<String>), Error> {
         let mut services = Services::new(client);
         services.operators = match self.operator_language.as_deref() {

@@ -1,4 +1,4 @@
-//! `payment.confirm`: takes the money.
+//! `payment.confirm`: captures a payment.
 
 use std::time::UNIX_EPOCH;
 
@@ -14,23 +14,23 @@ use crate::providers::payment::{Captured, Confirm, ConfirmOutcome, PaymentProvid
 use super::payments::{self, Payments};
 use super::result::{self, Report};
 
-/// Asks the provider to capture a payment, and reports what it says as a [`PaymentOutcome`].
+/// The handler of `payment.confirm`. It asks the provider to capture a payment, and reports a [`PaymentOutcome`].
 ///
-/// | the provider says | reported |
+/// | provider's response | report |
 /// |---|---|
-/// | captured, all or another amount, for this order | `CAPTURED` with what was captured: the domain gives back what is wrong |
-/// | captured for another order | `UNKNOWN`: money moved that nobody asked for, which queries do not mend and a human has to see |
+/// | captured for this order | `CAPTURED` with the captured amount; the server refunds a wrong amount |
+/// | captured for another order | `UNKNOWN`, which no query resolves, so it ends in manual review |
 /// | declined | `DECLINED` |
-/// | nobody was there | `NOT_REACHED` when nobody was handed the trigger before, else `UNKNOWN` |
-/// | busy | nothing: the trigger is retried when the provider wants to be asked again |
-/// | no answer, or one without sense | `UNKNOWN`: `payment.query` asks from then on |
+/// | unreachable | `NOT_REACHED` on the trigger's first delivery, otherwise `UNKNOWN` |
+/// | busy | none; the trigger is retried after the delay that the provider asks for |
+/// | none, or unreadable | `UNKNOWN`; `payment.query` takes over |
 #[derive(Clone)]
 pub struct ConfirmPayment {
     payments: Payments,
 }
 
 impl ConfirmPayment {
-    /// Of these providers.
+    /// Creates the handler for these providers.
     pub fn new(payments: Payments) -> Self {
         ConfirmPayment { payments }
     }
@@ -74,8 +74,8 @@ fn judge(provider: &dyn PaymentProvider, payment: String, is_first: bool, said: 
         }
         ConfirmOutcome::Declined { code, message } => (Kind::Declined, payments::words(&code, &message)),
         ConfirmOutcome::Later { after, error } => return payments::later(after, error),
-        // Nobody was there this time. An executor that had it before, in an earlier attempt or from an earlier leader, may have found
-        // somebody, and the money may be taken: what is reported as not reached leaves nothing behind that would ever ask.
+        // An earlier delivery, in an earlier attempt or from an earlier leader, may have reached the provider and
+        // captured the payment. After `NOT_REACHED`, nothing would ever query it.
         ConfirmOutcome::NotReached { error } if !is_first => (Kind::Unknown, error),
         ConfirmOutcome::NotReached { error } => (Kind::NotReached, error),
         ConfirmOutcome::Unknown { error } => (Kind::Unknown, error),
@@ -83,7 +83,7 @@ fn judge(provider: &dyn PaymentProvider, payment: String, is_first: bool, said: 
     PaymentOutcome { payment, kind: kind.into(), error: payments::cut(error), ..Default::default() }.report()
 }
 
-/// The money was taken: so much of it.
+/// Returns the report of a capture.
 pub(super) fn captured(provider: &dyn PaymentProvider, payment: String, captured: Captured) -> Outcome {
     let until = provider.refundable_until(&captured).and_then(|until| until.duration_since(UNIX_EPOCH).ok());
     let refundable_until_ms = until.map_or(0, |until| u64::try_from(until.as_millis()).unwrap_or(u64::MAX));

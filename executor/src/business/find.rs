@@ -1,4 +1,4 @@
-//! `gift.find`: finds out whether a gift was sent, and whether a message that a provider took reached anybody.
+//! `gift.find`: finds out whether a gift was sent, and whether an accepted message reached its recipient.
 
 use std::time::{Duration, SystemTime};
 
@@ -15,19 +15,22 @@ use super::messengers::Messengers;
 use super::result::{self, Report};
 use super::{person, turns};
 
-/// Attempts in which a provider may fail to answer before a human is asked: with the pauses of the trigger, about two hours.
+/// The attempts in which a provider may fail to respond before the gift goes to manual review. With the trigger's
+/// backoff, they take about two hours.
 const ATTEMPTS_MAX: u32 = 19;
-/// Attempts in which a message may still be on its way before it goes to manual review: about a day.
+/// The attempts in which a delivery may stay pending before the gift goes to manual review. They take about a day.
 const RESULT_ATTEMPTS_MAX: u32 = 28;
 
-/// Asks the provider for a message that may have been sent, and reports [`SendFound`].
+/// The handler of `gift.find`. It searches the provider for a message that may have been sent, and reports
+/// [`SendFound`].
 ///
-/// A message counts as sent if the provider lists it and does not report it as failed. If the provider does not answer
-/// for some hours, the gift goes to manual review. With SMTP, which cannot be queried, that happens at once.
-/// A message that is not listed is searched for again, once the call of the gift's last turn would be listed.
+/// A message counts as sent if the provider lists it and does not report it as failed. If the provider does not respond
+/// for some hours, the gift goes to manual review. With SMTP, which cannot be queried, that happens at once. A message
+/// that is not listed is searched for again, once the call of the gift's last turn would be listed.
 ///
-/// Work that names a message is about one that was taken: it is reported as not sent when its provider says that it reached nobody, and
-/// asked about for a day while that is open. After that it is reported as unknown, which starts a manual review.
+/// If the payload has a provider id, the message was accepted, and the handler checks its delivery. It reports "not
+/// sent" if the delivery failed. While the delivery is pending, it retries for a day, and then reports an unknown
+/// outcome, which starts a manual review.
 #[derive(Clone)]
 pub struct FindGift {
     client: Client,
@@ -36,7 +39,7 @@ pub struct FindGift {
 }
 
 impl FindGift {
-    /// At these providers. `settle` is how long one that lists what it took may take to list it.
+    /// Creates the handler for these providers. `settle` is explained at [`Services::settle`](super::Services::settle).
     pub fn new(client: Client, messengers: Messengers, settle: Duration) -> Self {
         FindGift { client, messengers, settle }
     }
@@ -75,7 +78,8 @@ impl FindGift {
         let found =
             |kind: Kind, provider_id| SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id }.report();
         if about.channel() == Channel::Unspecified {
-            // Nothing was begun, or it is settled: of a settled gift the report changes nothing.
+            // Either no send has begun, or the gift's outcome is already decided. In the second case the report changes
+            // nothing.
             return Ok(found(Kind::Unspecified, String::new()));
         }
         let recipient = about.recipient.clone().unwrap_or_default();
@@ -105,7 +109,7 @@ impl Handler for FindGift {
     }
 }
 
-/// Again, or at the last attempt what a human is told.
+/// Retries, or returns the result of `give_up` at the last attempt.
 fn give_up_or(attempt: u32, error: String, give_up: impl FnOnce() -> Outcome) -> Result<Outcome, Outcome> {
     if attempt < ATTEMPTS_MAX { Err(Outcome::retry(error)) } else { Ok(give_up()) }
 }

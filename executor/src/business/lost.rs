@@ -8,8 +8,8 @@ use super::messengers::Messengers;
 use super::person;
 use crate::providers::message::FindOutcome;
 
-/// Looks on every channel that can be asked, for the keys of every round. Returns the channel and the provider's name of a message that
-/// did not fail. The error says why a provider cannot tell now.
+/// Searches every channel that can be queried, with the keys of every round. Returns the channel and the provider's id
+/// of a message that has not failed, or an error if a provider cannot be queried now.
 pub(super) async fn find(
     messengers: &Messengers,
     turn: &BeginSendResponse,

@@ -1,4 +1,4 @@
-//! The message providers there are, by channel.
+//! The configured message providers, by channel.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,16 +12,16 @@ use crate::pace::Pace;
 use crate::providers::address::Address;
 use crate::providers::message::{self, FindOutcome, Idempotency, Message, MessageProvider, SendOutcome};
 
-/// How long a provider that took something is known to work.
+/// A provider counts as working for this long after it has processed a message.
 const WORKED_WITHIN: Duration = Duration::from_secs(60);
-/// Kept between now and the end of the time a provider remembers a key: a call takes its time, and clocks differ.
+/// The safety margin before a provider forgets an idempotency key. A call takes time, and clocks differ.
 const REMEMBERED_MARGIN: Duration = Duration::from_secs(180);
 
-/// The message providers there are: one per channel. Clones share them.
+/// A set of message providers, with at most one for each channel. Clones share the providers.
 #[derive(Clone, Default)]
 pub struct Messengers(Arc<BTreeMap<Channel, Messenger>>);
 
-/// A provider, and what is known of how it does.
+/// A provider, with its rate limit and the time at which it last worked.
 #[derive(Clone)]
 pub(super) struct Messenger {
     provider: Arc<dyn MessageProvider>,
@@ -30,13 +30,13 @@ pub(super) struct Messenger {
 }
 
 impl Messengers {
-    /// None.
+    /// Creates an empty set.
     pub fn new() -> Self {
         Messengers::default()
     }
 
-    /// With this one too, on its channel, called at most `rate_per_s` times a second by this process; `None`: as often as there is
-    /// work. Another on the same channel is replaced.
+    /// Adds a provider, and replaces any other on the same channel. `rate_per_s` limits the messages and searches per
+    /// second of this process; `None` means no limit.
     pub fn with(mut self, provider: impl MessageProvider, rate_per_s: Option<u32>) -> Self {
         let channel = match provider.channel() {
             message::Channel::Kakao => Channel::Kakao,
@@ -52,7 +52,7 @@ impl Messengers {
         self
     }
 
-    /// Whether there are any.
+    /// Returns whether the set has no provider.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -67,11 +67,11 @@ impl Messenger {
         self.provider.name()
     }
 
-    /// Whether a key that was first used at this moment may be used again now without a second message.
+    /// Returns whether the provider still deduplicates a key that was first used at this time.
     pub(super) fn remembers(&self, first_used: SystemTime) -> bool {
         match self.provider.idempotency() {
             Idempotency::Honoured { within } => {
-                // A clock that is behind that of the cluster: it was just now.
+                // If the local clock is behind the cluster's, the age counts as zero.
                 let age = SystemTime::now().duration_since(first_used).unwrap_or_default();
                 age + REMEMBERED_MARGIN < within
             }
@@ -142,12 +142,12 @@ impl Messenger {
         self.provider.query_any(keys, to, not_before).await
     }
 
-    /// What became of a message that it took. Many are asked about in one call, so it is not counted as one.
+    /// Returns the delivery status of an accepted message. Such lookups are batched, so `rate_per_s` does not apply.
     pub(super) async fn result(&self, provider_id: &str) -> FindOutcome {
         self.provider.result(provider_id).await
     }
 
-    /// Whether this refusal would be everybody's, until somebody has mended our account.
+    /// Returns whether a rejection with this code affects all messages until an operator fixes the account.
     pub(super) fn is_about_account(&self, code: &str) -> bool {
         self.provider.is_about_account(code)
     }
@@ -156,16 +156,16 @@ impl Messenger {
         self.provider.account_retry_after(code)
     }
 
-    /// Whether it has a way to be asked at all, so that no answer is a passing thing.
+    /// Returns whether the provider supports lookups. If it does, a failed lookup is temporary.
     pub(super) fn can_be_asked(&self) -> bool {
-        // SOLAPI lists what it took; relays, FCM and webhooks have no call for it.
+        // SOLAPI lists accepted messages. SMTP, FCM and Slack have no such call.
         matches!(self.provider.channel(), message::Channel::Kakao | message::Channel::Sms)
     }
 
-    /// Whether a provider that says "later" says so to everybody.
+    /// Returns whether a temporary rejection means that the whole provider is unavailable.
     ///
-    /// Those with an API say it when they are down or have too much to do, never of one message. A mail relay also says it of one
-    /// mail box (full, greylisted): then others get theirs meanwhile.
+    /// A provider with an HTTP API rejects temporarily only when it is down or overloaded. A mail relay also does so
+    /// for a single mailbox that is full or uses greylisting, while it keeps accepting other messages.
     pub(super) fn is_out_for_everybody(&self) -> bool {
         let worked = *self.worked.lock().unwrap_or_else(PoisonError::into_inner);
         let works = worked.is_some_and(|at| at.elapsed() < WORKED_WITHIN);

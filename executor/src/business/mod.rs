@@ -1,6 +1,7 @@
-//! The executors of the gift business: what the triggers of the domains ask the outside for, and what is reported of it.
+//! The built-in handlers of gifts, payments and notifications. They call external providers for the server's triggers,
+//! and report the results.
 //!
-//! | topic | payload | handler | reported |
+//! | topic | payload | handler | report |
 //! |---|---|---|---|
 //! | `payment.confirm` | `PayWork` | [`ConfirmPayment`] | `PaymentOutcome` |
 //! | `payment.query` | `PayWork` | [`QueryPayment`] | `PaymentOutcome` |
@@ -9,14 +10,15 @@
 //! | `gift.send` | `SendWork` | [`SendGift`] | `Sent`, `SendLater`, `SendUnknown` |
 //! | `gift.find` | `SendWork` | [`FindGift`] | `SendFound` |
 //! | `notify.kakao`, `.sms`, `.email`, `.push`, `.operator` | `Notice` | [`Notify`] | `Told` |
-//! | `operator.alert`, with `notify.operator` and Slack | JSON with a `text` | [`SendAlert`] | nothing |
+//! | `operator.alert`, with `notify.operator` and Slack | JSON with a `text` | [`SendAlert`] | none |
 //!
-//! A report goes with the completion of its trigger and is applied in the same step, or both are refused and the trigger is delivered
-//! again. Handlers keep nothing between deliveries: whatever one of them knows, the next one on another machine can find out.
+//! The server applies a report atomically with the completion of its trigger. If it rejects the report, the trigger is
+//! delivered again. Handlers keep no state between deliveries, so any executor can continue the work of another.
 //!
-//! The handlers of payments, gifts and notifications act only on triggers that the server created, and snooze all others.
+//! The handlers of payments, gifts and notifications act only on triggers that the server created, and snooze all
+//! others.
 //!
-//! Set up by hand with [`Services`], or from a file with [`config::Config`] (`bosingak-executor --gift FILE`).
+//! Set them up in code with [`Services`], or from a file with [`config::Config`] (`bosingak-executor --gift FILE`).
 
 mod alert;
 pub mod config;
@@ -55,28 +57,28 @@ pub use texts::{Subject, TEMPLATE_FIELDS, TemplateConfig, Templates};
 use crate::builder::Builder;
 use crate::providers::message::Language;
 
-/// Topics about money. [`Services::register`] adds `payment.refund-part` to `payment.refund`.
+/// The topics of payments. [`Services::register`] adds `payment.refund-part` to `payment.refund`.
 pub const PAYMENT_TOPICS: [&str; 3] = ["payment.confirm", "payment.query", "payment.refund"];
-/// Topics about messages.
+/// The topics of gift messages and notifications.
 pub const MESSAGE_TOPICS: [&str; 7] =
     ["gift.send", "gift.find", "notify.kakao", "notify.sms", "notify.email", "notify.push", "notify.operator"];
 
-/// A handler may call a provider four times, each with a time-out of its own, and wait for it in between. The longest of them is a mail relay's:
-/// a quarter of an hour.
+/// The longest run time of a handler. It may call a provider four times, each with its own timeout, and wait between
+/// the calls. The slowest provider is a mail relay, with up to 15 minutes.
 const LONGEST: Duration = Duration::from_secs(1_200);
 
-/// What the handlers work with.
+/// The dependencies and settings of the handlers.
 #[derive(Clone)]
 pub struct Services {
-    /// Asked by `gift.send`, `gift.find` and news with a link.
+    /// The client for the calls to the cluster that `gift.send`, `gift.find` and notifications with a link make.
     pub client: Client,
-    /// By name.
+    /// The payment providers.
     pub payments: Payments,
-    /// By channel.
+    /// The message providers.
     pub messengers: Messengers,
-    /// For Kakao.
+    /// The approved templates for KakaoTalk.
     pub templates: Templates,
-    /// What operators read. Default: Korean.
+    /// The language of notifications to operators. Default: Korean.
     pub operators: Language,
     /// The longest time from the start of a call until the provider lists its message. It must cover the provider's
     /// timeout, and be the same in all executors. Default 10 s.
@@ -84,7 +86,7 @@ pub struct Services {
 }
 
 impl Services {
-    /// No providers, and the defaults.
+    /// Creates services with default settings and no providers.
     pub fn new(client: Client) -> Self {
         Services {
             client,
@@ -96,8 +98,8 @@ impl Services {
         }
     }
 
-    /// Puts the handler of each of these topics on an executor, and has leases extended up to twenty minutes while one runs. Topics that
-    /// are not of the gift business are left out.
+    /// Adds the handlers of these topics to an executor, and lets it extend leases for up to 20 minutes. Topics that
+    /// have no built-in handler are ignored.
     pub fn register<T: AsRef<str>>(&self, builder: Builder, topics: impl IntoIterator<Item = T>) -> Builder {
         topics.into_iter().fold(builder.extend_leases(LONGEST), |builder, topic| self.handler(builder, topic.as_ref()))
     }

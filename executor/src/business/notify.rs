@@ -1,4 +1,4 @@
-//! `notify.*`: tells people news.
+//! `notify.*`: sends notifications to customers and operators.
 
 use std::time::Duration;
 
@@ -18,22 +18,26 @@ use super::person;
 use super::result::{self, Report};
 use super::texts::{self, Facts, Subject, Templates};
 
-/// Tells news: the channels in their order, until one takes it.
+/// The handler of the `notify.*` topics. It tries the channels of a notification in order, until one accepts it.
 ///
-/// A refused channel makes way for the next; when all have refused, the news goes to the dead letters with what each said. Later is
-/// later, and so is what all refuse and one of them for what concerns our account with the provider.
+/// If all channels reject it, the notification becomes a dead letter that lists their errors. It is retried instead if
+/// one of the rejections was about the provider account. A temporary failure is retried without trying the next
+/// channel.
 ///
-/// A provider that gave no answer may have taken it. News is not worth a second message that costs money and wakes somebody up: by
-/// Kakao, SMS and e-mail it is told **at most once** in that case. The provider is asked whether it has it; if it cannot tell, the news
-/// counts as told, with a warning. A push replaces itself on the device and a second line in the operators' room harms nobody, so
-/// these are told **at least once**.
+/// If a provider does not respond, it may have accepted the message. What follows depends on the channel:
 ///
-/// What came of it goes with the completion, as a `Told`: which channel took it, and the provider's name for the message where there is
+/// - KakaoTalk, SMS and e-mail send **at most once** in that case, because a duplicate costs money and disturbs the
+///   recipient. The handler queries the provider. If that is not possible, the notification counts as sent, and a
+///   warning is logged.
+/// - Push and the operators' channel send **at least once**. A push notification replaces its duplicate on the device,
+///   and a duplicate alert is harmless.
+///
+/// The handler reports `Told`, with the channel that accepted the message and the provider's id for it, if there is
 /// one.
 ///
-/// A redelivery first asks the provider whether it was told already. Where that cannot be asked it is told again: most
-/// redeliveries come after "later", and news that was put off once would never arrive otherwise. So an executor that dies between
-/// sending an e-mail and reporting it leaves a second one, with the same Message-ID.
+/// A redelivery first queries the provider for the message. If the provider cannot be queried, the message is sent
+/// again: most redeliveries follow a temporary failure, and such a notification would otherwise never arrive. So an
+/// executor that crashes between sending an e-mail and reporting it causes a duplicate, with the same Message-ID.
 #[derive(Clone)]
 pub struct Notify {
     client: Client,
@@ -43,20 +47,20 @@ pub struct Notify {
     settle: Duration,
 }
 
-/// What a channel came to.
+/// The result of trying one channel.
 enum Step {
-    /// A provider took it, or may have; with its name for the message, or nothing.
+    /// The provider accepted the message, or may have. The text is its id for the message, or empty.
     Told(String),
     End(Outcome),
-    /// It does not take it, in so many words.
+    /// The channel rejected the message, for this reason.
     Next(String),
-    /// As `Next`, because of our account with the provider: the channel may take it once that is mended.
+    /// Like `Next`, but because of the provider account. The channel may accept the message once the account is fixed.
     Mend(String),
 }
 
 impl Notify {
-    /// By these providers. `operators` is what operators read; `settle` is how long a provider that lists what it took may take to
-    /// list it.
+    /// Creates the handler for these providers. `operators` is the language of notifications to operators. `settle` is
+    /// explained at [`Services::settle`](super::Services::settle).
     pub fn new(
         client: Client,
         messengers: Messengers,
@@ -70,18 +74,18 @@ impl Notify {
     async fn notify(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let notice: Notice = result::work(&delivery)?;
         let Some(subject) = Subject::of(notice.news()) else {
-            // An executor of a newer version knows it.
+            // An executor of a newer version may know this kind of notification.
             return Err(Outcome::retry(format!("news: one of those there are expected, not {}", notice.news)));
         };
         let link = if subject.has_link() { self.link(&delivery, &notice).await? } else { String::new() };
         if subject.has_link() && link.is_empty() {
-            // The gift is over, or somebody else's: there is nothing left to tell.
+            // The gift has ended or has another holder, so the notification is obsolete.
             return Ok(Told { gift: notice.gift, moot: true, ..Told::default() }.report());
         }
         let (mut refused, mut waits) = (Vec::new(), false);
         for channel in notice.channels() {
             match self.on_channel(&delivery, &notice, subject, channel, &link).await {
-                // Of a terminal that is locked nothing is kept.
+                // A notification about a locked terminal has no gift on which to record it.
                 Step::Told(_) if notice.gift.is_empty() => return Ok(Outcome::Success),
                 Step::Told(provider_id) => {
                     let gift = notice.gift;
@@ -133,7 +137,7 @@ impl Notify {
             body: words.body,
             link: has_link.then(|| Link { label: words.label.to_owned(), url: link.to_owned() }),
             template,
-            // Of this piece of news, by whichever attempt.
+            // The key is the same for every attempt at this notification.
             idempotency_key: format!("{}/{}", delivery.idempotency_key(), channel.as_str_name()),
             language,
         };
@@ -176,7 +180,7 @@ impl Notify {
         error: String,
     ) -> Step {
         match provider.query(key, to, delivery.due()).await {
-            // Not listed, or not yet: the next attempt asks again before it sends.
+            // The message may not be listed yet. The next attempt queries again before it sends.
             FindOutcome::NotFound => Step::End(Outcome::Retry { error, after: Some(self.settle) }),
             FindOutcome::CannotTell { reason } if !provider.can_be_asked() => {
                 let (id, name) = (delivery.id(), provider.name());
@@ -195,7 +199,7 @@ impl Handler for Notify {
     }
 }
 
-/// What follows when a provider has it or may have it; `None` when it is to be told.
+/// Returns the next step for the result of a lookup, or `None` if the message must be sent.
 fn told(provider: &Messenger, found: FindOutcome) -> Option<Step> {
     match found {
         FindOutcome::Found { delivered: Some(false), .. } => Some(Step::Next("NOT_DELIVERED".to_owned())),

@@ -1,4 +1,4 @@
-//! The payment providers there are, by name.
+//! The configured payment providers, and helpers that the payment handlers share.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,10 +10,10 @@ use crate::outcome::Outcome;
 use crate::pace::Pace;
 use crate::providers::payment::PaymentProvider;
 
-/// Characters of an error that are worth reporting: the domain keeps as many.
+/// The number of characters of an error that are reported. The server stores no more.
 const ERROR_CHARS_MAX: usize = 256;
 
-/// The payment providers there are, by name. Clones share them.
+/// A set of payment providers, by name. Clones share the providers.
 #[derive(Clone, Default)]
 pub struct Payments(BTreeMap<&'static str, Entry>);
 
@@ -24,13 +24,13 @@ struct Entry {
 }
 
 impl Payments {
-    /// None.
+    /// Creates an empty set.
     pub fn new() -> Self {
         Payments::default()
     }
 
-    /// With this one too, which is asked at most `rate_per_s` times a second by this process; `None`: as often as there is work.
-    /// Another of the same name is replaced.
+    /// Adds a provider, and replaces any other with the same name. `rate_per_s` limits how many deliveries per second
+    /// this process passes to it; `None` means no limit.
     pub fn with(mut self, provider: impl PaymentProvider, rate_per_s: Option<u32>) -> Self {
         metrics::provider_is_there(provider.name());
         let entry = Entry { provider: Arc::new(provider), pace: Pace::new(rate_per_s) };
@@ -38,13 +38,15 @@ impl Payments {
         self
     }
 
-    /// Whether there are any.
+    /// Returns whether the set has no provider.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The one a payment names, once it may be called. One that is not known here may be known to another executor, but nothing says
-    /// that there is one: it goes to the dead letters, where a human sees the name.
+    /// Waits for the rate limit of the named provider, and returns the provider.
+    ///
+    /// An unknown name fails permanently, so that an operator sees it in the dead letters. Another executor might know
+    /// the name, but there may be no such executor.
     pub(super) async fn named(&self, name: &str) -> Result<Arc<dyn PaymentProvider>, Outcome> {
         match self.0.get(name) {
             Some(entry) => {
@@ -66,17 +68,17 @@ pub(super) fn attempt_key(prefix: &str, delivery: &Delivery) -> String {
     format!("{prefix}/{}/{}", delivery.generation(), delivery.attempt())
 }
 
-/// Again, not before the provider wants to be asked.
+/// Returns a retry after the delay that the provider asked for, or else after the trigger's backoff.
 pub(super) fn later(after: Option<Duration>, error: String) -> Outcome {
     Outcome::Retry { error, after }
 }
 
-/// A provider's code and words, as they are kept.
+/// Formats a provider's error code and message for a report.
 pub(super) fn words(code: &str, message: &str) -> String {
     cut(format!("{code}: {message}"))
 }
 
-/// As much of a text as is kept.
+/// Shortens an error to the length that the server stores.
 pub(super) fn cut(text: String) -> String {
     match text.char_indices().nth(ERROR_CHARS_MAX) {
         Some((end, _)) => text[..end].to_owned(),

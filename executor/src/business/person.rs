@@ -1,4 +1,4 @@
-//! Who gets a message: where, in which language, at which time of day.
+//! Selects the address, the language and the time zone for the recipient of a message.
 
 use jiff::tz::TimeZone;
 use proto::gift::v1::{Channel, Party};
@@ -6,13 +6,13 @@ use proto::gift::v1::{Channel, Party};
 use crate::providers::address::Address;
 use crate::providers::message::Language;
 
-/// Where nothing else is said.
+/// The default time zone.
 const HOME: &str = "Asia/Seoul";
 
-/// Where a person is on a channel; `None` when nowhere. An address that is none counts as no address: no other attempt makes it one.
+/// Returns a person's address on a channel. An invalid address counts as none, because a retry cannot fix it.
 pub(super) fn address(party: &Party, channel: Channel) -> Option<Address> {
     match channel {
-        // Kakao delivers to the account with a phone number; the directory may have resolved an id to one.
+        // KakaoTalk addresses an account by its phone number. The user directory may have resolved a Kakao id to one.
         Channel::Kakao => Address::phone(&party.phone).or_else(|_| Address::phone(&party.kakao)).ok(),
         Channel::Sms => Address::phone(&party.phone).ok(),
         Channel::Email => Address::email(&party.email).ok(),
@@ -22,12 +22,12 @@ pub(super) fn address(party: &Party, channel: Channel) -> Option<Address> {
     }
 }
 
-/// What a person reads: English when the party says `en`, else Korean.
+/// Returns English if the party's language is `en`, and Korean otherwise.
 pub(super) fn language(party: &Party) -> Language {
     if party.language == "en" { Language::English } else { Language::Korean }
 }
 
-/// The zone of a person, Korea's when there is none of that name.
+/// Returns the party's time zone, or Korea's if it is missing or unknown.
 pub(super) fn zone(party: &Party) -> TimeZone {
     let name = if party.time_zone.is_empty() { HOME } else { &party.time_zone };
     input::time::zone(name).or_else(|| input::time::zone(HOME)).unwrap_or(TimeZone::UTC)

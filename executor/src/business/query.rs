@@ -1,4 +1,4 @@
-//! `payment.query`: asks what became of a payment.
+//! `payment.query`: finds out the state of a payment.
 
 use std::time::Duration;
 
@@ -14,35 +14,37 @@ use super::confirm::captured;
 use super::payments::{self, Payments};
 use super::result::{self, Report};
 
-/// Attempts in which a provider has to say that it knows no such payment before it is believed.
+/// The attempt from which the provider's "not found" is taken as final.
 const NOT_FOUND_ATTEMPTS: u32 = 4;
-/// Between them.
+/// The pause between those attempts.
 const NOT_FOUND_PAUSE: Duration = Duration::from_secs(60);
-/// For whoever wanted to pay into one.
+/// The error for a customer who chose a virtual account.
 const NO_ACCOUNTS: &str = "WAITING_FOR_DEPOSIT: 가상계좌로는 결제할 수 없습니다. 다른 결제 수단을 골라 주세요.";
 
-/// Asks the provider what became of a payment, and reports what it says as a [`PaymentOutcome`]. Moves nothing.
+/// The handler of `payment.query`. It asks the provider for the state of a payment, and reports a [`PaymentOutcome`].
+/// It moves no money.
 ///
-/// | the provider says | reported |
+/// | state at the provider | report |
 /// |---|---|
-/// | captured for this order | `CAPTURED` with what was captured |
-/// | captured, and given back by somebody | `DECLINED` when all of it was, else `CAPTURED` with the rest, which is not the price, so that the domain gives it back too |
+/// | captured for this order | `CAPTURED` with the captured amount |
+/// | captured, then refunded in full | `DECLINED` |
+/// | captured, then refunded in part | `CAPTURED` with the balance, which the server refunds as a wrong amount |
 /// | ended without a capture | `DECLINED` |
-/// | still open | `UNKNOWN`: a confirmation may be under way |
-/// | it waits for somebody to pay into an account | `DECLINED`, once the account is closed: gifts and orders are paid at once |
-/// | not known | `DECLINED`, but not at once: see below |
-/// | no answer, or captured for another order | `UNKNOWN` |
+/// | still open | `UNKNOWN`, because a confirmation may be in flight |
+/// | waiting for a deposit | `DECLINED`, after closing the virtual account: gifts and orders are paid at once |
+/// | not found | `DECLINED`, after the delay described below |
+/// | no response, or captured for another order | `UNKNOWN` |
 ///
-/// The key of a payment is the provider's own: it made it when the customer's browser began to pay, before anybody asked for a
-/// capture. So a provider that does not know the key never had this payment, and a capture of it cannot appear later. It is asked
-/// four times, a minute apart, all the same, for its reads may lag behind its writes.
+/// The provider creates a payment key when the customer's browser begins to pay, before any capture is requested. So if
+/// it does not know a key, it never had that payment, and no capture can appear later. The handler still asks four
+/// times, a minute apart, because the provider's reads may lag behind its writes.
 #[derive(Clone)]
 pub struct QueryPayment {
     payments: Payments,
 }
 
 impl QueryPayment {
-    /// Of these providers.
+    /// Creates the handler for these providers.
     pub fn new(payments: Payments) -> Self {
         QueryPayment { payments }
     }
@@ -55,7 +57,7 @@ impl QueryPayment {
         if !matches!(&said, QueryOutcome::Open { status } if provider.waits_for_deposit(status)) {
             return Ok(judge(&*provider, &work, delivery.attempt(), said));
         }
-        // Whatever is said to this: what became of the payment says the payment.
+        // The response is ignored, because the next query shows the result.
         provider.cancel(close(&work, &delivery)).await;
         Ok(match provider.query(payment).await {
             QueryOutcome::Ended { .. } => declined(&work, NO_ACCOUNTS.to_owned()),

@@ -1,4 +1,4 @@
-//! `payment.refund`: gives the money back.
+//! `payment.refund`: refunds the whole balance of a payment.
 
 use std::sync::Arc;
 
@@ -13,24 +13,26 @@ use crate::providers::payment::{Cancel, CancelOutcome, PaymentProvider, PaymentR
 use super::payments::{self, Payments};
 use super::result::{self, Report};
 
-/// Characters of a reason that providers take.
+/// The length limit of a refund's reason at providers.
 const REASON_CHARS_MAX: usize = 200;
 
-/// Gives back all that is left of a payment, and reports it as a [`RefundOutcome`].
+/// The handler of `payment.refund`. It refunds the whole balance of a payment, and reports a [`RefundOutcome`].
 ///
 /// Every attempt first reads the balance, and then requests a refund of all of it. Such a request cannot take effect
 /// twice, so each attempt has its own idempotency key.
 ///
-/// What somebody gave back by hand counts. Nothing left is `DONE`; more than the books say is `REFUSED`, as is what the provider will
-/// not give back: both are for a human. Everything else is retried, for the money is owed, with the growing pauses of the trigger: its
-/// attempts are to last for days. Only a provider that says when it wants to be asked is asked then.
+/// Manual refunds are taken into account, and a balance of zero is `DONE`. If the balance is higher than the ledger's,
+/// or the provider rejects the refund permanently, the report is `REFUSED`, which needs manual review.
+///
+/// All other failures are retried, because the customer is owed the money. Retries use the trigger's growing backoff,
+/// so that its attempts last for days, unless the provider asks for a specific delay.
 #[derive(Clone)]
 pub struct RefundPayment {
     payments: Payments,
 }
 
 impl RefundPayment {
-    /// Of these providers.
+    /// Creates the handler for these providers.
     pub fn new(payments: Payments) -> Self {
         RefundPayment { payments }
     }
@@ -63,7 +65,7 @@ impl Handler for RefundPayment {
     }
 }
 
-/// After an answer that was lost: it may be there already.
+/// Checks whether a refund whose response was lost has been made.
 async fn look(work: &RefundWork, provider: Arc<dyn PaymentProvider>, error: String) -> Outcome {
     match balance(work, provider.query(PaymentRef::Key(work.payment_key.clone())).await) {
         Ok(_) => payments::later(None, error),
@@ -71,12 +73,12 @@ async fn look(work: &RefundWork, provider: Arc<dyn PaymentProvider>, error: Stri
     }
 }
 
-/// Won that were captured and won that the provider still holds, or why nothing is to be done now.
+/// Returns the captured amount and the remaining balance in won, or the outcome to report if no refund can be made now.
 pub(super) fn held(work: &RefundWork, said: QueryOutcome) -> Result<(u64, u64), Outcome> {
     Ok(match said {
         QueryOutcome::Done(captured) => (captured.amount_won, captured.amount_won),
         QueryOutcome::Cancelled { captured, remaining_won, .. } => (captured.amount_won, remaining_won),
-        // The books say that it was captured, and the provider that it was not.
+        // The ledger has a capture, but the provider has none.
         QueryOutcome::Open { status } | QueryOutcome::Ended { status } => {
             return Err(refuse(work, format!("the provider says {status}: nothing was captured")));
         }
@@ -87,7 +89,7 @@ pub(super) fn held(work: &RefundWork, said: QueryOutcome) -> Result<(u64, u64), 
     })
 }
 
-/// Won that are still to be given back, or why nothing is to be done now.
+/// Returns the amount to refund in won, or the outcome to report if no refund is to be made now.
 fn balance(work: &RefundWork, said: QueryOutcome) -> Result<u64, Outcome> {
     let (captured, left) = held(work, said)?;
     match left {
@@ -119,7 +121,7 @@ pub(super) fn refuse(work: &RefundWork, error: String) -> Outcome {
     RefundOutcome { payment: work.payment.clone(), kind: Kind::Refused.into(), part: work.part, error }.report()
 }
 
-/// As providers take it: not empty, on one line, not too long.
+/// Formats a reason as providers require it: one line that is not empty and not too long.
 pub(super) fn reason(text: &str) -> String {
     let line = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(REASON_CHARS_MAX);
     let line = line.collect::<String>();

@@ -1,4 +1,4 @@
-//! `payment.refund-part`: gives some of the money back.
+//! `payment.refund-part`: refunds a part of a payment.
 
 use futures::future::BoxFuture;
 use proto::payment::v1::RefundWork;
@@ -15,7 +15,7 @@ use crate::providers::payment::{Cancel, CancelOutcome, PaymentProvider, PaymentR
 /// Retries cannot settle it: the provider replays the error, and a new key could refund twice.
 const REVIEW_FROM_ATTEMPT: u32 = 13;
 
-/// Refunds a part of a payment at most once.
+/// The handler of `payment.refund-part`. It refunds a part of a payment at most once.
 ///
 /// The provider's balance is read before each attempt, and after each response that leaves a doubt. If it is unchanged,
 /// the refund is still owed. If it is lower by exactly the amount, the refund is done. Anything else needs manual
@@ -23,15 +23,15 @@ const REVIEW_FROM_ATTEMPT: u32 = 13;
 ///
 /// An unchanged balance does not prove that an earlier request has failed, because it may be in flight. So the
 /// idempotency key changes only after the provider has stored a temporary rejection for it. Executors keep no state:
-/// every attempt starts with the first key, and passes over the keys whose rejections the provider replays. Each
-/// attempt may add one key.
+/// every attempt starts with the first key, and skips the keys whose rejections the provider replays. Each attempt may
+/// add one key.
 #[derive(Clone)]
 pub struct RefundPart {
     payments: Payments,
 }
 
 impl RefundPart {
-    /// Of these providers.
+    /// Creates the handler for these providers.
     pub fn new(payments: Payments) -> Self {
         RefundPart { payments }
     }

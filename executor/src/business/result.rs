@@ -1,4 +1,4 @@
-//! What comes in with a delivery, and what goes back with its completion.
+//! Decodes the payloads of the server's triggers, and encodes the reports that go with their completions.
 
 use client::Error;
 use prost::Message;
@@ -9,12 +9,12 @@ use super::origin;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 
-/// Messages of the business services that an executor reports.
+/// A message of the business services that an executor can report.
 pub(super) trait Report: Message + Sized {
-    /// Full name of the message.
+    /// The full protobuf name of the message.
     const NAME: &'static str;
 
-    /// The outcome that carries it.
+    /// Returns the outcome that carries this message.
     fn report(&self) -> Outcome {
         let type_url = format!("type.googleapis.com/{}", Self::NAME);
         Outcome::Result(Any { type_url, value: self.encode_to_vec() })
@@ -46,11 +46,11 @@ pub(super) fn work<M: Message + Default>(delivery: &Delivery) -> Result<M, Outco
     })
 }
 
-/// What follows from a call to the cluster that was not answered with what was asked for.
+/// Returns the outcome for a failed call to the cluster.
 pub(super) fn refused(error: &Error) -> Outcome {
     match error.refusal().map(|refusal| refusal.code) {
-        // The same question has the same answer. Everything else, a node of another version or without the settings of gifts included,
-        // is mended by somebody while the trigger waits.
+        // A retry would get the same error. An operator can fix any other error while the trigger waits, including a
+        // node of another version or one without the gift settings.
         Some(Code::InvalidArgument | Code::NotFound) => Outcome::fail(error),
         _ => Outcome::Retry { error: error.to_string(), after: error.retry_after() },
     }
@@ -68,7 +68,7 @@ mod tests {
         Delivery::from_proto(proto::v1::Delivery { id, payload, ..Default::default() })
     }
 
-    /// Red when a name is misspelt: the server could not tell what was reported.
+    /// Fails if a name is misspelled: the server could not decode the report.
     #[test]
     fn every_name_is_in_the_protocol() {
         let pool = DescriptorPool::decode(proto::DESCRIPTORS).expect("descriptors");

@@ -1,16 +1,20 @@
-//! `gift.send`: sends the gift message, once.
+//! `gift.send`: sends the message of a gift, at most once.
 //!
-//! # Why never twice
+//! A *turn* is the cluster's permission for one attempt on one channel. A *round* is one pass over the gift's channels,
+//! and has its own idempotency keys.
 //!
-//! Before a provider is called, [`begin_send`](client::Client::begin_send), asked together with others of its moment, has the cluster
-//! write down that a message may be on its way on this channel, in this round. Whoever comes after, whether the executor died, its lease
-//! ran out, or its report was refused or lost, is told so by `resumed`, and nothing but evidence takes that back:
+//! # How duplicates are prevented
 //!
-//! | the provider | what is done about a message that may be on its way |
-//! |---|---|
-//! | honours idempotency keys | sent again with the key of the first attempt, for as long as the provider remembers it; until its fate is known no new round is begun, for that has another key |
-//! | can be asked (SOLAPI) | asked: found is sent; not found twice, with a pause between in which a list catches up, is not sent |
-//! | neither (SMTP) | nothing: `SendUnknown`, and a human finds out |
+//! Before it calls a provider, the handler requests a turn with [`begin_send`](client::Client::begin_send), batched
+//! with those of other gifts. The cluster then records that a message may be in flight on this channel in this round.
+//! Every later turn has `resumed` set, whether the executor crashed, its lease expired, or its report was rejected or
+//! lost. A resumed turn sends only with evidence that this causes no duplicate:
+//!
+//! - If the provider honours idempotency keys, the message is sent again with its first key, for as long as the
+//!   provider remembers that key. No new round begins until the outcome is known, because it would have another key.
+//! - If the provider can be queried (SOLAPI), the handler searches for the message. If it is found, it was sent. If it
+//!   is not found twice, with a pause in which the provider's list catches up, it was not sent.
+//! - Otherwise (SMTP), the handler reports `SendUnknown`, and the gift goes to manual review.
 //!
 //! After a leader change, two executors can work on one gift at the same time. Three rules keep "not found" true:
 //!
@@ -21,19 +25,24 @@
 //!
 //! At feature level 1 turns have no numbers, so only the second rule applies.
 //!
-//! A channel that refuses makes way for the next: then there is certainly no message on the first. When none is left, the gift has failed,
-//! unless one refused for what concerns our account with the provider: then it waits, as for a provider that is down.
+//! # Rejections
 //!
-//! What SOLAPI took is another matter,
-//! also when KakaoTalk does not deliver it: SOLAPI sends a text message in its place, long after this work is done, and nobody here
-//! does. [`Kakao`](crate::providers::solapi::Kakao) says how the two are kept apart.
+//! After a rejection there is certainly no message on that channel, so the next channel is tried. When none is left,
+//! the gift has failed. If one of the rejections was about the provider account, the gift waits instead, as it does for
+//! a provider that is down.
 //!
-//! Turns are numbered, and what is said of one names it. The cluster believes "refused", "later" and "unknown" only of the last turn it
-//! gave out: a report that was held up must not begin a new round, with another key, while somebody else is sending.
+//! A message that SOLAPI has accepted never falls back here, even if KakaoTalk does not deliver it. SOLAPI itself sends
+//! a text message, long after this handler has ended. [`Kakao`](crate::providers::solapi::Kakao) explains why only one
+//! of the two fallbacks happens.
 //!
-//! A report that the cluster refuses changes nothing there: the gift is still being sent, on this channel, in this round. The trigger
-//! is delivered again and goes the way of `resumed`. The same holds for a report that is repeated after it counted: the next turn is
-//! `over`.
+//! # Late and repeated reports
+//!
+//! A rejection, `SendLater` and `SendUnknown` name their turn, and the cluster accepts them only for the newest turn.
+//! Otherwise a delayed report could begin a new round, with another key, while another executor is sending.
+//!
+//! A report that the cluster rejects changes nothing: the gift is still being sent on this channel in this round. The
+//! trigger is delivered again, and its turn is `resumed`. If a report was applied and the trigger is still delivered
+//! again, its turn is `over`.
 
 use std::time::{Duration, SystemTime};
 
@@ -57,15 +66,19 @@ use super::texts::{self, Facts, Subject, Templates};
 use super::turns::{self, Turns};
 use super::{lost, person};
 
-/// Turns of one attempt: two per channel, the renewals of expired ones, and one that reports the end.
+/// The maximum number of turns in one delivery: two per channel, the renewals of expired ones, and one that reports the
+/// end.
 const TURNS_MAX: usize = 16;
-/// Expired turns that one attempt renews. After that, the gift waits for the next round.
+/// The number of expired turns that one delivery renews. After that, the gift waits for the next round.
 const EXPIRIES_MAX: u32 = 3;
-/// Before an attempt whose answer was lost is repeated under its key.
+/// The delay before a call whose response was lost is repeated with the same key.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 
-/// Sends gifts: asks for a turn, calls the provider of its channel, and reports `Sent`, `SendLater` or `SendUnknown`; a channel that
-/// refuses makes way for the next. See the module for what keeps it from sending twice.
+/// The handler of `gift.send`. It requests a turn (a send attempt) from the cluster, calls the provider of that turn's
+/// channel, and reports `Sent`, `SendLater` or `SendUnknown`. After a rejection, it tries the next channel.
+///
+/// If an earlier attempt may have sent the message, it sends again only when the provider deduplicates the message or
+/// confirms that it has none. If the provider can do neither, the gift goes to manual review.
 #[derive(Clone)]
 pub struct SendGift {
     turns: Turns,
@@ -74,7 +87,7 @@ pub struct SendGift {
     settle: Duration,
 }
 
-/// What a channel came to.
+/// The result of trying one channel.
 enum Step {
     End(Outcome),
     Next(Rejection),
@@ -93,7 +106,7 @@ struct Grant {
     is_renewal: bool,
 }
 
-/// One gift in one round.
+/// One attempt to send a gift on one channel.
 struct Turn<'a> {
     work: &'a SendWork,
     facts: &'a BeginSendResponse,
@@ -104,7 +117,7 @@ struct Turn<'a> {
 }
 
 impl SendGift {
-    /// By these providers. `settle` is how long a provider that lists what it took may take to list it.
+    /// Creates the handler for these providers. `settle` is explained at [`Services::settle`](super::Services::settle).
     pub fn new(client: Client, messengers: Messengers, templates: Templates, settle: Duration) -> Self {
         SendGift { turns: Turns::new(client), messengers, templates, settle }
     }
@@ -142,7 +155,8 @@ impl SendGift {
             }
             turn = facts.turn;
             if let Some(lost) = facts.lost.take() {
-                // A channel without a provider is refused first: a retry would leave it begun, with nobody to ask.
+                // A channel without a provider is rejected first. A retry would leave it marked as begun, with no
+                // provider to query.
                 let provider = self.messengers.on(facts.channel());
                 if provider.is_some() && !std::mem::replace(&mut has_searched_lost, true) {
                     let found = lost::find(&self.messengers, &facts, &lost, self.settle).await;
@@ -150,7 +164,7 @@ impl SendGift {
                         return Ok(sent(&work, channel, provider_id));
                     }
                 }
-                // Only a provider that cannot be asked may still have a forgotten message.
+                // Only a provider that cannot be queried may still have a message that the cluster has forgotten.
                 facts.resumed = lost.resumed || provider.is_some_and(|provider| !provider.can_be_asked());
             }
             let grant = Grant { deadline: requested + turns::validity(self.settle), is_renewal };
@@ -183,7 +197,7 @@ impl SendGift {
     async fn on_channel(&self, work: &SendWork, facts: &BeginSendResponse, grant: Grant) -> Step {
         let channel = facts.channel();
         if channel == Channel::Unspecified {
-            // Nobody to call: whoever gave it passes the link on.
+            // The gift has no channel, so its sender forwards the link.
             return Step::End(sent(work, channel, String::new()));
         }
         let Some(provider) = self.messengers.on(channel) else {
@@ -224,7 +238,7 @@ impl SendGift {
         }
     }
 
-    /// `None` when Kakao has no template for it.
+    /// Builds the gift message. Returns `None` if the channel is KakaoTalk and has no template for it.
     fn message(&self, work: &SendWork, facts: &BeginSendResponse, to: &Address) -> Option<Message> {
         let language = facts.recipient.as_ref().map_or(Language::Korean, person::language);
         let known = Facts::of_turn(&work.gift, facts, language);
@@ -253,15 +267,16 @@ impl Handler for SendGift {
 }
 
 impl Turn<'_> {
-    /// Goes on only when an attempt that was begun has certainly sent nothing.
+    /// Succeeds only if no earlier turn has sent the message.
     ///
-    /// The previous turn may have been granted a moment ago, however old the first one is, so the pause counts from now.
+    /// The previous turn may have been granted a moment ago, however old the first one is, so the pause counts from
+    /// now.
     async fn make_sure(&self) -> Result<(), Step> {
         let (key, pause) = (&self.facts.idempotency_key, turns::listed_within(self.settle));
         self.unless_found(self.provider.query_twice(key, self.to, self.begun, pause).await)
     }
 
-    /// Goes on when the provider does not list it.
+    /// Succeeds if the provider does not list the message now.
     async fn look(&self) -> Result<(), Step> {
         self.unless_found(self.provider.query(&self.facts.idempotency_key, self.to, self.begun).await)
     }
@@ -271,7 +286,7 @@ impl Turn<'_> {
             FindOutcome::NotFound => Ok(()),
             FindOutcome::Found { delivered: Some(false), .. } => Err(self.next("NOT_DELIVERED")),
             FindOutcome::Found { provider_id, .. } => Err(self.sent(provider_id)),
-            // Down, as its other calls may be: the gift waits for it, and for a human when the attempts are used up.
+            // The provider is down. The gift waits for it, and goes to manual review when its attempts are used up.
             FindOutcome::CannotTell { reason } if self.provider.can_be_asked() => {
                 Err(Step::End(Outcome::retry(reason)))
             }
@@ -280,13 +295,13 @@ impl Turn<'_> {
     }
 
     async fn judge(&self, outcome: SendOutcome) -> Step {
-        // Begun before and its fate unknown: possible only where the same key is the same message.
+        // This call repeats one with an unknown outcome, which is allowed only if the provider deduplicates the key.
         let repeated = self.facts.resumed && self.provider.remembers(self.begun);
         match outcome {
             SendOutcome::Accepted { provider_id } => self.sent(provider_id),
             SendOutcome::Rejected { code, .. } => self.rejected(&code, repeated).await,
             SendOutcome::Unregistered => self.rejected("UNREGISTERED", repeated).await,
-            // A new round has another key; the one that may have been taken stays.
+            // Stay in this round: the provider may have accepted its key, and a new round would have another.
             SendOutcome::Later { after, error } if repeated => Step::End(Outcome::Retry { error, after }),
             SendOutcome::Later { after, error } => Step::End(self.later(after, error)),
             SendOutcome::Unknown { error } if self.provider.remembers(self.begun) => {
@@ -294,15 +309,15 @@ impl Turn<'_> {
             }
             SendOutcome::Unknown { error } => match self.look().await {
                 Err(step) => step,
-                // Not listed, or not yet: the next attempt is told that one was begun, and makes sure. When, is for the trigger, whose
-                // pauses grow: the attempts are to outlast a provider that answers nothing but questions.
+                // The message may not be listed yet. The next turn is resumed, and searches before it sends. It uses
+                // the trigger's growing backoff, so that the attempts outlast a provider that responds only to queries.
                 Ok(()) => Step::End(Outcome::retry(error)),
             },
         }
     }
 
-    /// No for this attempt. Of one before that may have been taken it says something only when that is not listed: an account
-    /// without balance refuses before it looks at keys.
+    /// Handles the rejection of this call. An earlier call may still have been accepted, because an account without
+    /// balance is rejected before its keys are checked. So a repeated call needs a search first.
     async fn rejected(&self, code: &str, repeated: bool) -> Step {
         if repeated && let Err(step) = self.make_sure().await {
             return step;
@@ -327,7 +342,7 @@ impl Turn<'_> {
 
     fn later(&self, after: Option<Duration>, error: String) -> Outcome {
         let SendWork { gift, round, .. } = self.work.clone();
-        // Whoever says when to come back, as for a greylisted mail box, takes it then.
+        // A provider that gives a delay, as for greylisting, is expected to accept the message after it.
         let outage = after.is_some() || self.provider.is_out_for_everybody();
         let after_ms = after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
         tracing::info!(gift, round, provider = self.provider.name(), outage, error, "not sent, later");

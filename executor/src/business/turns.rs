@@ -1,4 +1,4 @@
-//! Turns at sending: their time limits, and the batching of requests for them.
+//! Turns (the cluster's permissions to send a gift): their time limits, and the batching of requests for them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,11 +22,11 @@ pub(super) fn listed_within(settle: Duration) -> Duration {
     validity(settle).saturating_add(settle)
 }
 
-/// Whoever asks for turns. Clones ask together.
+/// A client that batches requests for turns. Clones share the batches.
 #[derive(Clone)]
 pub(super) struct Turns {
     client: Client,
-    /// By node.
+    /// One queue for each node.
     queues: Arc<Mutex<HashMap<String, Gathered<BeginSendRequest, Answer>>>>,
 }
 
@@ -44,7 +44,7 @@ impl Turns {
         };
         let (client, requested) = (self.client.clone(), Instant::now());
         match queue.ask(request.clone(), move |together| ask(client.clone(), together)).await {
-            // A node that has too much to do is not asked once more by everybody at once.
+            // Wait first, so that an overloaded node does not get all items of the batch again at once.
             Some(Err(error)) if error.is_retryable() => {
                 tokio::time::sleep(error.retry_after().unwrap_or_default()).await;
             }
@@ -56,7 +56,8 @@ impl Turns {
     }
 }
 
-/// Who is told nothing asks alone, with all the patience a call has: so nobody waits for what concerns another gift.
+/// Sends a batch. An item that gets no result is then requested separately, with the client's usual retries, so that a
+/// problem with one gift does not delay the others.
 async fn ask(client: Client, mut together: Vec<Waiting<BeginSendRequest, Answer>>) {
     if together.len() < 2 {
         return;
@@ -65,7 +66,7 @@ async fn ask(client: Client, mut together: Vec<Waiting<BeginSendRequest, Answer>
     match client.batch_begin_send(items).await {
         Ok(turns) => {
             for (one, turn) in together.into_iter().zip(turns) {
-                // Whoever gave up waiting has begun, and will be told so.
+                // If the caller is gone, its turn has still begun, and the next one will be resumed.
                 let _ = one.answer.send(turn);
             }
         }

@@ -13,7 +13,7 @@ use super::{Action, Engine, WorkId};
 const RESULTS_WAIT_MAX: Duration = Duration::from_secs(2);
 
 impl Engine {
-    /// Whether a new delivery is released at once, because it would overtake released work of its shard.
+    /// Returns whether a new delivery must be released at once, because it would overtake released work of its shard.
     pub(super) fn would_overtake(&self, delivery: &Delivery) -> bool {
         let partition = &self.partitions[&delivery.partition];
         partition.accepts_release && partition.outbox.has_earlier_release(delivery)

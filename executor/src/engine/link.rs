@@ -1,4 +1,4 @@
-//! Where the stream of one partition goes, and when it is tried again.
+//! Decides where the stream of one partition connects, and when to reconnect.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use client::retry::Backoff;
 
 use super::StreamId;
 
-/// Between failed tries. An election takes 600–900 ms and the new leader should be found soon after.
+/// The backoff between failed tries. An election takes 600–900 ms, and the new leader should be found soon after it.
 const BACKOFF: Backoff =
     Backoff { initial: Duration::from_millis(20), max: Duration::from_millis(400), multiplier_percent: 200 };
-/// A stream that has not greeted back after this is given up.
+/// A stream that has received no welcome after this time is closed.
 const GREETING_MAX: Duration = Duration::from_secs(4);
 /// The failed tries after which an advertised address that used to work counts as unreachable. They outlast an
 /// election.
@@ -20,7 +20,7 @@ const FAILURES_BEFORE_FALLBACK: u32 = 9;
 pub(super) struct Link {
     state: State,
     leader: Option<Leader>,
-    /// Who led when the last stream was lost.
+    /// The leader at the time when the last stream was lost.
     failed: Option<Leader>,
     failures: u32,
     route: Route,
@@ -45,17 +45,17 @@ struct Route {
 struct Leader {
     /// Empty during a search for the leader.
     endpoint: String,
-    /// 0 when a hint named it without a term.
+    /// 0 if the leader is known only from a hint without a term.
     term: u64,
 }
 
 #[derive(Debug)]
 enum State {
-    /// Not to be dialled before this.
+    /// No stream. The next one must not be opened before `until`.
     Down {
         until: Duration,
     },
-    /// Opened, and no welcome yet.
+    /// The stream is open, and waits for the server's welcome.
     Dialing {
         stream: StreamId,
         leader: Leader,
@@ -74,7 +74,7 @@ impl Default for State {
 }
 
 impl Link {
-    /// The stream in use, whether it has greeted back or not.
+    /// Returns the current stream, even if it has not received its welcome yet.
     pub fn stream(&self) -> Option<StreamId> {
         match &self.state {
             State::Down { .. } => None,
@@ -82,7 +82,7 @@ impl Link {
         }
     }
 
-    /// The stream, once it has greeted back.
+    /// Returns the current stream if it has received its welcome.
     pub fn up(&self) -> Option<StreamId> {
         match &self.state {
             State::Up { stream, .. } => Some(*stream),
@@ -90,13 +90,13 @@ impl Link {
         }
     }
 
-    /// Whether somebody should be asked who leads.
+    /// Returns whether the leader must be looked up before the next try.
     pub fn wants_leader(&self) -> bool {
         matches!(self.state, State::Down { .. }) && self.leader.is_none()
     }
 
-    /// A node told who leads, in which term; an empty endpoint means nobody. True when the stream in use goes to a
-    /// leader of the past and should be left.
+    /// Records the leader and term that a node reported. An empty endpoint means that there is no leader. Returns
+    /// `true` if the current stream goes to an earlier leader and should be closed.
     pub fn learned(&mut self, endpoint: &str, term: u64) -> bool {
         if endpoint.is_empty() || self.leader.as_ref().is_some_and(|known| known.term > term) {
             return false;
@@ -105,7 +105,7 @@ impl Link {
         let failed = self.failed.as_ref();
         let is_news = failed.is_some_and(|failed| failed.endpoint != endpoint || failed.term < term);
         match &mut self.state {
-            // The wait was for the one that failed. A newcomer need not wait for it.
+            // The backoff was for the leader that failed. A new leader is tried at once.
             State::Down { until } => {
                 if is_news {
                     *until = Duration::ZERO;
@@ -151,7 +151,7 @@ impl Link {
         Some(endpoint)
     }
 
-    /// Whether the stream goes to the leader's advertised address.
+    /// Returns whether the stream goes to the leader's advertised address.
     pub fn is_direct(&self) -> bool {
         !self.route.is_fallback
     }
@@ -169,7 +169,7 @@ impl Link {
         self.failures = self.failures.max(8);
     }
 
-    /// The server greeted back.
+    /// Records that the server has sent its welcome.
     pub fn welcomed(&mut self) {
         if let State::Dialing { stream, leader, .. } = &self.state {
             self.state = State::Up { stream: *stream, leader: leader.clone() };
@@ -178,7 +178,7 @@ impl Link {
         }
     }
 
-    /// The stream is gone. With a `hint`, the next one goes there at once; otherwise somebody is asked first.
+    /// Records that the stream has ended. The next one goes to `hint`; without a hint, the leader is looked up first.
     pub fn lost(&mut self, now: Duration, hint: Option<&str>, random: u32) {
         let term = self.leader.as_ref().map_or(0, |leader| leader.term);
         self.failures += 1;
@@ -186,7 +186,7 @@ impl Link {
             self.route.fallback_failed = true;
             self.route.unreachable = None;
         }
-        // The first hint is followed at once; nodes that send each other's callers to and fro are not.
+        // The first retry is immediate. Later ones back off, because two nodes may redirect to each other.
         let wait = match (self.failures, hint) {
             (1, _) => Duration::ZERO,
             (failures, _) => BACKOFF.delay(failures - 1, random),
@@ -198,12 +198,12 @@ impl Link {
         self.leader = hint.map(|endpoint| Leader { endpoint: endpoint.to_owned(), term });
     }
 
-    /// Whether the greeting has been waited for long enough.
+    /// Returns whether the wait for the welcome has timed out.
     pub fn is_overdue(&self, now: Duration) -> bool {
         matches!(self.state, State::Dialing { until, .. } if until <= now)
     }
 
-    /// When to look again if nothing happens.
+    /// Returns the time of the next timer.
     pub fn wake_at(&self) -> Option<Duration> {
         match &self.state {
             State::Down { until } => self.leader.as_ref().map(|_| *until),
@@ -252,7 +252,7 @@ mod tests {
         let mut link = up();
         assert!(!link.learned("a", 3));
         assert!(!link.learned("b", 2));
-        // The same leader won again: nothing to move for.
+        // The same leader was elected again, so the stream stays.
         assert!(!link.learned("a", 4));
         assert!(link.learned("b", 5));
     }
@@ -272,7 +272,7 @@ mod tests {
         assert_eq!(link.dial(22 * MS, 3, &[]).as_deref(), Some("a"));
     }
 
-    /// Red when `learned` leaves the wait for the failed leader in place: fail-over would cost it.
+    /// Fails if `learned` keeps the backoff of the failed leader, which would slow down a failover.
     #[test]
     fn a_new_leader_does_not_wait_for_the_old_one() {
         let mut link = up();

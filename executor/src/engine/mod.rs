@@ -1,14 +1,15 @@
-//! The decisions of an executor: events in, actions out.
+//! The decisions of an executor, as a state machine that takes events and returns actions.
 //!
 //! The engine has no clock, I/O or task. Times are arguments, counted from any fixed start, and randomness comes from a
-//! seed, so the simulation runs this same code.
+//! seed, so the simulation runs this same code. Most applications use [`crate::Executor`], which drives an engine.
 //!
 //! | file | subject |
 //! |---|---|
+//! | `types` | settings, events and actions |
 //! | `streams`, `link` | which node to connect to, and when |
 //! | `admission`, `prefetch` | which work starts, which is released, and how much to ask for |
 //! | `works`, `lease` | the deliveries that are held, and their time limits |
-//! | `partition`, `outbox` | the messages and reports that a partition is owed |
+//! | `partition`, `outbox` | the messages and reports to send to a partition |
 
 mod admission;
 mod lease;

@@ -1,4 +1,4 @@
-//! Reports that are not known to be durable: kept, and sent again on every new stream, until a result arrives.
+//! Keeps each report until its result arrives, and resends it on every new stream.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -8,9 +8,10 @@ use client::retry::Backoff;
 use prost::Message;
 use proto::v1::{Delivery, DeliveryOutcome, Failure, HeldLease, delivery_outcome};
 
-/// Outcomes in one message: large enough to amortise, small enough not to hold up deliveries behind it.
+/// The maximum number of outcomes in one message: enough to amortize its cost, but too few to delay deliveries.
 pub(super) const REPORT_MAX: usize = 1_000;
-/// Bytes of outcomes after which a message is full: with the last one in it stays below 128 KiB, the least a server can be told to take.
+/// A message is full once its outcomes have this many bytes. Including the last outcome, it stays below 128 KiB, the
+/// lowest message size limit that a server can be configured with.
 const REPORT_BYTES: usize = 96 << 10;
 
 /// The reports of one partition.
@@ -20,7 +21,7 @@ pub(super) struct Outbox {
     reports: BTreeMap<u64, Report>,
     by_key: HashMap<(String, u64), u64>,
     unsent: BTreeSet<u64>,
-    /// Reports answered with a passing error wait here.
+    /// The reports that got a transient error, by the end of their backoff.
     resting: BTreeSet<(Duration, u64)>,
     /// The reports that are releases.
     releases: BTreeMap<Position, u64>,
@@ -29,7 +30,7 @@ pub(super) struct Outbox {
 /// The place of a delivery in its shard: topic, shard, due time and generation.
 type Position = (String, u32, (i64, i32), u64);
 
-/// A report and what it is about.
+/// The outcome of a delivery, waiting for the server's result.
 #[derive(Debug)]
 pub(super) struct Report {
     pub delivery: Arc<Delivery>,
@@ -39,7 +40,7 @@ pub(super) struct Report {
 }
 
 impl Outbox {
-    /// A handler is done with a delivery.
+    /// Queues a report, and returns its sequence number.
     pub fn report(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) -> u64 {
         self.next_sequence += 1;
         self.by_key.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
@@ -52,12 +53,11 @@ impl Outbox {
         self.next_sequence
     }
 
-    /// Nothing is owed.
     pub fn is_empty(&self) -> bool {
         self.reports.is_empty()
     }
 
-    /// Everything unanswered counts as unsent: the stream it was sent on is gone.
+    /// Marks all reports as unsent, because the stream that carried them has ended.
     pub fn disconnected(&mut self) {
         self.resting.clear();
         for (sequence, report) in &mut self.reports {
@@ -66,7 +66,7 @@ impl Outbox {
         }
     }
 
-    /// The next message of unsent reports, oldest first; empty when there are none. They count as sent.
+    /// Returns the unsent reports that fit in one message, oldest first, and marks them as sent.
     pub fn take_unsent(&mut self, now: Duration, accepts_snooze: bool) -> Vec<DeliveryOutcome> {
         while let Some(&(until, sequence)) = self.resting.first()
             && until <= now
@@ -92,7 +92,7 @@ impl Outbox {
         outcomes
     }
 
-    /// The report decided, or cannot any more: it is forgotten.
+    /// Removes a report that has its final result or no longer matters.
     pub fn settled(&mut self, sequence: u64) -> Option<Report> {
         let report = self.reports.remove(&sequence)?;
         self.by_key.remove(&(report.delivery.id.clone(), report.delivery.generation));
@@ -110,7 +110,7 @@ impl Outbox {
         !self.releases.is_empty()
     }
 
-    /// Whether an earlier delivery of the same shard was released, and the server may not know that yet.
+    /// Returns whether an earlier delivery of the same shard was released, and the server may not know that yet.
     pub fn has_earlier_release(&self, delivery: &Delivery) -> bool {
         if self.releases.is_empty() {
             return false;
@@ -125,7 +125,7 @@ impl Outbox {
         sequences.filter_map(|sequence| Some(self.settled(sequence)?.delivery)).collect()
     }
 
-    /// The report could not be taken now: again after a while.
+    /// Schedules a report that got a transient error to be sent again after a backoff.
     pub fn unsettled(&mut self, now: Duration, sequence: u64, backoff: &Backoff, random: u32) {
         let Some(report) = self.reports.get_mut(&sequence) else {
             return;
@@ -139,28 +139,27 @@ impl Outbox {
         self.resting.insert((until, sequence));
     }
 
-    /// When a resting report is due to be sent.
+    /// Returns the time at which the next backoff ends.
     pub fn wake_at(&self) -> Option<Duration> {
         self.resting.first().map(|(until, _)| *until)
     }
 
-    /// The leases of what is reported and unanswered.
+    /// Returns the leases of the reports that have no result yet.
     pub fn held(&self) -> impl Iterator<Item = HeldLease> + '_ {
         self.reports.values().map(|report| super::partition::held_lease(&report.delivery))
     }
 
-    /// How many reports there are.
     pub fn len(&self) -> usize {
         self.reports.len()
     }
 
-    /// The unanswered report about this piece of work.
+    /// Returns the pending report of a trigger, with its sequence number.
     pub fn find(&self, id: &str, generation: u64) -> Option<(u64, &Report)> {
         let sequence = *self.by_key.get(&(id.to_owned(), generation))?;
         self.reports.get(&sequence).map(|report| (sequence, report))
     }
 
-    /// It was handed out again after it had been done: reports it under the newer lease.
+    /// Resends a report under the newer lease, for work that was delivered again after it had succeeded.
     pub fn report_again(&mut self, sequence: u64, delivery: Arc<Delivery>) {
         if let Some(report) = self.reports.get_mut(&sequence) {
             report.delivery = delivery;

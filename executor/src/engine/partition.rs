@@ -1,4 +1,4 @@
-//! The state of an executor at one partition, and the messages that it owes there.
+//! The state of an executor at one partition, and the messages that it has to send there.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,8 +42,8 @@ impl Partition {
         self.report(delivery, delivery_outcome::Outcome::Release(Release {}));
     }
 
-    /// Credit waits for the results of releases. Work that it brought earlier might have to be released too, to keep
-    /// the order of its shard, and so on without end.
+    /// Returns whether credit can be granted. Credit waits for the results of releases: work that arrived before them
+    /// might have to be released too, to keep the order of its shard, and so on without end.
     pub fn takes_credit(&self) -> bool {
         self.link.up().is_some() && !self.outbox.has_releases()
     }

@@ -103,7 +103,7 @@ impl Prefetch {
 }
 
 impl Window {
-    /// The window of a stream whose hello asked for `size` deliveries.
+    /// Creates the window of a stream whose hello asked for `size` deliveries.
     pub fn new(size: u32) -> Self {
         Window { size, ..Window::default() }
     }

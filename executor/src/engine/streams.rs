@@ -154,8 +154,8 @@ impl Engine {
         let mut held: Vec<_> =
             unfinished.map(|work| held_lease(&work.delivery)).chain(partition.outbox.held()).collect();
         // The server concludes that work of the same instance has never run if it is missing from `held`. Forgotten
-        // work may have run, so it changes the instance.
-        // The multiplier keeps it apart from that of a process with a neighbouring seed.
+        // work may have run, so it changes the instance. The multiplier keeps the new instance different from that of a
+        // process with a neighbouring seed.
         let instance = self.settings.seed ^ partition.forgotten.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let instance = if held.len() <= HELD_MAX { instance } else { 0 };
         held.truncate(HELD_MAX);

@@ -1,4 +1,4 @@
-//! The engine by scripts: what is told, and what it says.
+//! Scripted tests of the engine: each one feeds it events and checks the actions that it returns.
 
 mod backlog;
 mod control;
@@ -12,11 +12,11 @@ use super::*;
 const MS: Duration = Duration::from_millis(1);
 const S: Duration = Duration::from_secs(1);
 
-/// An engine with one partition, or more, and what it has said.
+/// An engine, with a text log of its actions.
 struct Script {
     engine: Engine,
     now: Duration,
-    /// Said since last looked at.
+    /// The actions since the last check.
     said: Vec<String>,
     last_work: WorkId,
     counter: u64,
@@ -28,12 +28,12 @@ impl Script {
         Script { engine, now: Duration::ZERO, said: Vec::new(), last_work: 0, counter: 0 }
     }
 
-    /// Connected to partition 0 at node `a` by stream 1. The server accepts no releases.
+    /// Returns an engine whose stream 1 is connected to partition 0 at node `a`. The server accepts no releases.
     fn connected(settings: Settings) -> Self {
         Script::welcomed(settings, Welcome::default())
     }
 
-    /// The same with a server that accepts releases.
+    /// Like `connected`, with a server that accepts releases.
     fn connected_to_current(settings: Settings) -> Self {
         Script::welcomed(settings, Welcome { accepts_release: true, ..Welcome::default() })
     }
@@ -58,7 +58,7 @@ impl Script {
         self.event(Event::Message { stream, message: WorkResponse { message: Some(message) } });
     }
 
-    /// Moves time, stopping wherever the engine wants to be called.
+    /// Advances the time, and calls the engine at each of its timers.
     fn advance(&mut self, by: Duration) {
         let end = self.now + by;
         loop {
@@ -66,7 +66,7 @@ impl Script {
             self.engine.advance(self.now, &mut actions);
             self.note(actions);
             match self.engine.wake_at() {
-                // Leaders are always asked for; that nobody answers is not what these scripts are about.
+                // The engine polls for leaders all the time. These scripts ignore that it gets no response.
                 Some(at) if at <= end && at > self.now => self.now = at,
                 Some(at) if at <= end => self.now += MS,
                 _ => break,
@@ -121,7 +121,7 @@ impl Script {
         for action in actions {
             let line = match action {
                 Action::AskLeaders => {
-                    // Nobody answers unless a script does.
+                    // The request fails, unless the script sends `Event::Leaders` itself.
                     self.engine.handle(self.now, Event::LeadersFailed, &mut Vec::new());
                     continue;
                 }
@@ -194,7 +194,7 @@ fn from_nothing_to_done() {
     assert_eq!(script.engine.counts(), (0, 0, 0));
 }
 
-/// Red when `Outbox::disconnected` keeps what was sent as sent.
+/// Fails if `Outbox::disconnected` does not mark the sent reports as unsent.
 #[test]
 fn a_report_is_sent_on_every_new_stream_until_it_is_answered() {
     let mut script = Script::connected(Settings::default());
@@ -202,7 +202,7 @@ fn a_report_is_sent_on_every_new_stream_until_it_is_answered() {
     script.finish(script.last_work, Outcome::Success);
     script.said();
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
-    // It is still held: the new leader must not hand it out before the report arrives.
+    // The lease is still held, so that the new leader does not dispatch the trigger before the report arrives.
     assert_eq!(script.said(), ["dial 2 b held [x]"]);
     let held = HeldLease { id: "x".into(), generation: 1, ..HeldLease::default() };
     let welcome = Welcome { adopted: vec![held], ..Welcome::default() };
@@ -211,7 +211,7 @@ fn a_report_is_sent_on_every_new_stream_until_it_is_answered() {
     script.event(Event::Closed { stream: 2, leader: Some("c".into()) });
     script.advance(S);
     assert_eq!(script.said(), ["dial 3 c held [x]"]);
-    // Not adopted: somebody else may have it; a success counts all the same.
+    // The lease is not adopted, so another executor may have the trigger. A success still counts.
     script.message(3, work_response::Message::Welcome(Welcome::default()));
     assert_eq!(script.said(), ["send 3 outcomes 1:x success token 1"]);
     script.result(3, 1, OutcomeVerdict::AlreadyDecided);
@@ -252,7 +252,7 @@ fn a_newer_delivery_replaces_the_handler_at_work() {
     script.said();
     script.deliver(1, "x", 1, 2);
     assert_eq!(script.said(), ["abort", "start x attempt 2", "send 1 credit 1"]);
-    // The word of the older one came too late.
+    // The outcome of the older handler is ignored.
     script.finish(older, Outcome::Success);
     assert_eq!(script.said(), Vec::<String>::new());
 }
@@ -274,7 +274,7 @@ fn leases_that_were_not_adopted_stop_and_the_others_go_on() {
     assert_eq!(script.said(), ["send 2 outcomes 1:y success token 2", "send 2 credit 1"]);
 }
 
-/// Red when `Work::expires_at` forgets the margin: the report would come after the lease.
+/// Fails if `Lease::expires_at` ignores the margin: the report would arrive after the end of the lease.
 #[test]
 fn a_handler_that_hangs_is_dropped_before_its_lease_ends() {
     let mut script = Script::connected(Settings::default());
@@ -322,7 +322,7 @@ fn leases_of_running_handlers_are_extended_up_to_a_limit() {
         let extended = ExtendResults { extended: vec![lease.clone()], lost: vec![] };
         script.message(1, work_response::Message::Extended(extended));
     }
-    // 15 s have passed and the lease reaches 25 s: as far as it goes.
+    // 15 s have passed, and the lease now ends at 25 s, which is the limit.
     script.advance(9_499 * MS);
     assert_eq!(script.said(), Vec::<String>::new());
     script.advance(MS);
@@ -352,7 +352,7 @@ fn a_report_that_cannot_be_taken_now_is_repeated_later() {
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
     script.said();
-    // An error without details may be anything.
+    // An error without details is treated as transient.
     script.result(1, 1, OutcomeVerdict::Error);
     assert_eq!(script.said(), Vec::<String>::new());
     script.advance(60 * MS);
@@ -415,9 +415,9 @@ fn draining_finishes_what_is_in_hand_and_then_says_so() {
     script.event(Event::Drain);
     assert_eq!(script.said(), ["send 1 drain"]);
     script.finish(script.last_work, Outcome::Success);
-    // No credit: nothing more is wanted.
+    // A draining executor grants no credit.
     assert_eq!(script.said(), ["send 1 outcomes 1:x success token 1"]);
-    // The leader goes before it answers: the report is owed and follows the leadership.
+    // The leader fails before it responds, so the report goes to the next leader.
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
     assert_eq!(script.said(), ["dial 2 b held [x]"]);
     script.message(2, work_response::Message::Welcome(Welcome::default()));
@@ -434,7 +434,7 @@ fn an_idle_executor_is_drained_at_once() {
     assert_eq!(script.engine.wake_at(), None);
 }
 
-/// Red when a hello names everything: servers of the first release refuse it, and the executor never gets a stream again.
+/// Servers of release 0.1.0 reject a longer hello, and the executor would never get a stream again.
 #[test]
 fn a_hello_names_no_more_leases_than_a_server_takes() {
     let mut script = Script::connected(Settings { concurrency: 1, seed: 7, ..Settings::default() });
@@ -445,7 +445,7 @@ fn a_hello_names_no_more_leases_than_a_server_takes() {
     assert_eq!((hello.held.len(), hello.instance), (HELD_MAX, 0));
 }
 
-/// Red when long error texts come in one message, which a server may be told not to take.
+/// Fails if many long error texts go in one message, which could exceed the server's size limit.
 #[test]
 fn a_report_is_no_larger_than_the_least_a_server_can_be_told_to_take() {
     use prost::Message;

@@ -1,4 +1,4 @@
-//! What an engine is told and what it says.
+//! The inputs and outputs of an engine.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,27 +7,28 @@ use proto::v1::{Delivery, OutcomeResult, OutcomeVerdict, WorkRequest, WorkRespon
 
 use crate::outcome::Outcome;
 
-/// Names a stream; never used twice by one engine.
+/// The id of a stream. An engine never reuses one.
 pub type StreamId = u64;
-/// Names a delivery in hand; never used twice by one engine.
+/// The id of a delivery that the engine holds. An engine never reuses one.
 pub type WorkId = u64;
 
-/// What an engine is told once.
+/// The settings of an engine.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// Stable name of the executor.
+    /// The stable name of the executor.
     pub name: String,
-    /// Namespace it works in; empty is `default`.
+    /// The namespace of the topics. Empty means `default`.
     pub namespace: String,
-    /// Topics it has handlers for.
+    /// The topics that the executor has handlers for.
     pub topics: Vec<String>,
-    /// Handlers that run at the same time.
+    /// The maximum number of handlers that run at the same time.
     pub concurrency: usize,
-    /// Deliveries held at the same time over all partitions; each partition gets an equal share, at least one.
+    /// The maximum number of deliveries that are held over all partitions. Each partition gets an equal share, and at
+    /// least one.
     pub max_in_flight: u32,
-    /// A handler is dropped this long before its lease ends; at most a quarter of the lease counts.
+    /// How long before the end of its lease a handler is dropped. At most a quarter of the lease is used.
     pub lease_margin: Duration,
-    /// Leases of running handlers are extended until this long after the handler's start.
+    /// The time from a handler's start up to which its lease is extended.
     pub extend_up_to: Option<Duration>,
     /// The seed of all randomness. It also identifies the process to the server, so it must differ at every start, or
     /// be 0.
@@ -49,93 +50,95 @@ impl Default for Settings {
     }
 }
 
-/// What happened.
+/// An input of the engine.
 #[derive(Debug)]
 pub enum Event {
-    /// Answer to [`Action::AskLeaders`]: (partition, endpoint or empty, term).
+    /// The response to [`Action::AskLeaders`], as (partition, endpoint, term). The endpoint is empty if the partition
+    /// has no leader.
     Leaders(Vec<(u32, String, u64)>),
-    /// [`Action::AskLeaders`] was not answered.
+    /// The request of [`Action::AskLeaders`] failed.
     LeadersFailed,
-    /// A message on a stream.
+    /// A message arrived on a stream.
     Message {
-        /// Which stream.
+        /// The stream that carried the message.
         stream: StreamId,
-        /// As it came.
+        /// The server's message.
         message: WorkResponse,
     },
-    /// A stream ended or could not be opened. `leader` is where the answer said the leader is.
+    /// A stream ended or could not be opened.
     Closed {
-        /// Which stream.
+        /// The stream that ended.
         stream: StreamId,
-        /// If the answer named it.
+        /// The leader's endpoint, if the server's error named it.
         leader: Option<String>,
     },
-    /// A handler is done.
+    /// A handler returned.
     Finished {
-        /// Which.
+        /// The id from [`Action::Start`].
         work: WorkId,
-        /// With what.
+        /// The handler's outcome.
         outcome: Outcome,
     },
-    /// Finish the work that is running, release the work that is waiting, and accept no more.
+    /// A shutdown began: finish the running work, release the waiting work, and accept no more.
     Drain,
 }
 
-/// What to do.
+/// An output of the engine, which its driver must carry out.
 #[derive(Debug)]
 pub enum Action {
-    /// Ask any node who leads what; answer with [`Event::Leaders`] or [`Event::LeadersFailed`].
+    /// Ask any node for the leaders of all partitions, and respond with [`Event::Leaders`] or [`Event::LeadersFailed`].
     AskLeaders,
     /// Open a stream and send the hello.
     Dial {
-        /// Its name from now on.
+        /// The id of the new stream, for later events and actions.
         stream: StreamId,
-        /// Where.
+        /// The address to connect to.
         endpoint: String,
-        /// First message.
+        /// The first message to send.
         hello: WorkRequest,
     },
-    /// Close a stream; nothing of it is awaited any more.
+    /// Close a stream. The engine ignores its later events.
     HangUp {
-        /// Which.
+        /// The stream to close.
         stream: StreamId,
     },
-    /// Send on an open stream.
+    /// Send a message on an open stream.
     Send {
-        /// Which.
+        /// The stream to use.
         stream: StreamId,
-        /// What.
+        /// The message to send.
         request: WorkRequest,
     },
     /// Start a handler.
     Start {
-        /// Its name from now on.
+        /// The id of this work, for [`Event::Finished`] and [`Action::Abort`].
         work: WorkId,
-        /// What to work on.
+        /// The delivery to pass to the handler.
         delivery: Arc<Delivery>,
-        /// When it will be dropped, unless the server takes the lease away earlier.
+        /// The time at which the handler will be dropped, unless the server revokes the lease earlier.
         deadline: Duration,
     },
-    /// Drop a handler; what it would say does not count any more.
+    /// Drop a handler. The engine ignores its outcome.
     Abort {
-        /// Which.
+        /// The id from [`Action::Start`].
         work: WorkId,
     },
     /// A report has its result. Releases are reports too.
     Settled(Settled),
-    /// Everything in hand is finished and durable: follows [`Event::Drain`].
+    /// The drain that [`Event::Drain`] began is complete: all work has ended, and all reports are durable.
     Drained,
 }
 
-/// A report and its answer.
+/// A report, with the server's final result.
 #[derive(Clone, Debug)]
 pub struct Settled {
-    /// What it was about.
+    /// The delivery that was reported.
     pub delivery: Arc<Delivery>,
-    /// What was reported.
+    /// The outcome that was reported.
     pub outcome: delivery_outcome::Outcome,
-    /// What the server made of it: anything but ERROR, which is repeated, unless the error is for good.
+    /// The server's verdict. It is `Error` only for a permanent error; a report that gets a transient error is sent
+    /// again.
     pub verdict: OutcomeVerdict,
-    /// The whole answer with its receipt.
+    /// The server's full result, including the receipt.
     pub result: OutcomeResult,
 }

@@ -76,7 +76,7 @@ impl Works {
         Some(started)
     }
 
-    /// Whether a delivery runs alone or waits to do so.
+    /// Returns whether a delivery runs alone or waits to do so.
     pub fn has_alone(&self) -> bool {
         self.alone.is_some()
     }

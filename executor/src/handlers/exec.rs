@@ -1,4 +1,4 @@
-//! Runs a command per trigger.
+//! The handler that runs a command for each trigger.
 
 use std::ffi::OsString;
 use std::process::{ExitStatus, Stdio};
@@ -15,31 +15,33 @@ use crate::handlers::process_group::ProcessGroup;
 use crate::handlers::{rfc3339, token_text};
 use crate::outcome::Outcome;
 
-/// Exit code of sysexits.h for input that will never be right: the trigger fails for good.
+/// The exit code of sysexits.h for invalid input. The trigger fails permanently.
 const EX_DATAERR: i32 = 65;
-/// Exit code of sysexits.h for a temporary failure.
+/// The exit code of sysexits.h for a temporary failure.
 const EX_TEMPFAIL: i32 = 75;
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
-/// The same at the end of the lease, when the next attempt is about to start.
+/// The time between SIGTERM and SIGKILL at the end of the lease, when the next attempt is about to start.
 const GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
 /// How much of the end of standard error is kept for the error text.
 const STDERR_TAIL_BYTES: usize = 2_048;
-/// A command that has ended may have left others with its standard error open; they are not waited for.
+/// How long standard error is still read after the command has ended. Processes that it left behind may keep the pipe
+/// open.
 const STDERR_GRACE: Duration = Duration::from_millis(200);
 
-/// Runs a command per trigger: the payload is its standard input, facts are in its environment as `BOSINGAK_*`.
+/// A handler that runs a command for each trigger. The command gets the payload on standard input, and the trigger's
+/// metadata in `BOSINGAK_*` environment variables.
 ///
-/// Exit 0 is success, 65 (EX_DATAERR) fails for good, everything else, as 75 (EX_TEMPFAIL), is retried; the end of
-/// standard error is the error text. Standard output is that of the executor.
+/// Exit code 0 is success, and 65 (EX_DATAERR) is a permanent failure. Any other exit, such as 75 (EX_TEMPFAIL), is
+/// retried. The end of standard error becomes the error text. The command shares the executor's standard output.
 ///
 /// To snooze, the command writes `retry-after: SECONDS` as the last line of standard error and exits with 75.
 ///
 /// The command leads its own process group. When the trigger is aborted or a shutdown times out, the group gets
 /// SIGTERM, and SIGKILL 5 s later. At the end of the lease, SIGKILL follows after 1 s.
 ///
-/// Environment: `BOSINGAK_NAMESPACE`, `_ID`, `_TOPIC`, `_SHARD_KEY`, `_PARTITION`, `_GENERATION`, `_ATTEMPT`, `_DUE` and
-/// `_FIRED` (RFC 3339, UTC), `_FENCING_TOKEN` (`epoch.term.counter`), `_IDEMPOTENCY_KEY`, `_LEASE_MS` (time left),
+/// Environment: `BOSINGAK_NAMESPACE`, `_ID`, `_TOPIC`, `_SHARD_KEY`, `_PARTITION`, `_GENERATION`, `_ATTEMPT`, `_DUE`
+/// and `_FIRED` (RFC 3339, UTC), `_FENCING_TOKEN` (`epoch.term.counter`), `_IDEMPOTENCY_KEY`, `_LEASE_MS` (time left),
 /// `_LABELS` (a JSON object) and `_TRACEPARENT` (empty without a trace).
 #[derive(Clone, Debug)]
 pub struct Exec {
@@ -48,12 +50,12 @@ pub struct Exec {
 }
 
 impl Exec {
-    /// Runs a program with arguments.
+    /// Creates a handler that runs a program with these arguments.
     pub fn new(program: impl Into<OsString>, args: impl IntoIterator<Item = impl Into<OsString>>) -> Self {
         Exec { program: program.into(), args: args.into_iter().map(Into::into).collect() }
     }
 
-    /// Runs a line of shell: `sh -c LINE`.
+    /// Creates a handler that runs `sh -c LINE`.
     pub fn shell(line: impl Into<OsString>) -> Self {
         Exec::new("sh", [OsString::from("-c"), line.into()])
     }
@@ -129,7 +131,7 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut result: oneshot::S
     });
 }
 
-/// Reads to the end, keeps the tail, and passes everything on to the executor's standard error.
+/// Copies the command's standard error to the executor's until it closes, and keeps its end in `tail`.
 async fn read_tail(stderr: Option<ChildStderr>, tail: &mut Vec<u8>) {
     let Some(mut stderr) = stderr else { return };
     let mut passed_on = tokio::io::stderr();
@@ -138,7 +140,7 @@ async fn read_tail(stderr: Option<ChildStderr>, tail: &mut Vec<u8>) {
         if count == 0 {
             return;
         }
-        // Where nobody reads the executor's standard error, the command is not to suffer.
+        // The command must not fail because the executor's standard error is closed.
         let _ = passed_on.write_all(&chunk[..count]).await;
         tail.extend_from_slice(&chunk[..count]);
         let excess = tail.len().saturating_sub(STDERR_TAIL_BYTES);
@@ -157,7 +159,7 @@ fn outcome(delivery: &Delivery, status: ExitStatus, stderr: &[u8]) -> Outcome {
         (None, None) => "ended abnormally".to_owned(),
     };
     let text = String::from_utf8_lossy(stderr);
-    // The end says more than the beginning: 900 characters of it, below the bound of an error text.
+    // The end is the most useful part. 900 characters stay below the limit of an error text.
     let from = text.char_indices().rev().nth(899).map_or(0, |(at, _)| at);
     let said = text[from..].trim();
     let error = if said.is_empty() { ended } else { format!("{ended}: {said}") };
@@ -267,7 +269,7 @@ mod tests {
             .expect("it was left alone");
     }
 
-    /// Red when `process_group(0)` is taken away: the grandchild lives on.
+    /// Fails without `process_group(0)`: the grandchild would survive.
     #[tokio::test]
     async fn dropping_kills_the_whole_group() {
         let directory = tempfile::tempdir().expect("a directory");
@@ -275,7 +277,7 @@ mod tests {
         let line = format!("sh -c 'trap \"\" TERM; echo $$ > {}; exec sleep 60'; true", pid_file.display());
         let mut work = Exec::shell(line).handle(delivery(""));
         let pid: i32 = loop {
-            // Driven a little at a time, until the grandchild has said its number.
+            // Poll the handler in short steps until the grandchild has written its process id.
             let driven = tokio::time::timeout(Duration::from_millis(5), &mut work).await;
             assert!(driven.is_err(), "it sleeps for a minute");
             let text = std::fs::read_to_string(&pid_file).unwrap_or_default();
@@ -286,7 +288,7 @@ mod tests {
         drop(work);
         let grandchild = rustix::process::Pid::from_raw(pid).expect("not zero");
         let deadline = Instant::now() + Duration::from_secs(30);
-        // Gone, or a zombie that waits for a parent that will not come.
+        // Wait until it is gone, or is a zombie that no parent reaps.
         while rustix::process::test_kill_process(grandchild).is_ok() {
             let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
             if stat.contains(") Z ") {

@@ -1,4 +1,4 @@
-//! Posts each trigger to a URL.
+//! The handler that posts each trigger to a URL.
 
 mod answer;
 mod headers;
@@ -21,31 +21,39 @@ pub use headers::HeaderError;
 use signature::Signer;
 pub(crate) use signature::signing_keys;
 
-/// Redirects that are followed for one delivery.
+/// The maximum number of redirects that are followed for one delivery.
 const REDIRECTS_MAX: usize = 5;
-/// Kept between the end of a request and the end of the lease, for the report.
+/// A request times out this long before the handler's deadline, which leaves time to report the timeout.
 const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 
-/// Why a URL cannot be posted to.
+/// The error for a URL that [`Http`] cannot post to.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct UrlError(String);
 
-/// Posts the payload of each trigger to a URL, with the facts as headers.
+/// A handler that posts the payload of each trigger to a URL, with the trigger's metadata in headers.
 ///
-/// 2xx is success. No answer within the lease, 5xx, 408, 425, 429, and what says that the receiver is not ready for
-/// such a request (401, 403, 404, 405, 407, 413, 415, 421, 422, a redirect that is not followed) are retried, no
-/// earlier than Retry-After says. Every other answer fails for good. 429 with Retry-After snoozes the work. 301, 302,
-/// 307 and 308 are followed, with method and body, only if they change nothing but a trailing slash or http:// to
-/// https://.
+/// | response | outcome |
+/// |---|---|
+/// | 2xx | success |
+/// | 429 with Retry-After | snooze |
+/// | none within the lease, 5xx, 408, 425, other 429 | retry: the receiver is busy or down |
+/// | 401, 403, 404, 405, 407, 413, 415, 421, 422 | retry: the receiver is not set up for the request yet |
+/// | a redirect that is not followed | retry |
+/// | any other | permanent failure |
 ///
-/// Headers: `bosingak-namespace`, `-id`, `-topic`, `-partition`, `-generation`, `-attempt`, `-due` and `-fired` (RFC 3339,
-/// UTC), `-fencing-token` (`epoch.term.counter`), `-traceparent` if there is one,
-/// `idempotency-key`, those of [`Http::header`], and `content-type`: the label of that name,
-/// else what [`Http::header`] says, else `application/json` for JSON and `application/octet-stream` for anything else. An empty payload has
-/// none.
+/// A retry waits at least as long as Retry-After asks. 301, 302, 307 and 308 are followed, with the same method and
+/// body, only if they change nothing but a trailing slash or `http://` to `https://`.
 ///
-/// `docs/guides/http-delivery.md` says the same to whoever writes a receiver.
+/// A request has these headers:
+///
+/// - `bosingak-namespace`, `-id`, `-topic`, `-partition`, `-generation`, `-attempt`, `-due` and `-fired` (RFC 3339,
+///   UTC), `-fencing-token` (`epoch.term.counter`), and `-traceparent` if the trigger has one.
+/// - `idempotency-key`, and the headers added with [`Http::header`].
+/// - `content-type`, from the trigger's label of that name, or else from [`Http::header`]. Without either, it is
+///   `application/json` for JSON, `application/octet-stream` for other data, and absent for an empty payload.
+///
+/// `docs/guides/http-delivery.md` explains how to write a receiver.
 #[derive(Clone, Debug)]
 pub struct Http {
     client: Client,
@@ -55,12 +63,13 @@ pub struct Http {
 }
 
 impl Http {
-    /// Posts to this URL, `http://…` or `https://…`. Certificates are those the system trusts, or those `SSL_CERT_FILE` names.
+    /// Creates a handler that posts to an `http://` or `https://` URL. It trusts the system's root certificates, or
+    /// those in the file that `SSL_CERT_FILE` names.
     pub fn new(url: &str) -> Result<Self, UrlError> {
         let url: Url = url.parse().map_err(|error| UrlError(format!("{url:?} is no URL: {error}")))?;
         let client = match url.scheme() {
             "https" => outbound::client(Roots::System, &url),
-            // It may be redirected to https://. Where the system trusts nobody, it can still post in the clear.
+            // The URL may redirect to https://. On a system without root certificates, plain HTTP still works.
             "http" => outbound::client(Roots::System, &url).or_else(|_| outbound::client(Roots::Nobody, &url)),
             other => return Err(UrlError(format!("http:// or https:// expected, got {other}:"))),
         };
@@ -72,8 +81,8 @@ impl Http {
         Ok(Http { client, url, own: HeaderMap::new(), signer: Signer::default() })
     }
 
-    /// Sends this header too. A name given twice is sent twice. Refused are names that are sent anyway, and those by which HTTP finds the
-    /// end of a message.
+    /// Adds a header to each request. A name that is added twice is sent twice. Returns an error for an invalid name or
+    /// value, for the names that the handler sets itself, and for those that control the HTTP connection or framing.
     pub fn header(mut self, name: &str, value: &str) -> Result<Self, HeaderError> {
         let (name, value) = headers::own(name, value)?;
         self.own.append(name, value);
@@ -99,7 +108,7 @@ impl Http {
     async fn post(self, delivery: Delivery) -> Outcome {
         let mut headers = match headers::of(&delivery, &self.own) {
             Ok(headers) => headers,
-            // A label that cannot be a header would never be one.
+            // An invalid label stays invalid, so a retry cannot help.
             Err(error) => return Outcome::fail(error),
         };
         self.signer.sign(&delivery, &mut headers);

@@ -1,4 +1,4 @@
-//! Handlers that come with the runtime.
+//! The built-in handlers: [`Exec`] runs a command, and [`Http`] posts to a URL.
 
 mod exec;
 mod http;
@@ -10,16 +10,16 @@ pub use http::{HeaderError, Http, UrlError};
 
 use std::time::{Duration, SystemTime};
 
-/// A moment as RFC 3339 in UTC with milliseconds.
+/// Formats a time as RFC 3339, in UTC and with milliseconds.
 pub(crate) fn rfc3339(moment: SystemTime) -> String {
     match jiff::Timestamp::try_from(moment) {
         Ok(timestamp) => format!("{timestamp:.3}"),
-        // Beyond the year 9999: no trigger is due there.
+        // This fails only after the year 9999, when no trigger can be due.
         Err(_) => String::new(),
     }
 }
 
-/// A fencing token as text whose order as a tuple of numbers is its order: `epoch.term.counter`.
+/// Formats a fencing token as `epoch.term.counter`. Tokens compare as tuples of these three numbers.
 pub(crate) fn token_text(token: proto::v1::FencingToken) -> String {
     format!("{}.{}.{}", token.epoch, token.term, token.counter)
 }

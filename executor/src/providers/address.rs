@@ -1,10 +1,10 @@
-//! Where messages go: never printed, never part of an error.
+//! The addresses of recipients. They are personal data, so they never appear in logs or errors.
 
 use std::fmt;
 
 use super::message::InvalidMessage;
 
-/// Where a message goes. `Debug` shows the kind only, and there is no `Display`.
+/// The destination of a message. `Debug` shows only its kind, and there is no `Display`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Address(Kind);
 
@@ -16,12 +16,12 @@ enum Kind {
     Operators,
 }
 
-/// What stands in error texts where the address was.
+/// The placeholder for an address in an error text.
 const REDACTED: &str = "(address)";
 
 impl Address {
-    /// A phone number: `010-1234-5678`, or with a country, `+82 10 1234 5678`. A number that begins with 0 is Korean. 8 to 15
-    /// digits with the country; blanks, hyphens, dots and brackets between them are left out.
+    /// Parses a phone number, such as `010-1234-5678` or `+82 10 1234 5678`. A number that begins with 0 is Korean. It
+    /// must have 8 to 15 digits, including the country code. Spaces, hyphens, dots and parentheses are ignored.
     pub fn phone(text: &str) -> Result<Self, InvalidMessage> {
         let error = || {
             let expected = "a phone number of 8 to 15 digits is expected, beginning with 0 (Korean) or + and a country";
@@ -37,7 +37,7 @@ impl Address {
             }
         }
         let with_country = match (text.starts_with('+'), digits.strip_prefix('0')) {
-            // +82 010… is how people write who were told to put the country before their number.
+            // People often keep the leading 0 after the country code: +82 010…
             (true, None) => match digits.strip_prefix("820") {
                 Some(rest) => format!("82{rest}"),
                 None => digits,
@@ -48,7 +48,8 @@ impl Address {
         if (8..=15).contains(&with_country.len()) { Ok(Address(Kind::Phone(with_country))) } else { Err(error()) }
     }
 
-    /// An e-mail address of at most 254 bytes: ASCII, one `@`, a domain with a dot or `localhost`.
+    /// Parses an e-mail address: at most 254 bytes of ASCII, with one `@`, and a domain that has a dot or is
+    /// `localhost`.
     pub fn email(text: &str) -> Result<Self, InvalidMessage> {
         let text = text.trim();
         let (user, domain) = text.rsplit_once('@').unwrap_or_default();
@@ -65,7 +66,7 @@ impl Address {
         }
     }
 
-    /// The registration token of an app on a device, as Firebase gave it to the app. 1 to 4,096 bytes of printable ASCII.
+    /// Parses the registration token that Firebase gave to an app on a device: 1 to 4,096 bytes of printable ASCII.
     pub fn device(token: &str) -> Result<Self, InvalidMessage> {
         if (1..=4_096).contains(&token.len()) && token.bytes().all(|b| b.is_ascii_graphic()) {
             Ok(Address(Kind::Device(token.to_owned())))
@@ -74,38 +75,38 @@ impl Address {
         }
     }
 
-    /// Those who operate the service, wherever the provider of [`Channel::Operator`](super::message::Channel::Operator)
-    /// was told they are.
+    /// Returns the address of the service's operators. The settings of the provider of
+    /// [`Channel::Operator`](super::message::Channel::Operator) determine the actual destination.
     pub fn operators() -> Self {
         Address(Kind::Operators)
     }
 
-    /// The digits of a phone number, beginning with the country, without `+`.
+    /// Returns the digits of a phone number, starting with the country code and without `+`.
     pub fn as_phone(&self) -> Option<&str> {
         if let Kind::Phone(digits) = &self.0 { Some(digits) } else { None }
     }
 
-    /// A Korean phone number as it is dialled there: `01012345678`.
+    /// Returns a Korean phone number in its national format: `01012345678`.
     pub fn as_korean_phone(&self) -> Option<String> {
         self.as_phone()?.strip_prefix("82").map(|rest| format!("0{rest}"))
     }
 
-    /// An e-mail address.
+    /// Returns the e-mail address, if this is one.
     pub fn as_email(&self) -> Option<&str> {
         if let Kind::Email(address) = &self.0 { Some(address) } else { None }
     }
 
-    /// The registration token of a device.
+    /// Returns the registration token, if this is the address of a device.
     pub fn as_device(&self) -> Option<&str> {
         if let Kind::Device(token) = &self.0 { Some(token) } else { None }
     }
 
-    /// Whether this means those who operate the service.
+    /// Returns whether this is [`Address::operators`].
     pub fn is_operators(&self) -> bool {
         self.0 == Kind::Operators
     }
 
-    /// What kind it is, in words for errors.
+    /// Describes the kind of the address, for error texts.
     pub(crate) fn kind(&self) -> &'static str {
         match self.0 {
             Kind::Phone(_) => "a phone number",
@@ -115,7 +116,7 @@ impl Address {
         }
     }
 
-    /// The text without this address, however it is written there.
+    /// Replaces this address in `text` with a placeholder, in any letter case or number format.
     pub(crate) fn redact(&self, text: &str) -> String {
         match &self.0 {
             Kind::Phone(digits) => redact_number(text, digits),
@@ -139,7 +140,7 @@ impl fmt::Debug for Address {
 }
 
 fn redact_word(text: &str, word: &str) -> String {
-    // Lower case of ASCII keeps every place.
+    // ASCII lower-casing keeps all byte offsets.
     let (lower, word) = (text.to_ascii_lowercase(), word.to_ascii_lowercase());
     let mut redacted = String::with_capacity(text.len());
     let mut from = 0;
@@ -151,7 +152,7 @@ fn redact_word(text: &str, word: &str) -> String {
     redacted + &text[from..]
 }
 
-/// A number is recognized by its last eight digits (or all of a shorter one), with or without country and hyphens.
+/// Redacts a phone number. It is recognized by its last eight digits, with or without a country code and separators.
 fn redact_number(text: &str, digits: &str) -> String {
     let end = &digits[digits.len().saturating_sub(8)..];
     let part_of_number = |c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | ' ' | '.' | '(' | ')');
@@ -161,7 +162,7 @@ fn redact_number(text: &str, digits: &str) -> String {
         let (before, from) = rest.split_at(start);
         let length = from.find(|c| !part_of_number(c)).unwrap_or(from.len());
         let run = from[..length].trim_end_matches(|c: char| !c.is_ascii_digit());
-        // A lone + is no run; it is passed over.
+        // Skip a + that has no digits after it.
         let run = if run.is_empty() { &from[..1] } else { run };
         let run_digits: String = run.chars().filter(char::is_ascii_digit).collect();
         redacted.push_str(before);

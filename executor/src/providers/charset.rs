@@ -1,15 +1,17 @@
-//! The letters that Korean text messages are made of, and others written with them.
+//! The character set of Korean text messages, and transliteration into it.
 //!
-//! Carriers take EUC-KR, and of it the "completed" part, KS X 1001: ASCII, 2,350 syllables, 4,888 hanja, and a good thousand letters and signs.
-//! SOLAPI refuses anything else ([status 1029](https://docs.solapi.com/api-reference/message-status-codes)). What `encoding_rs` calls EUC-KR
-//! is, as in browsers, Microsoft's extension of it (CP949), which has all 11,172 syllables: 똠 and 펲 are in the extension only.
+//! Carriers accept only KS X 1001 (Wansung) in the EUC-KR encoding: ASCII, 2,350 syllables, 4,888 hanja, and about a
+//! thousand other letters and symbols. SOLAPI rejects anything else ([status
+//! 1029](https://docs.solapi.com/api-reference/message-status-codes)). The "EUC-KR" of `encoding_rs` is, as in
+//! browsers, Microsoft's extension CP949, which has all 11,172 syllables. For example, 똠 and 펲 are only in the
+//! extension.
 
 use std::sync::LazyLock;
 
 use encoding_rs::{EUC_KR, EncoderResult};
 use unicode_normalization::char::decompose_compatible;
 
-/// First bytes and second bytes of KS X 1001 in EUC-KR; those of the extension are lower.
+/// The lowest value of both bytes of a KS X 1001 character in EUC-KR. Characters of the extension have a lower byte.
 const COMPLETED: u8 = 0xA1;
 
 const INITIALS: [char; 19] =
@@ -22,12 +24,12 @@ const FIRST_SYLLABLE: u32 = 0xAC00;
 const LAST_SYLLABLE: u32 = 0xD7A3;
 const FIRST_VOWEL: u32 = 0x314F;
 
-/// A text as text messages carry it. Each other letter becomes an equal one where there is one (ä → a, 똠 → 또ㅁ, – → -), and is left out where
-/// there is none, as of an emoji. May be empty.
+/// Converts a text to the characters that carriers support. An unsupported character is replaced by a similar one (ä
+/// → a, 똠 → 또ㅁ, – → -), or removed if there is none, as for an emoji. The result may be empty.
 pub(crate) fn carried(text: &str) -> String {
     let mut written = String::with_capacity(text.len());
     let mut is_whole = true;
-    // Composed first: some devices write 가 as ㄱ and ㅏ.
+    // Compose first, because some devices write 가 as ㄱ and ㅏ.
     for c in input::text::composed(text).chars() {
         if is_carried_syllable(c) || is_carried(c) {
             written.push(c);
@@ -40,7 +42,7 @@ pub(crate) fn carried(text: &str) -> String {
     if is_whole {
         return written;
     }
-    // No gaps where something was.
+    // Collapse the spaces that removed characters have left behind.
     let lines = written.split('\n').map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
     lines.collect::<Vec<_>>().join("\n").trim().to_owned()
 }
@@ -49,11 +51,11 @@ fn is_carried(c: char) -> bool {
     if c.is_ascii() {
         return true;
     }
-    // In the set, and nothing to be seen: a soft hyphen, and a filler that people take for a name.
+    // These are in the set but invisible: the soft hyphen, and the Hangul filler, which people use as a blank name.
     if matches!(c, '\u{ad}' | '\u{3164}') {
         return false;
     }
-    // Added to the set in 1998; not every telephone has heard of it.
+    // These were added to the set in 1998, and some phones lack them.
     if matches!(c, '€' | '®') {
         return false;
     }
@@ -63,7 +65,7 @@ fn is_carried(c: char) -> bool {
     result == EncoderResult::InputEmpty && bytes[..written].iter().all(|byte| *byte >= COMPLETED)
 }
 
-/// From a table: the encoder searches for each.
+/// Looks up a syllable in a table, which is faster than the encoder's search.
 fn is_carried_syllable(c: char) -> bool {
     static CARRIED: LazyLock<Vec<bool>> = LazyLock::new(|| ('가'..='힣').map(is_carried).collect());
     u32::from(c).checked_sub(FIRST_SYLLABLE).is_some_and(|at| CARRIED.get(at as usize) == Some(&true))
@@ -80,7 +82,8 @@ fn write_otherwise(c: char, written: &mut String) {
     });
 }
 
-/// A syllable that is not in the set: without what it ends in, which follows, or in single letters.
+/// Spells a syllable that is not in the set. Its final consonant is split off; if the rest is not in the set either, it
+/// is written as single letters.
 fn spell(syllable: char, written: &mut String) {
     let index = u32::from(syllable) - FIRST_SYLLABLE;
     let (open, last) = (index - index % 28, index % 28);
@@ -96,7 +99,7 @@ fn spell(syllable: char, written: &mut String) {
     }
 }
 
-/// Signs that Unicode does not relate to those of the set.
+/// Returns a substitute for a symbol that Unicode does not decompose into supported characters.
 fn sign(c: char) -> Option<&'static str> {
     Some(match c {
         '‐' | '‑' | '‒' | '–' | '—' | '−' => "-",

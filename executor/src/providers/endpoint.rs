@@ -1,4 +1,4 @@
-//! Where a provider is, and how it is called.
+//! The HTTP client that all provider adapters use.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -10,32 +10,35 @@ use crate::outbound::{self, Roots, cause_of, retry_after};
 use crate::outcome::RETRY_AFTER_MAX;
 use crate::providers::Error;
 
-/// Bytes of an answer that are read; no provider here says more.
+/// The size limit of a response body. No supported provider sends more.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
-/// Connections that wait for the next call: more than an executor handles at once, or every burst would open them anew, each with a handshake.
+/// The limit of idle connections. It exceeds an executor's usual concurrency, or every burst would need new connections
+/// and TLS handshakes.
 const IDLE_CONNECTIONS_MAX: usize = 256;
 const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 const TIMEOUT_MAX: Duration = Duration::from_secs(120);
 
-/// Where a provider is.
+/// The address and connection settings of a provider's API.
 #[derive(Clone, Debug)]
 pub struct EndpointConfig {
-    /// `https://…`, or `http://…` for a loopback address. What a provider publishes is appended to its path.
+    /// The base URL: `https://…`, or `http://…` for a loopback address. The provider's API paths are appended to its
+    /// path.
     pub base_url: String,
-    /// From the first byte of connecting to the last of the answer, of which connecting may take half. 100 ms..=120 s. Default: 10 s.
+    /// The time limit of a call, from connecting to the end of the response. Connecting may take half of it. 100 ms to
+    /// 120 s. Default: 10 s.
     pub timeout: Duration,
-    /// A PEM file with the only certificates to be trusted. Default: those the system trusts.
+    /// A PEM file with the only root certificates to trust. Default: the system's.
     pub ca_file: Option<PathBuf>,
 }
 
 impl EndpointConfig {
-    /// This URL, and the defaults.
+    /// Creates settings with this URL and the defaults.
     pub fn new(base_url: impl Into<String>) -> Self {
         EndpointConfig { base_url: base_url.into(), timeout: Duration::from_secs(10), ca_file: None }
     }
 }
 
-/// A provider that can be called.
+/// An HTTP client for one provider.
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     client: Client,
@@ -43,7 +46,7 @@ pub(crate) struct Endpoint {
     timeout: Duration,
 }
 
-/// What a provider answered.
+/// A complete response of a provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Answer {
     pub(crate) status: u16,
@@ -51,10 +54,10 @@ pub(crate) struct Answer {
     pub(crate) body: Vec<u8>,
 }
 
-/// Why there is no answer.
+/// The reason why a call has no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum NoAnswer {
-    /// Nobody was there to take the request: no name, no connection, no TLS.
+    /// The request was certainly not sent: the name lookup, the connection or the TLS handshake failed.
     NotReached(String),
     /// The request may have arrived.
     Unknown(String),
@@ -90,11 +93,11 @@ impl Endpoint {
         self.client.post(self.url(segments))
     }
 
-    /// Sends a request and reads the whole answer.
+    /// Sends a request and reads the whole response.
     pub(crate) async fn send(&self, request: RequestBuilder) -> Result<Answer, NoAnswer> {
         match request.send().await {
             Ok(response) => self.read(response).await,
-            // Builder: it could not even be written down.
+            // A builder error means that the request could not even be constructed.
             Err(error) if error.is_connect() || error.is_builder() => Err(NoAnswer::NotReached(self.text_of(&error))),
             Err(error) => Err(NoAnswer::Unknown(self.text_of(&error))),
         }
@@ -119,10 +122,10 @@ impl Endpoint {
         }
     }
 
-    /// Each segment is escaped: a key with a slash in it names no other path.
+    /// Appends segments to the base URL. Each is escaped, so a key that contains a slash cannot select another path.
     fn url(&self, segments: &[&str]) -> Url {
         let mut url = self.base.clone();
-        // Of URLs that are no base there is none here (`base_url`).
+        // This always succeeds, because `base_url` accepts only URLs with a path.
         if let Ok(mut path) = url.path_segments_mut() {
             path.pop_if_empty().extend(segments);
         }
@@ -147,7 +150,7 @@ fn x_retry_after(response: &Response) -> Option<Duration> {
 fn base_url(text: &str) -> Result<Url, Error> {
     let wrong = |what: &str| Error::new("base_url", format!("{text:?}: {what}"));
     let url: Url = text.parse().map_err(|error| wrong(&format!("a URL expected: {error}")))?;
-    // First, for the text of an error must not show them.
+    // Check this first, because the other errors show the URL.
     if !url.username().is_empty() || url.password().is_some() {
         return Err(Error::new("base_url", "a URL without user and password expected; secrets are read from files"));
     }
@@ -163,7 +166,7 @@ fn base_url(text: &str) -> Result<Url, Error> {
     Ok(url)
 }
 
-/// An address of this machine, or the name every system gives it.
+/// Returns whether the host is a loopback address or `localhost`.
 fn is_loopback(url: &Url) -> bool {
     let Some(host) = url.host_str() else { return false };
     let bare = host.trim_start_matches('[').trim_end_matches(']');

@@ -1,16 +1,19 @@
-//! Firebase Cloud Messaging, HTTP v1: notifications of apps on Android, iOS and in browsers.
+//! Firebase Cloud Messaging (HTTP v1): push notifications for apps on Android, iOS and the web.
 //!
-//! What the contract says ([send](https://firebase.google.com/docs/reference/fcm/rest/v1/projects.messages/send),
-//! [error codes](https://firebase.google.com/docs/reference/fcm/rest/v1/ErrorCode),
-//! [service accounts](https://developers.google.com/identity/protocols/oauth2/service-account)), and what follows here:
+//! The adapter relies on these parts of the documentation
+//! ([send](https://firebase.google.com/docs/reference/fcm/rest/v1/projects.messages/send), [error
+//! codes](https://firebase.google.com/docs/reference/fcm/rest/v1/ErrorCode), [service
+//! accounts](https://developers.google.com/identity/protocols/oauth2/service-account)):
 //!
-//! - A request carries an OAuth 2 token of an hour, got for an assertion that is signed (RS256) with the key of a service
-//!   account. It is kept until shortly before it ends, and one call at a time fetches the next.
-//! - There is no idempotency key and no way to ask for a message. A notification carries [`tag`] as Android's `tag` and
-//!   as `apns-collapse-id`, so that one which is sent twice replaces itself on the device instead of appearing twice.
-//! - 404 `UNREGISTERED`: the app is gone from the device. 429 `QUOTA_EXCEEDED`: wait as `Retry-After` says, else a minute.
-//!   503 `UNAVAILABLE`: refused for load. Any other 5xx may hide a message that was taken.
-//! - Notification and data together have 4,096 bytes.
+//! - A request carries an OAuth 2 token that is valid for an hour. It is obtained with an assertion that is signed
+//!   (RS256) with the key of a service account. The adapter caches it until shortly before it expires, and only one
+//!   call at a time fetches the next one.
+//! - There is no idempotency key and no way to look up a message. A notification carries [`tag`] as Android's `tag` and
+//!   as `apns-collapse-id`, so a duplicate replaces the original on the device.
+//! - 404 `UNREGISTERED` means that the app was removed from the device. 429 `QUOTA_EXCEEDED` is retried after
+//!   `Retry-After`, or after a minute. 503 `UNAVAILABLE` is a rejection because of load. After any other 5xx, the
+//!   message may have been accepted.
+//! - The notification and its data may have 4,096 bytes together.
 
 mod token;
 
@@ -30,23 +33,24 @@ use super::message::{
 };
 use token::{ServiceAccount, TokenError, Tokens};
 
-/// Bytes of notification and data.
+/// The size limit of a notification and its data together.
 const PAYLOAD_BYTES_MAX: usize = 4_096;
 /// How long to wait after 429 without Retry-After, as the provider's documentation asks.
 const QUOTA_WAIT: Duration = Duration::from_secs(60);
 
-/// Settings of a project.
+/// The settings of a Firebase project.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where the API is, and how long one call may take; a send that needs a token first makes two. Tokens are got with the same
-    /// settings from where the account's file says.
+    /// The address of the API and the time limit of one call. A send that first needs a token makes two calls. Token
+    /// requests use the same settings, with the address in the service account file.
     pub endpoint: EndpointConfig,
-    /// The JSON file of the service account, as Google's console gives it out. Names project, key and token address.
+    /// The JSON file of the service account, as downloaded from Google's console. It contains the project id, the key
+    /// and the token address.
     pub service_account_file: PathBuf,
 }
 
 impl Config {
-    /// With the public address and 10 s per call.
+    /// Creates settings with the public address of FCM and a time limit of 10 s per call.
     pub fn new(service_account_file: impl Into<PathBuf>) -> Self {
         Config {
             endpoint: EndpointConfig::new("https://fcm.googleapis.com"),
@@ -55,7 +59,7 @@ impl Config {
     }
 }
 
-/// Notifications to the devices of one project. Cheap to clone.
+/// A provider of push notifications for one Firebase project. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Fcm(Arc<Project>);
 
@@ -67,7 +71,7 @@ struct Project {
 }
 
 impl Fcm {
-    /// Reads the key; calls nobody.
+    /// Validates the settings and reads the service account's key. It makes no network call.
     pub fn new(config: Config) -> Result<Self, Error> {
         let endpoint = Endpoint::new(&config.endpoint)?;
         let account = ServiceAccount::from_file(&config.service_account_file)?;
@@ -92,7 +96,7 @@ impl Fcm {
             Ok(answer) => {
                 let outcome = judge(&answer, &message.to);
                 if answer.status == 401 {
-                    // Taken back before its time; the next attempt gets a new one.
+                    // The token was revoked before it expired. The next attempt fetches a new one.
                     self.0.tokens.forget(&token).await;
                 }
                 outcome
@@ -126,7 +130,8 @@ impl MessageProvider for Fcm {
     }
 
     fn is_about_account(&self, code: &str) -> bool {
-        // The first are those of OAuth, when no token is given; the last is the certificate for Apple or the key for browsers.
+        // The first codes are OAuth errors from the token request. The last one is about the APNs certificate or the
+        // web push key.
         matches!(
             code,
             "invalid_grant"
@@ -166,7 +171,7 @@ fn prepare(message: &Message) -> Result<Value, InvalidMessage> {
         "android": { "priority": "HIGH", "notification": { "tag": tag } },
         "apns": { "headers": { "apns-priority": "10", "apns-collapse-id": tag } },
     }});
-    // Browsers open secure addresses only, and FCM refuses others.
+    // Web push opens only https:// links, and FCM rejects others.
     if let Some(link) = message.link.as_ref().filter(|link| link.url.starts_with("https://")) {
         body["message"]["webpush"] = json!({ "fcm_options": { "link": link.url } });
     }
@@ -188,7 +193,7 @@ struct ErrorFacts {
 }
 
 impl ErrorFacts {
-    /// The code of FCM's own, which says more than the status of the call.
+    /// Returns FCM's own error code, which is more specific than the call's status, or else that status.
     fn code(&self) -> Option<&str> {
         let of_fcm = |detail: &&Value| {
             detail["@type"].as_str().is_some_and(|kind| kind.ends_with("google.firebase.fcm.v1.FcmError"))
@@ -208,7 +213,7 @@ fn judge(answer: &Answer, to: &Address) -> SendOutcome {
             None => SendOutcome::Unknown { error: format!("HTTP {status} without the name of a message") },
         };
     }
-    // What cannot be read has no fields; the status alone decides then.
+    // If the body cannot be parsed, the HTTP status decides alone.
     let facts = serde_json::from_slice::<ErrorBody>(&answer.body).unwrap_or_default().error;
     let text =
         said(&first_of(&[facts.message.as_deref(), Some(&String::from_utf8_lossy(&answer.body))], "no text"), to);
@@ -219,7 +224,7 @@ fn judge(answer: &Answer, to: &Address) -> SendOutcome {
         (429, _) => SendOutcome::Later { after: after.or(Some(QUOTA_WAIT)), error },
         (408 | 425, _) => SendOutcome::Later { after, error },
         (503, Some("UNAVAILABLE")) => SendOutcome::Later { after, error },
-        // Of the certificate for Apple or the browser's key: no new token mends that.
+        // The APNs certificate or the web push key is invalid, so a new token would not help.
         (401, Some("THIRD_PARTY_AUTH_ERROR")) => rejected("THIRD_PARTY_AUTH_ERROR"),
         (401, _) => SendOutcome::Later { after, error },
         (400..=499, code) => rejected(code.unwrap_or(&format!("HTTP {status}"))),

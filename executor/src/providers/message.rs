@@ -1,9 +1,9 @@
-//! Messages to people, and what a provider that carries them has to tell.
+//! Messages to people, and the interface of the providers that deliver them.
 //!
-//! An adapter ([`solapi`](super::solapi), [`fcm`](super::fcm), [`smtp`](super::smtp), [`slack`](super::slack)) sends one
-//! message once and says what became of it as exactly as the provider's contract allows: the difference between
-//! [`SendOutcome::Later`] and [`SendOutcome::Unknown`] is whether sending again may deliver twice. What follows from an
-//! outcome (another attempt, the next channel, a refund) is for the caller, who keeps the record.
+//! An adapter ([`solapi`](super::solapi), [`fcm`](super::fcm), [`smtp`](super::smtp), [`slack`](super::slack)) sends a
+//! message once, and reports the outcome as exactly as the provider's API allows. After [`SendOutcome::Later`] it is
+//! safe to send again; after [`SendOutcome::Unknown`] that may deliver a duplicate. The caller keeps the record and
+//! decides what follows: a retry, the next channel, or a refund.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -15,15 +15,16 @@ use tokio::time::Instant;
 
 use super::address::Address;
 
-/// A provider of messages on one channel.
+/// A provider that delivers messages on one channel.
 pub trait MessageProvider: Send + Sync + 'static {
-    /// The provider and its channel, for logs, metrics and records: `solapi-kakao`. Never changes once used.
+    /// Returns the name of the provider and its channel, such as `solapi-kakao`. It appears in logs, metrics and stored
+    /// records, so it must never change.
     fn name(&self) -> &'static str;
 
-    /// What the message appears as to the one who gets it.
+    /// Returns the channel on which recipients get the messages.
     fn channel(&self) -> Channel;
 
-    /// Whether the same key sent again is recognized by the provider.
+    /// Returns whether the provider deduplicates messages by their idempotency key.
     fn idempotency(&self) -> Idempotency;
 
     /// Sends a message once. It may wait for the provider's call limit, but never repeats a call that may have been
@@ -36,10 +37,10 @@ pub trait MessageProvider: Send + Sync + 'static {
         Box::pin(async move { if Instant::now() > deadline { None } else { Some(self.send(message).await) } })
     }
 
-    /// Looks for a message that may have been accepted: what to do after [`SendOutcome::Unknown`].
+    /// Searches for a message that may have been accepted. Call it after [`SendOutcome::Unknown`].
     ///
-    /// `idempotency_key` and `to` are those of the message; `not_before` is a moment before it was first sent. Providers
-    /// show what they accepted with a delay, so one [`FindOutcome::NotFound`] right after sending proves little.
+    /// `idempotency_key` and `to` are those of the message, and `not_before` is a time before it was first sent.
+    /// Providers list accepted messages with a delay, so one [`FindOutcome::NotFound`] soon after sending is no proof.
     fn query<'a>(
         &'a self,
         idempotency_key: &'a str,
@@ -47,7 +48,8 @@ pub trait MessageProvider: Send + Sync + 'static {
         not_before: SystemTime,
     ) -> BoxFuture<'a, FindOutcome>;
 
-    /// As [`query`](Self::query), for a message that was sent under any of these keys. One that did not fail counts before one that did.
+    /// Like [`query`](Self::query), for a message that was sent with any of these keys. A message that has not failed
+    /// takes precedence over one that has.
     fn query_any<'a>(
         &'a self,
         keys: &'a [String],
@@ -67,15 +69,15 @@ pub trait MessageProvider: Send + Sync + 'static {
         })
     }
 
-    /// What became of a message that was accepted, by the provider's name for it. [`FindOutcome::NotFound`] when it has no more to say about
-    /// it, as a provider never has that does not say what becomes of messages.
+    /// Returns the delivery status of an accepted message, given the provider's id for it. [`FindOutcome::NotFound`]
+    /// means that no further status will come. That is the default, for providers that do not report deliveries.
     fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {
         let _ = provider_id;
         Box::pin(std::future::ready(FindOutcome::NotFound))
     }
 
-    /// Whether a message that was [`Rejected`](SendOutcome::Rejected) with this code was refused for what concerns the account: no balance,
-    /// a wrong key, a sender that nobody registered. Then everybody's is, until somebody mends it.
+    /// Returns whether this code of [`SendOutcome::Rejected`] is about the account, for example an empty balance, a
+    /// wrong key or an unregistered sender. The provider then rejects all messages until an operator fixes the account.
     fn is_about_account(&self, code: &str) -> bool {
         let _ = code;
         false
@@ -89,7 +91,7 @@ pub trait MessageProvider: Send + Sync + 'static {
     }
 }
 
-/// What a message appears as to the one who gets it.
+/// The medium in which a recipient gets a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Channel {
     /// A notification in KakaoTalk (AlimTalk), from a template that Kakao has approved.
@@ -98,14 +100,14 @@ pub enum Channel {
     Sms,
     /// An e-mail.
     Email,
-    /// A notification of an app.
+    /// A push notification of an app.
     Push,
-    /// A line for those who operate the service.
+    /// An alert for the operators of the service.
     Operator,
 }
 
 impl Channel {
-    /// The name in records, labels and settings: `kakao`, `sms`, `email`, `push`, `operator`.
+    /// Returns the name used in records, labels and settings: `kakao`, `sms`, `email`, `push` or `operator`.
     pub fn as_str(self) -> &'static str {
         match self {
             Channel::Kakao => "kakao",
@@ -117,19 +119,19 @@ impl Channel {
     }
 }
 
-/// What a provider does with a key it has seen.
+/// A provider's support for idempotency keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Idempotency {
-    /// The same key sent again within this time is not delivered again.
+    /// The provider delivers only one message for each key.
     Honoured {
         /// How long the provider remembers a key.
         within: Duration,
     },
-    /// Sending again may deliver again.
+    /// Sending a message again may deliver a duplicate.
     None,
 }
 
-/// A language a person reads.
+/// The language of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Language {
     /// Korean, `ko`.
@@ -140,7 +142,7 @@ pub enum Language {
 }
 
 impl Language {
-    /// The tag of BCP 47: `ko` or `en`.
+    /// Returns the BCP 47 tag: `ko` or `en`.
     pub fn tag(self) -> &'static str {
         match self {
             Language::Korean => "ko",
@@ -149,26 +151,27 @@ impl Language {
     }
 }
 
-/// Something to tell one person.
+/// A message to one recipient.
 ///
-/// Whoever makes one fills `body` even for a channel that sends a template: it is the text message that goes out where KakaoTalk does
-/// not deliver.
+/// Always set `body`, even for a channel that sends a template: it becomes the text message that is sent if KakaoTalk
+/// cannot deliver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message {
-    /// Who gets it. A provider refuses an address of another kind than its channel needs.
+    /// The recipient. A provider rejects an address that is of the wrong kind for its channel.
     pub to: Address,
-    /// A few words: subject of an e-mail or long text, first line of a notification. 1 to 200 characters, one line.
+    /// The subject of an e-mail or a long text message, or the first line of a notification. One line of 1 to 200
+    /// characters.
     pub title: String,
     /// The text, 1 to 2,000 characters.
     pub body: String,
-    /// Where to go on.
+    /// A link for the recipient to open.
     pub link: Option<Link>,
-    /// What to fill in where texts have to be approved beforehand (Kakao).
+    /// The template and its values, for a channel that accepts only approved texts (Kakao).
     pub template: Option<Template>,
-    /// The same for every attempt at the same message, and for no other. 1 to 512 bytes of printable ASCII. Providers get
-    /// [`tag`] of it, which says nothing about what it was made of.
+    /// A key that is the same for every attempt to send this message, and different for any other message. 1 to 512
+    /// bytes of printable ASCII. Providers see only its hash, [`tag`].
     pub idempotency_key: String,
-    /// What it is written in.
+    /// The language of the texts.
     pub language: Language,
 }
 
@@ -177,77 +180,77 @@ pub struct Message {
 pub struct Link {
     /// The text of the button, 1 to 40 characters. Kakao allows 14.
     pub label: String,
-    /// Begins with `https://` or `http://`; at most 1,000 bytes of ASCII.
+    /// The target: at most 1,000 bytes of ASCII that begin with `https://` or `http://`.
     pub url: String,
 }
 
-/// An approved text with gaps.
+/// A text with placeholders that the provider has approved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {
-    /// The provider's name for it, 1 to 100 characters.
+    /// The provider's id of the template, 1 to 100 characters.
     pub id: String,
-    /// What goes into each gap, by its name without decoration: `name` for `#{name}`. At most 50.
+    /// The values of at most 50 placeholders. The key for `#{name}` is `name`.
     pub variables: BTreeMap<String, String>,
 }
 
-/// What became of one attempt to send.
+/// The outcome of one attempt to send a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SendOutcome {
-    /// The provider took it and will try to deliver it.
+    /// The provider accepted the message and will try to deliver it.
     Accepted {
-        /// The provider's name for the message.
+        /// The provider's id of the message.
         provider_id: String,
     },
-    /// It is not taken as it is, and another channel may. For good, unless the account is at fault
-    /// ([`MessageProvider::is_about_account`]): then it would be taken once somebody has mended that.
+    /// The message was rejected, but another channel may accept it. The rejection is permanent, unless it is about the
+    /// account ([`MessageProvider::is_about_account`]): then a retry succeeds once the account is fixed.
     Rejected {
-        /// The provider's code, or one of our own in lower case when the message did not get that far.
+        /// The provider's error code, or a lower-case code of the adapter, such as `invalid_message`.
         code: String,
-        /// For people.
+        /// A description for operators.
         message: String,
     },
-    /// Nothing is behind this address any more; it should not be used again.
+    /// The address no longer exists and should not be used again.
     Unregistered,
-    /// Certainly not accepted: sending again cannot deliver twice.
+    /// The message was certainly not accepted, so a retry cannot deliver a duplicate.
     Later {
-        /// How long the provider asks to wait.
+        /// The delay that the provider asks for.
         after: Option<Duration>,
-        /// For people.
+        /// A description for operators.
         error: String,
     },
-    /// It may have been accepted. [`MessageProvider::query`] before sending again.
+    /// The message may have been accepted. Call [`MessageProvider::query`] before sending it again.
     Unknown {
-        /// For people.
+        /// A description for operators.
         error: String,
     },
 }
 
-/// What a provider knows of a message.
+/// The result of looking up a message at a provider.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FindOutcome {
-    /// It was accepted.
+    /// The provider has accepted the message.
     Found {
-        /// The provider's name for the message.
+        /// The provider's id of the message.
         provider_id: String,
-        /// Whether it reached the person; `None` while that is open.
+        /// Whether the message reached the recipient, or `None` while its delivery is pending.
         delivered: Option<bool>,
     },
-    /// The provider lists what it accepted, and this is not among it.
+    /// The message is not in the provider's list of accepted messages.
     NotFound,
-    /// The provider cannot be asked, or did not answer.
+    /// The provider has no way to look up messages, or the lookup failed.
     CannotTell {
-        /// For people.
+        /// A description for operators.
         reason: String,
     },
 }
 
-/// What a message may not look like.
+/// The error for a message that fails validation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {expected}")]
 pub struct InvalidMessage {
-    /// The field at fault.
+    /// The name of the invalid field.
     pub field: &'static str,
-    /// What it has to be.
+    /// A description of the values that are valid.
     pub expected: String,
 }
 
@@ -258,14 +261,15 @@ impl InvalidMessage {
 }
 
 impl From<InvalidMessage> for SendOutcome {
-    /// The code is `invalid_message`: nothing was sent, and nothing would be another time.
+    /// Returns a permanent rejection with the code `invalid_message`. Nothing was sent.
     fn from(invalid: InvalidMessage) -> Self {
         SendOutcome::Rejected { code: "invalid_message".into(), message: invalid.to_string() }
     }
 }
 
 impl Message {
-    /// Checks what holds on every channel. Adapters do so before they send, and add the limits of their own.
+    /// Checks the limits that apply on every channel. Adapters call it before they send, and then check their own
+    /// limits.
     pub fn validate(&self) -> Result<(), InvalidMessage> {
         let of_length = |field, text: &str, max: usize| {
             let length = text.chars().count();
@@ -307,16 +311,18 @@ impl Message {
     }
 }
 
-/// The name a message goes by at providers: the first 128 bits of the SHA-256 of its idempotency key, in hex.
+/// Returns the tag that identifies a message at providers: the first 128 bits of the SHA-256 of its idempotency key, in
+/// hex.
 ///
-/// Keys name triggers and tenants, which are nobody else's business, and every provider has its own idea of length and
-/// letters. To search a provider's console for a key: `printf %s KEY | sha256sum | cut -c 1-32`.
+/// The key itself is not sent, because it reveals trigger ids and tenants, and because each provider has other limits
+/// on length and characters. To search a provider's console for a key, compute its tag with `printf %s KEY | sha256sum
+/// | cut -c 1-32`.
 pub fn tag(idempotency_key: &str) -> String {
     let digest = digest::digest(&digest::SHA256, idempotency_key.as_bytes());
     hex(&digest.as_ref()[..16])
 }
 
-/// Bytes as digits in lower case.
+/// Formats bytes as lower-case hex.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     use std::fmt::Write;
     bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut text, byte| {
@@ -325,10 +331,10 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
     })
 }
 
-/// Characters of what a provider said that are passed on.
+/// The number of characters of a provider's text that [`sanitize`] keeps.
 const SAID_CHARS_MAX: usize = 300;
 
-/// What a provider said, fit for logs and records: on one line, of bounded length, without the address it was about.
+/// Makes a provider's text safe for logs and records: one line of limited length, without the recipient's address.
 pub(crate) fn said(text: &str, to: &Address) -> String {
     let line: String = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     let line = to.redact(&line);
@@ -338,7 +344,7 @@ pub(crate) fn said(text: &str, to: &Address) -> String {
     }
 }
 
-/// The first of these that says anything.
+/// Returns the first text that is not blank, or `otherwise`.
 pub(crate) fn first_of<'a>(texts: &[Option<&'a str>], otherwise: &'static str) -> Cow<'a, str> {
     let text = texts.iter().flatten().find(|text| !text.trim().is_empty());
     text.map_or(Cow::Borrowed(otherwise), |text| Cow::Borrowed(*text))

@@ -1,10 +1,14 @@
-//! Adapters to the providers outside: what moves money, and what reaches people.
+//! Adapters for external payment and message providers.
 //!
-//! An adapter makes one call and says what became of it in words its caller can act on; whether and when to try again is not its
-//! business. The words keep two things apart that look alike from afar: what was **certainly not** done, and what **nobody knows**.
-//! A time-out, a reset, an answer without sense are the latter, and money is asked after before it is moved again.
+//! [`payment`] and [`message`] define the two interfaces. [`toss`] implements the first; [`solapi`], [`fcm`], [`smtp`]
+//! and [`slack`] implement the second.
 //!
-//! Secrets are read from files and appear in no error and no `Debug`.
+//! An adapter makes one call and classifies its outcome. The caller decides whether and when to retry. The outcomes
+//! distinguish a call that **certainly had no effect** from one whose **effect is unknown**, such as after a timeout, a
+//! connection reset or an unreadable response. After an unknown outcome, the caller queries the payment before it moves
+//! money again.
+//!
+//! Secrets are read from files, and never appear in errors or `Debug` output.
 
 pub mod address;
 pub(crate) mod charset;
@@ -21,13 +25,13 @@ pub mod toss;
 pub use endpoint::EndpointConfig;
 pub use secret::Secret;
 
-/// What is wrong with the settings of an adapter.
+/// An invalid setting of an adapter.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {message}")]
 pub struct Error {
-    /// Which setting.
+    /// The name of the setting.
     pub field: &'static str,
-    /// What is wrong with it, and what was expected.
+    /// The reason why its value is invalid, and what was expected.
     pub message: String,
 }
 
@@ -37,10 +41,10 @@ impl Error {
     }
 }
 
-/// Characters of a provider's text that are kept.
+/// The number of characters of a provider's text that [`truncate`] keeps.
 const TEXT_CHARS_MAX: usize = 512;
 
-/// What a provider says, cut where it is too long.
+/// Shortens a provider's text for use in an error.
 pub(crate) fn cut(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).collect()
 }

@@ -1,13 +1,13 @@
-//! What moves money: the words every payment provider is spoken to in.
+//! The interface of payment providers: captures, queries and refunds.
 //!
-//! # Trying again
+//! # Retries
 //!
-//! | said | money | what to do |
+//! | outcome | money | next step |
 //! |---|---|---|
-//! | `Done`, `Declined`, `Refused`, `AlreadyDone` | known | nothing more |
-//! | `Mismatch` | taken, and not what was asked | [`Mismatch::is_ours`]: refund; tell a human |
-//! | `NotReached`, `Later` | nothing was moved by this call | again, not before `after` |
-//! | `Unknown` | nobody knows | [`PaymentProvider::query`], until it says something else |
+//! | `Done`, `Declined`, `Refused`, `AlreadyDone` | known | none |
+//! | `Mismatch` | captured, but not as requested | refund if [`Mismatch::is_ours`]; alert an operator |
+//! | `NotReached`, `Later` | not moved by this call | retry, no earlier than `after` |
+//! | `Unknown` | may have moved | call [`PaymentProvider::query`] until the state is known |
 //!
 //! A provider replays its first response to an idempotency key for days, errors included. So a retry after a stored
 //! error needs a new key. But after `Unknown` the first request may still be in flight, whatever a query shows:
@@ -22,18 +22,19 @@ use std::time::{Duration, SystemTime};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-/// Moves money. One call each, which is not tried again; a future that is dropped has done what `Unknown` says.
+/// A provider that captures and refunds payments. Its methods never retry. If the future of a call is dropped, treat
+/// the outcome as `Unknown`.
 pub trait PaymentProvider: Send + Sync + 'static {
-    /// What it is called in metrics and logs, lower case.
+    /// Returns the provider's name in lower case, for metrics and logs.
     fn name(&self) -> &'static str;
 
-    /// Captures what a customer has agreed to pay.
+    /// Captures a payment that a customer has authorized.
     fn confirm(&self, request: Confirm) -> BoxFuture<'static, ConfirmOutcome>;
 
-    /// What became of a payment. Moves nothing.
+    /// Returns the state of a payment. It moves no money.
     fn query(&self, payment: PaymentRef) -> BoxFuture<'static, QueryOutcome>;
 
-    /// Gives money back, all of it or a part.
+    /// Refunds all or part of a payment.
     fn cancel(&self, request: Cancel) -> BoxFuture<'static, CancelOutcome>;
 
     /// Queries a payment before a refund. The default calls [`query`](Self::query), and reports no tax-free amount.
@@ -54,50 +55,51 @@ pub trait PaymentProvider: Send + Sync + 'static {
         self.cancel(request).map(response).boxed()
     }
 
-    /// Whether an [open](QueryOutcome::Open) payment of this status waits for its customer, who was given an account and pays into it within days,
-    /// or never. Until then it can be cancelled.
+    /// Returns whether an [open](QueryOutcome::Open) payment with this status waits for a deposit into a virtual
+    /// account. The customer may pay within days, or never. Until then, the payment can be cancelled.
     fn waits_for_deposit(&self, status: &str) -> bool {
         let _ = status;
         false
     }
 
-    /// Until when this can be given back, by how and when it was paid. `None`: for a year and longer.
+    /// Returns the deadline for refunds, which depends on the method and time of the payment. `None` means a year or
+    /// more.
     fn refundable_until(&self, captured: &Captured) -> Option<SystemTime> {
         let _ = captured;
         None
     }
 }
 
-/// What is to be captured.
+/// A request to capture a payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Confirm {
-    /// The provider's name of the payment, which the customer's browser brought.
+    /// The provider's id of the payment, as received from the customer's browser.
     pub payment_key: String,
-    /// Our name of it.
+    /// The merchant's id of the payment.
     pub order_id: String,
-    /// Won, at least 1. From our own books, never from the browser.
+    /// The amount in won, at least 1. Take it from the merchant's own records, never from the browser.
     pub amount_won: u64,
-    /// Of this attempt: see the [module](self).
+    /// The key of this attempt. The [module](self) explains when it may change.
     pub idempotency_key: String,
 }
 
-/// Which payment is asked about.
+/// The id by which a payment is queried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PaymentRef {
-    /// The provider's name of it.
+    /// The provider's id of the payment.
     Key(String),
-    /// Our name of it.
+    /// The merchant's id of the payment.
     Order(String),
 }
 
-/// What is to be given back.
+/// A request to refund a payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cancel {
-    /// The provider's name of the payment.
+    /// The provider's id of the payment.
     pub payment_key: String,
-    /// For the customer's statement and the provider's staff, 1..=200 characters.
+    /// The reason, shown on the customer's statement and to the provider's staff. 1 to 200 characters.
     pub reason: String,
-    /// Won, at least 1. The rest stays captured.
+    /// The amount to refund in won, at least 1. The rest stays captured.
     pub amount_won: u64,
     /// The expected balance before the refund, in won. If the provider has another, the outcome is `Unknown`, and the
     /// provider should refund nothing. `None` accepts any balance.
@@ -106,135 +108,139 @@ pub struct Cancel {
     pub idempotency_key: String,
 }
 
-/// Money that was taken from a customer.
+/// A payment that was captured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Captured {
-    /// The provider's name of the payment.
+    /// The provider's id of the payment.
     pub payment_key: String,
-    /// Our name of it.
+    /// The merchant's id of the payment.
     pub order_id: String,
-    /// Won, as the provider has it.
+    /// The amount in won, according to the provider.
     pub amount_won: u64,
-    /// Means of payment in the provider's words, such as 카드. Empty when it does not say.
+    /// The payment method as the provider names it, such as 카드. It is empty if the provider reports none.
     pub method: String,
-    /// When.
+    /// The time of the capture.
     pub approved_at: SystemTime,
 }
 
-/// Money that was taken, and is not what was asked.
+/// A captured payment whose order or amount differs from the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mismatch {
-    /// What the provider says.
+    /// The capture that the provider reports.
     pub captured: Captured,
-    /// What was asked.
+    /// The order id of the request.
     pub asked_order_id: String,
-    /// What was asked, won.
+    /// The amount of the request, in won.
     pub asked_amount_won: u64,
 }
 
 impl Mismatch {
-    /// Whether it was taken for the order that was asked, so that it may be refunded. Otherwise it belongs to somebody else's.
+    /// Returns whether the capture is for the requested order, so that it may be refunded. Otherwise it belongs to
+    /// another order.
     pub fn is_ours(&self) -> bool {
         self.captured.order_id == self.asked_order_id
     }
 }
 
-/// What became of a [`Confirm`].
+/// The outcome of a [`Confirm`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConfirmOutcome {
-    /// Captured: this payment, for this order, this amount.
+    /// The payment was captured for the requested order and amount.
     Done(Captured),
-    /// Captured, and wrong.
+    /// The payment was captured, but for another order or amount.
     Mismatch(Mismatch),
-    /// Not captured, and it never will be: a customer has to pay anew. Also what could not be sent for what is in the request
-    /// ([`INVALID_ARGUMENT`]).
+    /// The payment was not captured and never will be, so the customer must pay again. This includes an invalid request
+    /// that was not sent ([`INVALID_ARGUMENT`]).
     Declined {
-        /// The provider's code.
+        /// The provider's error code.
         code: String,
-        /// The provider's words.
+        /// The provider's error message.
         message: String,
     },
-    /// Certainly not captured: nobody was there to ask.
+    /// The payment was certainly not captured, because the provider could not be reached.
     NotReached {
-        /// For a human.
+        /// A description for operators.
         error: String,
     },
-    /// Certainly not captured: too many ask, or not at this hour.
+    /// The payment was certainly not captured, for a temporary reason: a rate limit, maintenance, or a wrong merchant
+    /// setting.
     Later {
-        /// No earlier than this from now, where the provider says so.
+        /// The minimum delay before a retry, if the provider gives one.
         after: Option<Duration>,
-        /// For a human.
+        /// A description for operators.
         error: String,
     },
-    /// Captured or not: ask with a query.
+    /// The payment may have been captured. Find out with [`PaymentProvider::query`].
     Unknown {
-        /// For a human.
+        /// A description for operators.
         error: String,
     },
 }
 
-/// What became of a payment.
+/// The state of a payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QueryOutcome {
-    /// Captured, and nothing given back. [`Captured::judge`] compares it with what was asked.
+    /// The payment was captured, and nothing was refunded. [`Captured::judge`] compares it with the request.
     Done(Captured),
-    /// Captured, and given back in part or in whole.
+    /// The payment was captured, and then refunded in part or in full.
     Cancelled {
-        /// What was taken.
+        /// The original capture.
         captured: Captured,
-        /// Won that were given back, in all.
+        /// The total of all refunds, in won.
         refunded_won: u64,
-        /// Won that are still taken; 0 when all was given back.
+        /// The amount that is still captured, in won. It is 0 after a full refund.
         remaining_won: u64,
     },
-    /// Not captured, and it may still be.
+    /// The payment is not captured yet.
     Open {
-        /// In the provider's words.
+        /// The provider's name for the status.
         status: String,
     },
-    /// Not captured, and it never will be.
+    /// The payment was not captured and never will be.
     Ended {
-        /// In the provider's words.
+        /// The provider's name for the status.
         status: String,
     },
-    /// The provider knows no such payment. Within minutes of a confirm whose outcome is unknown, that may mean: not yet.
+    /// The provider does not know the payment. For some minutes after a confirmation with an unknown outcome, it may
+    /// still appear.
     NotFound,
-    /// It could not be found out.
+    /// The query failed.
     Unknown {
-        /// For a human.
+        /// A description for operators.
         error: String,
     },
 }
 
-/// What became of a [`Cancel`].
+/// The outcome of a [`Cancel`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CancelOutcome {
-    /// Given back.
+    /// The refund was made.
     Done {
-        /// Won, what was asked.
+        /// The refunded amount in won, which equals the requested amount.
         refunded_won: u64,
-        /// When.
+        /// The time of the refund.
         at: SystemTime,
     },
-    /// Nothing is left to be given back: by an earlier call, or by hand. A query says how much was.
+    /// Nothing is left to refund, because of an earlier call or a manual refund. A query returns the refunded amount.
     AlreadyDone,
-    /// Not given back, and it never will be this way: for a human.
+    /// The provider rejected the refund permanently. An operator must resolve it.
     Refused {
-        /// The provider's code.
+        /// The provider's error code.
         code: String,
-        /// The provider's words.
+        /// The provider's error message.
         message: String,
     },
-    /// Certainly not given back: nobody was there to ask, too many ask, not at this hour, or a setting of ours is wrong.
+    /// The refund was certainly not made, for a temporary reason: an unreachable provider, a rate limit, maintenance,
+    /// or a wrong merchant setting.
     Later {
-        /// No earlier than this from now, where the provider says so.
+        /// The minimum delay before a retry, if the provider gives one.
         after: Option<Duration>,
-        /// For a human.
+        /// A description for operators.
         error: String,
     },
-    /// Given back or not: ask with a query.
+    /// The refund may have been made. Find out with [`PaymentProvider::query`].
     Unknown {
-        /// For a human.
+        /// A description for operators.
         error: String,
     },
 }
@@ -274,13 +280,15 @@ impl RefundResponse {
     }
 }
 
-/// The code of what was never sent, because a field of the request is none the provider takes. The message names it.
+/// The error code of a request that was not sent because one of its fields is invalid. The message names the field.
 pub const INVALID_ARGUMENT: &str = "INVALID_ARGUMENT";
 
 impl Captured {
-    /// Compares what was captured with what was asked. Never [`ConfirmOutcome::Done`] unless payment, order and amount are the same.
+    /// Compares this capture with the request. Returns [`ConfirmOutcome::Done`] only if the payment key, the order and
+    /// the amount all match.
     ///
-    /// A capture of another payment says nothing about the one that was asked: that is [`ConfirmOutcome::Unknown`].
+    /// A capture with another payment key proves nothing about the requested payment, so it gives
+    /// [`ConfirmOutcome::Unknown`].
     pub fn judge(self, asked: &Confirm) -> ConfirmOutcome {
         if self.payment_key != asked.payment_key {
             return ConfirmOutcome::Unknown { error: "the answer is about another payment".to_owned() };

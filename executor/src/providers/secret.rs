@@ -1,24 +1,22 @@
-//! What nobody may read.
+//! Keys and passwords that are read from files.
 
 use std::fmt;
 use std::path::Path;
 
 use crate::providers::Error;
 
-/// Bytes of a secret: a private key in PEM fits.
+/// The size limit of a secret. A private key in PEM format fits.
 const SECRET_BYTES_MAX: u64 = 64 * 1_024;
 
-/// A key or password. Its `Debug` says nothing.
+/// A key or password. `Debug` does not show it.
 #[derive(Clone)]
 pub struct Secret(String);
 
 impl Secret {
-    /// Reads the file, without white space at either end. `field` is the setting an error names.
+    /// Reads a secret from a file, and trims the white space around it. `field` is the name of the setting, for errors.
     ///
-    /// # Errors
-    ///
-    /// When it cannot be read, is empty, or holds anything but printable ASCII and line ends, a byte order mark for example. The
-    /// error names the file and nothing of what is in it.
+    /// Returns an error if the file cannot be read, is empty, exceeds 64 KiB, or contains anything but printable ASCII
+    /// and line breaks. The error names the file but never shows its content.
     pub fn from_file(field: &'static str, path: &Path) -> Result<Self, Error> {
         let wrong = |what: &str| Error::new(field, format!("{}: {what}", path.display()));
         let size = std::fs::metadata(path).map_err(|error| wrong(&error.to_string()))?.len();
@@ -34,7 +32,7 @@ impl Secret {
         if is_plain { Ok(Secret(text.to_owned())) } else { Err(wrong("printable ASCII expected")) }
     }
 
-    /// The secret itself, to be sent and never to be shown.
+    /// Returns the secret's text. Use it only to authenticate, and never log it.
     pub fn expose(&self) -> &str {
         &self.0
     }

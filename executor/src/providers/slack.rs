@@ -1,11 +1,16 @@
-//! Slack, incoming webhooks: lines for those who operate the service.
+//! Slack incoming webhooks: alerts for the operators of the service.
 //!
-//! What the contract says ([webhooks](https://docs.slack.dev/messaging/sending-messages-using-incoming-webhooks),
-//! [rate limits](https://docs.slack.dev/apis/web-api/rate-limits)), and what follows here: the address is a secret that says
-//! which channel of which workspace; 200 with the text `ok` is the only success, and names no message; errors are a
-//! word in the body (400 `invalid_payload`, 403 `action_prohibited`, 404 `no_service`, `channel_not_found`, 410
-//! `channel_is_archived`); about one message a second is taken, then 429 with `Retry-After`. There is neither an
-//! idempotency key nor a way to ask, so after a time-out a line may appear twice; that is what one does with alerts.
+//! The adapter relies on these parts of the documentation
+//! ([webhooks](https://docs.slack.dev/messaging/sending-messages-using-incoming-webhooks), [rate
+//! limits](https://docs.slack.dev/apis/web-api/rate-limits)):
+//!
+//! - The webhook's URL is a secret, and selects the workspace and the channel.
+//! - The only success is 200 with the body `ok`. It contains no message id.
+//! - The body of an error is a code: 400 `invalid_payload`, 403 `action_prohibited`, 404 `no_service` or
+//!   `channel_not_found`, 410 `channel_is_archived`.
+//! - Slack accepts about one message per second, and then responds with 429 and `Retry-After`.
+//! - There is no idempotency key and no way to look up a message. After a timeout an alert may appear twice, which is
+//!   better than losing it.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,25 +26,26 @@ use super::message::{
 };
 use super::{Error, Secret};
 
-/// Settings of a channel.
+/// The settings of a Slack channel.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// A file with the address of the webhook and nothing else. `http://` to a loopback host only.
+    /// A file that contains only the webhook's URL. `http://` is allowed only for a loopback host.
     pub webhook_file: PathBuf,
-    /// For one call, 100 ms to 120 s.
+    /// The time limit of one call, 100 ms to 120 s.
     pub timeout: Duration,
-    /// A PEM file with the only certificates to be trusted. Default: those the system trusts.
+    /// A PEM file with the only root certificates to trust. Default: the system's.
     pub ca_file: Option<PathBuf>,
 }
 
 impl Config {
-    /// With 10 s per call.
+    /// Creates settings with a time limit of 10 s per call.
     pub fn new(webhook_file: impl Into<PathBuf>) -> Self {
         Config { webhook_file: webhook_file.into(), timeout: Duration::from_secs(10), ca_file: None }
     }
 }
 
-/// Lines to one channel of Slack. Takes messages to [`Address::operators`] only. Cheap to clone.
+/// A provider that posts to one Slack channel. It accepts only messages to [`Address::operators`]. It is cheap to
+/// clone.
 #[derive(Clone)]
 pub struct Slack(Arc<Webhook>);
 
@@ -49,12 +55,12 @@ struct Webhook {
 }
 
 impl Slack {
-    /// Reads the address; calls nobody.
+    /// Validates the settings and reads the webhook's URL. It makes no network call.
     pub fn new(config: Config) -> Result<Self, Error> {
         let Config { webhook_file, timeout, ca_file } = config;
         let address = Secret::from_file("webhook_file", &webhook_file)?;
         let endpoint = Endpoint::new(&EndpointConfig { base_url: address.expose().to_owned(), timeout, ca_file });
-        // What is wrong with an address is told with the address, which is the secret here.
+        // An error about `base_url` quotes the URL, which is a secret here, so replace that error.
         let endpoint = endpoint.map_err(|error| match error.field {
             "base_url" => {
                 let expected = "the address of a webhook is expected: https://, or http:// and a loopback address";
@@ -108,7 +114,7 @@ impl MessageProvider for Slack {
         Box::pin(async { FindOutcome::CannotTell { reason: "a webhook of Slack cannot be asked".to_owned() } })
     }
 
-    /// Whatever is not about the text is about the webhook: it was revoked, or its channel is gone.
+    /// Treats every error that is not about the text as one about the webhook: it was revoked, or its channel is gone.
     fn is_about_account(&self, code: &str) -> bool {
         !matches!(code, "invalid_message" | "invalid_payload" | "no_text" | "too_many_attachments" | "HTTP 400")
     }
@@ -127,7 +133,7 @@ fn prepare(message: &Message) -> Result<Value, InvalidMessage> {
     Ok(json!({ "text": text }))
 }
 
-/// The three letters with a meaning of their own, as Slack wants them.
+/// Escapes the three characters that Slack interprets.
 fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
@@ -138,7 +144,7 @@ fn judge(answer: &Answer, message: &Message) -> SendOutcome {
     let error = format!("HTTP {status}: {text}");
     let is_word = (1..=40).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_lowercase() || b == b'_');
     match status {
-        // Slack names no message; it goes by its tag.
+        // Slack returns no message id, so the tag serves as one.
         200 if text == "ok" => SendOutcome::Accepted { provider_id: tag(&message.idempotency_key) },
         408 | 425 | 429 => SendOutcome::Later { after, error },
         400..=499 => {

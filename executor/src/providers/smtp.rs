@@ -1,19 +1,22 @@
-//! SMTP: e-mail by way of a relay.
+//! E-mail through an SMTP relay.
 //!
-//! What the protocol says (RFC 5321, RFC 3463 for the codes with dots), and what follows here:
+//! The adapter relies on these parts of RFC 5321, and on the enhanced status codes of RFC 3463:
 //!
-//! - A message is the relay's from the moment it answers the end of the content with 250. What breaks before that end is sent was not
-//!   taken; what breaks after it may have been, and nobody can be asked.
-//! - 4xx means later, 5xx never; 5xx with 5.1.1, 5.1.6, 5.1.10 or 5.2.1 for the recipient means that nobody has this address.
-//!   Any 5xx that is not clearly about the recipient or the message counts as a rejection of the account.
-//! - `Message-ID` is made of [`tag`](super::message::tag), the same for every attempt: mail boxes of the larger providers show one that comes
-//!   twice once. That is a habit of theirs and no promise, hence [`Idempotency::None`].
+//! - The relay has accepted a message when it replies 250 to the end of the content. If the session fails before that
+//!   end is sent, the message was not accepted. If it fails afterwards, the outcome is unknown, and SMTP has no way to
+//!   look it up.
+//! - 4xx is a temporary failure and 5xx a permanent one. A 5xx for the recipient with 5.1.1, 5.1.6, 5.1.10 or 5.2.1
+//!   means that the address does not exist. Any 5xx that is not clearly about the recipient or the message counts as a
+//!   rejection of the account.
+//! - `Message-ID` contains the [`tag`](super::message::tag), which is the same for every attempt. Large mail providers
+//!   usually hide such a duplicate, but none promises to, hence [`Idempotency::None`].
+//! - The timeouts are those of section 4.5.3.2: minutes for a command, because a relay may first query DNS and other
+//!   servers, and ten minutes for the reply to the content. A client that disconnects earlier cannot learn whether its
+//!   message was accepted.
+//! - A mailbox may use greylisting (RFC 6647): it rejects an unknown sender temporarily, and accepts a retry some
+//!   minutes later.
 //!
-//! - How long to wait for what is in section 4.5.3.2: minutes for a command, for relays look up names and ask others meanwhile, and ten minutes
-//!   for the answer to the content. Whoever hangs up before that may have had the message taken and never learns of it.
-//! - A mail box may be greylisted (RFC 6647): who is unknown is told to come back, and is taken minutes later.
-//!
-//! Connections are kept for the next message, a few at most, and asked with NOOP before they are used again.
+//! A few connections are kept open for later messages, and checked with NOOP before they are reused.
 
 mod content;
 mod session;
@@ -38,49 +41,51 @@ use super::{Error, Secret};
 use content::Content;
 use session::{Broken, NOT_ADMITTED, Stage, judge};
 
-/// What RFC 5321 grants each command (4.5.3.2.2, 4.5.3.2.3), here for all of them together.
+/// The timeout that RFC 5321 gives each command (4.5.3.2.2, 4.5.3.2.3). Here it covers all commands together.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
-/// RFC 5321, 4.5.3.2.6.
+/// The timeout for the reply to the content (RFC 5321, 4.5.3.2.6).
 const CONTENT_TIMEOUT_MAX: Duration = Duration::from_secs(600);
-/// For connecting, and for one of our connections to be free: who waits keeps others from working.
+/// The time limit for connecting, and for waiting for a free connection. A handler that waits cannot do other work.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// How the way to the relay is protected.
+/// The encryption of the connection to the relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tls {
-    /// From the first byte; port 465.
+    /// TLS from the first byte, usually on port 465.
     Implicit,
-    /// After STARTTLS, which the relay has to offer; port 587.
+    /// TLS after STARTTLS, which the relay must offer, usually on port 587.
     StartTls,
-    /// Not at all; loopback hosts only.
+    /// No encryption. This is allowed only for a loopback host.
     None,
 }
 
-/// Settings of a relay.
+/// The settings of an SMTP relay.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Name or address of the relay.
+    /// The host name or IP address of the relay.
     pub host: String,
-    /// Its port.
+    /// The port of the relay.
     pub port: u16,
-    /// How the way there is protected.
+    /// The encryption of the connection.
     pub tls: Tls,
-    /// The user to log in as, if any; needs `password_file`.
+    /// The user to log in as, if any. It requires `password_file`.
     pub user: Option<String>,
-    /// A file with the password and nothing else.
+    /// A file that contains only the password.
     pub password_file: Option<PathBuf>,
-    /// Who the messages are from: `gifts@example.com` or `보신각 <gifts@example.com>`.
+    /// The From address: `gifts@example.com` or `보신각 <gifts@example.com>`.
     pub sender: String,
-    /// For everything up to the content together, 100 ms to 5 min. Connecting, and waiting for a free connection, may take 30 s of it.
+    /// The time limit for all steps before the content, 100 ms to 5 min. Connecting and waiting for a free connection
+    /// are each limited to 30 s, or to this value if it is lower.
     pub timeout: Duration,
-    /// For the relay to take the content, 100 ms to 10 min. What it has not answered then may have been sent, and nobody can be asked.
+    /// The time limit for the relay to accept the content, 100 ms to 10 min. After it, the outcome is unknown and
+    /// cannot be looked up.
     pub content_timeout: Duration,
-    /// Connections at a time, 1 to 100; further messages wait for one.
+    /// The maximum number of connections, 1 to 100. Further messages wait for a free one.
     pub connections_max: usize,
 }
 
 impl Config {
-    /// With TLS from the first byte on port 465, without log-in, with 4 connections and the times of RFC 5321.
+    /// Creates settings with implicit TLS on port 465, no login, 4 connections, and the timeouts of RFC 5321.
     pub fn new(host: impl Into<String>, sender: impl Into<String>) -> Self {
         Config {
             host: host.into(),
@@ -96,7 +101,7 @@ impl Config {
     }
 }
 
-/// E-mail by way of one relay. Cheap to clone.
+/// A provider that sends e-mail through one relay. It is cheap to clone.
 #[derive(Clone)]
 pub struct Smtp(Arc<Relay>);
 
@@ -111,12 +116,12 @@ struct Relay {
     timeout: Duration,
     content_timeout: Duration,
     places: Semaphore,
-    /// Never more than there are places.
+    /// The connections that can be reused. There are never more than `permits` allows.
     idle: Mutex<Vec<AsyncSmtpConnection>>,
 }
 
 impl Smtp {
-    /// Reads the password; calls nobody.
+    /// Validates the settings and reads the password. It makes no network call.
     pub fn new(config: Config) -> Result<Self, Error> {
         let Config { host, port, tls, user, password_file, sender, timeout, content_timeout, connections_max } = config;
         let name = |b: u8| b.is_ascii_alphanumeric() || b"-.:".contains(&b);
@@ -221,7 +226,7 @@ impl MessageProvider for Smtp {
 }
 
 impl Relay {
-    /// One message over one connection. A connection is kept only if everything went well.
+    /// Sends one message. Its connection is kept for reuse only after a success.
     async fn attempt(&self, content: &Content) -> Result<(), Broken> {
         let mut stage = Stage::Connect;
         let prepared = timeout(self.timeout, self.announce(content, &mut stage)).await;
@@ -238,7 +243,7 @@ impl Relay {
         Ok(())
     }
 
-    /// Everything up to the permission to send the content.
+    /// Gets a connection and sends MAIL, RCPT and DATA. `stage` records the progress, for errors.
     async fn announce(
         &self,
         content: &Content,
@@ -257,7 +262,7 @@ impl Relay {
         Ok(connection)
     }
 
-    /// A connection from before that still answers.
+    /// Returns an idle connection that still responds.
     async fn kept(&self) -> Option<AsyncSmtpConnection> {
         loop {
             let mut connection = self.idle.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).pop()?;
@@ -284,7 +289,7 @@ impl Relay {
     }
 }
 
-/// Whether this is a name or address of this machine.
+/// Returns whether the host is a loopback address or `localhost`.
 fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }

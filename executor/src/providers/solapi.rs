@@ -1,36 +1,40 @@
-//! SOLAPI: KakaoTalk notifications (AlimTalk) and text messages of one Korean account.
+//! SOLAPI: KakaoTalk notifications (AlimTalk) and text messages through one Korean account.
 //!
-//! What the contract says ([send](https://docs.solapi.com/api-reference/messages/sendSimpleMessage),
-//! [list](https://docs.solapi.com/api-reference/messages/getMessageList),
-//! [status codes](https://docs.solapi.com/api-reference/message-status-codes),
-//! [API keys](https://docs.solapi.com/authentication/api-key)), and what follows here:
+//! Create a [`Solapi`] for the account, and from it the providers [`Kakao`] and [`Sms`].
 //!
-//! - There is no idempotency key. `allowDuplicates` is about one recipient twice within one group of messages, and every call
-//!   makes a group of its own. So a message carries [`tag`] in `customFields`, and after a
-//!   time-out `/messages/v4/list` is searched for it. Messages are listed for six months.
-//! - Each request is signed with HMAC-SHA256 over date and salt; a signature is good once and for ±15 minutes, so a
-//!   request is never sent again as it is, and a clock that is wrong makes every request fail (403 `RequestTimeTooSkewed`).
-//! - Text messages are made of the letters of EUC-KR, KS X 1001 to be exact; anything else is refused (1029). What is not in there is written
-//!   otherwise before a text is counted.
-//! - Several messages go in one call of `/messages/v4/send-many/detail`, which says of each what became of it
+//! The adapter relies on these parts of the documentation
+//! ([send](https://docs.solapi.com/api-reference/messages/sendSimpleMessage),
+//! [list](https://docs.solapi.com/api-reference/messages/getMessageList), [status
+//! codes](https://docs.solapi.com/api-reference/message-status-codes), [API
+//! keys](https://docs.solapi.com/authentication/api-key)):
+//!
+//! - There is no idempotency key. `allowDuplicates` only concerns a recipient that occurs twice in one group of
+//!   messages, and every call creates a new group. So a message carries [`tag`] in `customFields`, and after a timeout
+//!   `/messages/v4/list` is searched for it. Messages stay in that list for six months.
+//! - Each request is signed with HMAC-SHA256 over a date and a salt. A signature is valid once and for ±15 minutes, so
+//!   every retry is signed again, and a wrong clock makes every request fail (403 `RequestTimeTooSkewed`).
+//! - Text messages may contain only the characters of KS X 1001 in EUC-KR; anything else is rejected (1029). The
+//!   adapter transliterates other characters before it measures a text.
+//! - One call of `/messages/v4/send-many/detail` sends several messages and returns a result for each
 //!   ([request](https://github.com/solapi/solapi-nodejs/blob/master/src/models/requests/messages/sendMessage.ts),
-//!   [answer](https://github.com/solapi/solapi-nodejs/blob/master/src/models/responses/sendManyDetailResponse.ts)).
-//! - 200 means the message was taken; `statusCode` says how: 2000 and 3000 on the way, 4000 done, others of 1xxx to 3xxx failed.
-//!   Other answers carry `errorCode` and `errorMessage`.
+//!   [response](https://github.com/solapi/solapi-nodejs/blob/master/src/models/responses/sendManyDetailResponse.ts)).
+//! - In a response with HTTP 200, each message has a `statusCode`: 2000 and 3000 are pending, 4000 is delivered, and
+//!   all other codes from 1xxx to 3xxx are failures. Other responses carry `errorCode` and `errorMessage`.
 //! - A call's messages form a [group](https://docs.solapi.com/api-reference/messages/groups/getmessagegroupinfo). Over
 //!   the account's daily quota the group is `FAILED`, while its messages stay at 2000 and are never sent.
 //! - Calls are paced to [`Limits`].
 //! - `messageIds` of the list is a [JSON array](https://solapi.com/developers/api/msg-getList).
-//! - An AlimTalk that fails after it was taken (nobody has KakaoTalk behind this number, or blocked the channel) is replaced by a text
-//!   message, by SOLAPI, unless `disableSms` forbids it
-//!   ([support](https://github.com/solapi/community/discussions/109)). Its text is that of `replacements`
+//! - An AlimTalk can fail after it was accepted, for example if the number has no KakaoTalk account or has blocked the
+//!   channel. SOLAPI then sends a text message instead, unless `disableSms` is set
+//!   ([support](https://github.com/solapi/community/discussions/109)). The text comes from `replacements`
 //!   ([example](https://github.com/solapi/solapi-asp/blob/master/examples/send_replacement.asp),
 //!   [type](https://github.com/solapi/solapi-kotlin/blob/main/src/main/java/com/solapi/sdk/message/model/Message.kt)),
-//!   else the template's. Nobody else would do it: whoever sent it has long been told that it was taken. What that means for sending
-//!   again stands at [`Kakao`].
-//! - `country` is the calling code of a number outside Korea, `to` the rest. Abroad there are short messages only
-//!   ([example](https://github.com/solapi/solapi-nodejs/blob/master/examples/javascript/common/src/sms/send_overseas_sms.js)), and no
-//!   AlimTalk.
+//!   or else from the template. The adapter leaves this on, because its caller has long since recorded the message as
+//!   accepted. [`Kakao`] explains how duplicates are avoided.
+//! - For a number outside Korea, `country` is the calling code and `to` is the rest. Such a number can get only short
+//!   messages
+//!   ([example](https://github.com/solapi/solapi-nodejs/blob/master/examples/javascript/common/src/sms/send_overseas_sms.js)),
+//!   and no AlimTalk.
 
 mod body;
 mod gathered;
@@ -68,32 +72,32 @@ use wire::Fallback;
 pub use limits::Limits;
 pub use wire::{Report, parse_reports};
 
-/// The name of [`tag`] in `customFields`, of which names may have 30 characters and values 100.
+/// The name of [`tag`] in `customFields`. SOLAPI allows 30 characters for a name and 100 for a value.
 const TAG_FIELD: &str = "bosingakTag";
-/// Messages to one recipient that are looked through for one.
+/// The maximum number of messages to one recipient that a search examines.
 const LISTED_MAX: usize = 1_000;
-/// Messages per page of the list.
+/// The number of messages per page of the list.
 const PAGE: usize = 100;
-/// The provider's clock may be behind ours.
+/// A search starts this much earlier, because the provider's clock may be behind ours.
 const CLOCK_MARGIN: Duration = Duration::from_secs(600);
-/// How far ahead of now messages are looked for: the list wants an end as well as a start, and nothing may lie behind it.
+/// A search ends this far in the future. The list requires an end date, and no message may lie after it.
 const LISTED_AHEAD: Duration = Duration::from_secs(48 * 3_600);
 
-/// Settings of an account.
+/// The settings of a SOLAPI account.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where the API is, and how long one call may take; a search makes up to ten.
+    /// The address of the API and the time limit of one call. A search for a message reads up to ten pages.
     pub endpoint: EndpointConfig,
-    /// The API key, as the console shows it.
+    /// The API key, as shown in SOLAPI's console.
     pub api_key: String,
-    /// A file with the API secret and nothing else.
+    /// A file that contains only the API secret.
     pub api_secret_file: PathBuf,
-    /// The registered number messages come from, Korean, as it is dialled: `0212345678`.
+    /// The sender's number, which must be Korean and registered with SOLAPI: `0212345678`.
     pub sender: String,
 }
 
 impl Config {
-    /// With the public address and 10 s per call.
+    /// Creates settings with the public address of SOLAPI and a time limit of 10 s per call.
     pub fn new(api_key: impl Into<String>, api_secret_file: impl Into<PathBuf>, sender: impl Into<String>) -> Self {
         Config {
             endpoint: EndpointConfig::new("https://api.solapi.com"),
@@ -104,7 +108,7 @@ impl Config {
     }
 }
 
-/// An account, of which channels are made. Cheap to clone.
+/// A SOLAPI account. Its channels share its connections, queues and call limits. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Solapi(Arc<Account>);
 
@@ -121,7 +125,8 @@ struct Account {
 }
 
 impl Solapi {
-    /// Reads the secret, and makes no call. Calls are paced to the default [`Limits`].
+    /// Validates the settings and reads the secret. It makes no network call. Calls are paced to the default
+    /// [`Limits`].
     pub fn new(config: Config) -> Result<Self, Error> {
         Solapi::with_limits(config, Limits::default())
     }
@@ -146,7 +151,8 @@ impl Solapi {
         })))
     }
 
-    /// KakaoTalk notifications of the channel with this `pfId` (the console's name for a Kakao channel, 1 to 100 characters).
+    /// Returns a provider of KakaoTalk notifications. `pf_id` is the id of a Kakao channel in SOLAPI's console, 1 to
+    /// 100 characters.
     pub fn kakao(&self, pf_id: &str) -> Result<Kakao, Error> {
         if !(1..=100).contains(&pf_id.len()) || !pf_id.bytes().all(|b| b.is_ascii_graphic()) {
             return Err(Error::new("pf_id", "1 to 100 bytes of printable ASCII are expected"));
@@ -154,12 +160,12 @@ impl Solapi {
         Ok(Kakao { account: self.clone(), pf_id: pf_id.to_owned() })
     }
 
-    /// Text messages.
+    /// Returns a provider of text messages.
     pub fn sms(&self) -> Sms {
         Sms { account: self.clone() }
     }
 
-    /// Returns `None` if the call could not start by the deadline.
+    /// Tags and sends a prepared message. Returns `None` if the call could not start by the deadline.
     async fn send(
         &self,
         message: &Message,
@@ -179,7 +185,7 @@ impl Solapi {
     async fn find(&self, keys: &[String], to: &Address, not_before: SystemTime, types: &[&str]) -> FindOutcome {
         let Some(number) = Number::of(to) else { return FindOutcome::NotFound };
         let since = rfc3339(not_before.checked_sub(CLOCK_MARGIN).unwrap_or(SystemTime::UNIX_EPOCH));
-        // The clock by which it was first sent may be ahead of ours.
+        // The clock of the executor that first sent the message may be ahead of ours.
         let latest = not_before.max(SystemTime::now());
         let until = rfc3339(latest.checked_add(LISTED_AHEAD).unwrap_or(latest));
         let tags: Vec<String> = keys.iter().map(|key| tag(key)).collect();
@@ -251,7 +257,7 @@ impl Solapi {
         }
     }
 
-    /// A signature, good once.
+    /// Returns an Authorization header, which is valid for one request.
     fn authorization(&self) -> Result<String, String> {
         let mut salt = [0; 16];
         SystemRandom::new().fill(&mut salt).map_err(|_| "the system has no random numbers".to_owned())?;
@@ -260,23 +266,25 @@ impl Solapi {
     }
 }
 
-/// KakaoTalk notifications (AlimTalk, type `ATA`) to Korean numbers. Needs [`Message::template`], as Kakao takes approved texts only,
-/// and a link becomes a button, which the template has to have: a label of at most 14 characters and a URL of at most 100 bytes. A
-/// template whose button has gaps of its own is sent without a link.
+/// A provider of KakaoTalk notifications (AlimTalk, type `ATA`) to Korean numbers.
 ///
-/// `title`, `body` and the link are what SOLAPI sends as a text message, as [`Sms`] would, when KakaoTalk does not deliver.
+/// It requires [`Message::template`], because Kakao accepts only approved texts. A link becomes a button, which the
+/// template must have; its label may have 14 characters and its URL 100 bytes. If the template's button has
+/// placeholders of its own, send the message without a link.
 ///
-/// # Why never both
+/// If KakaoTalk cannot deliver, SOLAPI sends `title`, `body` and the link as a text message, formatted as by [`Sms`].
 ///
-/// Whoever sends may go on to text messages by itself, and SOLAPI does too. They never both do, for it depends on one thing, whether
-/// SOLAPI took the AlimTalk:
+/// # Only one fallback
 ///
-/// - Refused, which is any answer but 200, or a status of 1xxx ("while it was being taken"): it is `Rejected`. There is no message that
-///   could be replaced, and the next channel is the caller's.
-/// - Taken, and failed since: the text message is SOLAPI's. A failure in the answer itself (2xxx, 3xxx) is therefore `Unknown`, never
-///   `Rejected` or `Later`, and the list tells the rest.
-/// - In the list an AlimTalk that failed is on its way (`delivered: None`) until its text message is listed, and then is where that is.
-///   Only when both failed did it reach nobody, and the caller may try another channel.
+/// Both the caller and SOLAPI can fall back to a text message. Only one of them does, depending on whether SOLAPI
+/// accepted the AlimTalk:
+///
+/// - If SOLAPI rejects it, with an HTTP error or a status of 1xxx, the outcome is `Rejected`. SOLAPI has no message to
+///   replace, so the caller tries the next channel.
+/// - If it is accepted and then fails, SOLAPI sends the text message. A status of 2xxx or 3xxx that reports a failure
+///   in the response itself therefore gives `Unknown`, never `Rejected` or `Later`. A query finds the rest.
+/// - A query reports a failed AlimTalk as pending (`delivered: None`) until its text message is listed, and from then
+///   on reports the status of that message. The caller may try another channel only when both have failed.
 #[derive(Clone, Debug)]
 pub struct Kakao {
     account: Solapi,
@@ -321,7 +329,7 @@ impl Kakao {
             from: self.account.0.sender.clone(),
             kind: "ATA",
             kakao_options: Some(options),
-            // Without one, for a text that is too long, SOLAPI takes the template's.
+            // If the text is too long, there is no replacement, and SOLAPI uses the template's text.
             replacements: self.account.sms().prepare(message).into_iter().collect(),
             ..Body::default()
         })
@@ -376,11 +384,14 @@ impl MessageProvider for Kakao {
     }
 }
 
-/// Text messages: `body` and below it the link, in the letters that carriers take: others become equal ones or are left out. Up to 90 bytes of EUC-KR it is a short one (SMS), which has no title; up to
-/// 2,000 bytes a long one (LMS) with the title's first 40 bytes.
+/// A provider of text messages. It sends `body`, with the link on a new line. Characters that carriers do not support
+/// are replaced by similar ones or removed.
 ///
-/// Outside Korea there are short ones only: of a text that is too long with its link, the beginning is sent, and the link. A link of
-/// more than 87 bytes is refused there, and so is a longer text without one.
+/// A text of up to 90 bytes in EUC-KR is a short message (SMS), which has no title. A text of up to 2,000 bytes is a
+/// long message (LMS), with the first 40 bytes of the title.
+///
+/// Numbers outside Korea can get only short messages. A longer text is shortened so that its link fits. It is rejected
+/// if it has no link, or if the link has more than 87 bytes.
 #[derive(Clone, Debug)]
 pub struct Sms {
     account: Solapi,
@@ -417,7 +428,7 @@ impl Sms {
     }
 }
 
-/// The text in letters that are carried. One that has none says what its title says, or that there is something.
+/// Returns the body in supported characters. If nothing is left of it, returns the title or else a default text.
 fn body_of(message: &Message) -> String {
     let words = [charset::carried(&message.body), charset::carried(&message.title)];
     words.into_iter().find(|text| !text.trim().is_empty()).unwrap_or_else(|| {
@@ -429,13 +440,13 @@ fn body_of(message: &Message) -> String {
     })
 }
 
-/// A text that is too long for one short message: its beginning, and the whole link, without which it would be of no use.
+/// Shortens a text to one short message. The link is kept whole, because the message is useless without it.
 fn abroad(body: &str, link: Option<&Link>) -> Result<String, InvalidMessage> {
     let max = text::SMS_BYTES_MAX;
     let Some(link) = link else {
         return Err(InvalidMessage::new("body", format!("at most {max} bytes are expected outside Korea")));
     };
-    // Before it a line feed, and a character, which may have two.
+    // The link needs a line feed before it, and at least one character of up to two bytes.
     let room = max.checked_sub(link.url.len() + 1).filter(|room| *room >= 2).ok_or_else(|| {
         InvalidMessage::new("link.url", format!("at most {} bytes are expected outside Korea", max - 3))
     })?;
@@ -522,7 +533,7 @@ mod tests {
         }
     }
 
-    /// As SOLAPI gets it.
+    /// Returns the JSON that SOLAPI receives.
     fn sent(body: Body) -> Value {
         serde_json::to_value(body).expect("JSON")
     }
@@ -581,7 +592,7 @@ mod tests {
         assert_eq!((&long["type"], &long["subject"]), (&json!("LMS"), &json!("선물이 도착했어요")));
         assert!(of(&"가".repeat(1_000)).is_ok());
         assert_eq!(of(&"가".repeat(1_001)).expect_err("too long").field, "body");
-        // Counted as it is sent, and never without a word.
+        // The length counts after transliteration, and the text is never empty.
         let hearts = of(&"💕가".repeat(45)).expect("fits");
         assert_eq!((&hearts["type"], &hearts["text"]), (&json!("SMS"), &json!("가".repeat(45))));
         assert_eq!(of("💕").expect("fits")["text"], "선물이 도착했어요");

@@ -1,9 +1,9 @@
-//! English.
+//! The English texts.
 
 use super::facts::Facts;
 use super::{Subject, Words};
 
-/// With room.
+/// Returns the full text, for e-mail, push and the operators' channel.
 pub(super) fn long(subject: Subject, facts: &Facts) -> Words {
     let Facts { sender, recipient, product, brand, price, .. } = facts;
     let what = if brand.is_empty() { product.clone() } else { format!("{product} by {brand}") };
@@ -80,7 +80,7 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Words {
     Words { title, body, label }
 }
 
-/// For a text message: 90 bytes.
+/// Returns the text for a text message, which has at most 90 bytes.
 pub(super) fn short(subject: Subject, facts: &Facts) -> Words {
     let Facts { sender, recipient, product, price, .. } = facts;
     let until = match facts.expires_at_short.as_str() {

@@ -1,4 +1,4 @@
-//! What a text is made of, as it is written in a language.
+//! Formats the values that go into a text: names, prices and dates.
 
 use client::amount::grouped;
 use jiff::Timestamp;
@@ -12,48 +12,48 @@ use crate::providers::message::Language;
 
 use super::super::person;
 
-/// Characters of a name in a text message, which has 90 bytes for everything.
+/// The length limit of a person's name in a text message, which has 90 bytes in all.
 const SHORT_NAME_CHARS: usize = 6;
-/// Characters of a product there.
+/// The length limit of a product's name in a text message.
 const SHORT_PRODUCT_CHARS: usize = 8;
 
-/// What a text is made of, as it is written in the language it is for.
+/// The values of a text, formatted in the reader's language.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Facts {
-    /// Name of the gift in the books; for operators only.
+    /// The id of the gift. Only operators see it.
     pub gift: String,
-    /// Name of who gives, or a word for somebody.
+    /// The sender's name, or "Someone".
     pub sender: String,
-    /// Name of who gets it, or a word for somebody.
+    /// The recipient's name, or "Someone".
     pub recipient: String,
-    /// Name of the product.
+    /// The name of the product.
     pub product: String,
-    /// Its brand.
+    /// The brand of the product.
     pub brand: String,
-    /// With separators and the currency.
+    /// The price, with thousands separators and the currency.
     pub price: String,
-    /// What the sender wrote; lines are kept. Empty in news.
+    /// The sender's message, with its line breaks. It is empty in notifications.
     pub message: String,
-    /// When it is sent, in the reader's zone; empty when not known.
+    /// The send time in the reader's time zone, or empty if it is unknown.
     pub send_at: String,
-    /// The same with day and time only.
+    /// The send time without the year.
     pub send_at_short: String,
-    /// Until when it can be used, in the reader's zone and as the gift's page writes it; empty when not known.
+    /// The expiry time in the reader's time zone, formatted as on the gift's page, or empty if it is unknown.
     pub expires_at: String,
-    /// The same with day and time only.
+    /// The expiry time without the year.
     pub expires_at_short: String,
-    /// What went wrong; for operators only.
+    /// The description of a problem. Only operators see it.
     pub reason: String,
-    /// A shop, for operators only.
+    /// The shop of a locked terminal. Only operators see it.
     pub shop: String,
-    /// One of its terminals, for operators only.
+    /// The locked terminal. Only operators see it.
     pub terminal: String,
-    /// Until when it is locked, in Seoul; empty when not known.
+    /// The end of the lock, or empty if it is unknown.
     pub until: String,
 }
 
 impl Facts {
-    /// Of news, for whoever gets them.
+    /// Returns the values of a notification.
     pub(crate) fn of_notice(notice: &Notice, language: Language) -> Self {
         let zone = person::zone(notice.to.as_ref().unwrap_or(&Default::default()));
         let send_at = moment(notice.send_at_ms, &zone);
@@ -77,7 +77,7 @@ impl Facts {
         }
     }
 
-    /// Of a gift that is being sent, for its recipient.
+    /// Returns the values of a gift message.
     pub(crate) fn of_turn(gift: &str, turn: &BeginSendResponse, language: Language) -> Self {
         let (no_product, nobody) = (Product::default(), Party::default());
         let product = turn.product.as_ref().unwrap_or(&no_product);
@@ -100,8 +100,8 @@ impl Facts {
         }
     }
 
-    /// With names as text messages have letters and room for. One of which nothing is left, a heart for example, becomes a word for somebody or
-    /// something.
+    /// Returns a copy whose names fit the character set and the length of a text message. If nothing is left of a name,
+    /// such as a single emoji, a generic word replaces it.
     pub(super) fn shortened(&self, language: Language) -> Self {
         let named = |name: &str, otherwise: &str, chars| match charset::carried(name).trim() {
             "" if !name.is_empty() => otherwise.to_owned(),
@@ -117,7 +117,7 @@ impl Facts {
         }
     }
 
-    /// By the name a template's settings have for it.
+    /// Returns the value of one of the template fields.
     pub(super) fn field(&self, name: &str) -> Option<&str> {
         Some(match name {
             "sender" => &self.sender,
@@ -141,27 +141,27 @@ fn short(text: &str, chars: usize) -> String {
     format!("{}…", kept.trim_end())
 }
 
-/// On one line: whatever somebody calls themselves, it is part of a sentence of ours.
+/// Reduces a text to one line of limited length. Users choose their names, which must stay inside our sentences.
 fn line(text: &str, chars: usize) -> String {
     let words: Vec<_> = text.split(|c: char| c.is_whitespace() || c.is_control()).filter(|w| !w.is_empty()).collect();
     short(&words.join(" "), chars)
 }
 
-/// As it was written, without what no text has.
+/// Limits the length of a text, and removes all control characters except line breaks.
 fn lines(text: &str, chars: usize) -> String {
     let text = input::text::line_feeds(text).replace(|c: char| c != '\n' && c.is_control(), "");
     short(text.trim(), chars)
 }
 
 fn name(text: &str, language: Language) -> String {
-    // Gifts of the first release have names as they were sent.
+    // Release 0.1.0 stored names without normalizing them.
     match line(&input::text::line(text), 60) {
         name if name.is_empty() => somebody(language).to_owned(),
         name => name,
     }
 }
 
-/// Without a name.
+/// Returns the word for a person without a name.
 fn somebody(language: Language) -> &'static str {
     match language {
         Language::Korean => "누군가",
@@ -169,7 +169,7 @@ fn somebody(language: Language) -> &'static str {
     }
 }
 
-/// A product without a name.
+/// Returns the word for a product without a name.
 fn something(language: Language) -> &'static str {
     match language {
         Language::Korean => "상품",
@@ -192,7 +192,7 @@ fn moment(ms: u64, zone: &TimeZone) -> Moment {
     Some(Timestamp::from_millisecond(ms).ok()?.to_zoned(zone.clone()))
 }
 
-/// How much room there is for a moment.
+/// The format of a date.
 #[derive(Clone, Copy)]
 enum Length {
     Whole,
@@ -208,8 +208,8 @@ fn short_date(at: &Moment, language: Language) -> String {
     at.as_ref().map_or_else(String::new, |at| format!("{} {}", day(at, language, Length::Short), at.strftime("%H:%M")))
 }
 
-/// A moment as a deadline: what ends at 00:00 ends at 24:00 of the day before, which nobody takes for a day more. The page of a gift says
-/// the same (`server/pages/src/dates.rs`).
+/// Formats a deadline. 00:00 is written as 24:00 of the previous day, so that readers do not expect one more day. The
+/// gift's page does the same (`server/pages/src/dates.rs`).
 fn deadline(at: &Moment, language: Language, length: Length) -> String {
     let Some(at) = at else { return String::new() };
     match at.yesterday() {
@@ -270,7 +270,7 @@ mod tests {
         assert_eq!(Facts::of_notice(&never, Language::Korean).send_at, "");
     }
 
-    /// Red when a message gives a day more than the page it leads to.
+    /// Fails if a message shows a later day than the page that it links to.
     #[test]
     fn the_last_day_is_the_one_that_the_page_says() {
         // 00:00 on 22 February in Seoul, 10:00 the day before in New York.

@@ -1,9 +1,9 @@
-//! 한국어.
+//! The Korean texts.
 
 use super::facts::Facts;
 use super::{Subject, Words};
 
-/// With room.
+/// Returns the full text, for e-mail, push and the operators' channel.
 pub(super) fn long(subject: Subject, facts: &Facts) -> Words {
     let Facts { sender, recipient, product, brand, price, .. } = facts;
     let what = if brand.is_empty() { product.clone() } else { format!("{brand} {product}") };
@@ -79,7 +79,7 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Words {
     Words { title, body, label }
 }
 
-/// For a text message: 90 bytes of EUC-KR, in which a syllable has two.
+/// Returns the text for a text message, which has at most 90 bytes of EUC-KR. A syllable takes two.
 pub(super) fn short(subject: Subject, facts: &Facts) -> Words {
     let Facts { sender, recipient, product, price, .. } = facts;
     let until = match facts.expires_at_short.as_str() {
@@ -125,7 +125,8 @@ fn or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {
     if text.is_empty() { otherwise } else { text }
 }
 
-/// 을 follows a final consonant and 를 a vowel. How a word in another script is spoken is not known here.
+/// Returns 을 after a final consonant and 를 after a vowel. For a word in another script, whose pronunciation is
+/// unknown, it returns both.
 fn object_particle(word: &str) -> &'static str {
     match word.chars().rfind(|c| c.is_alphanumeric()) {
         Some(last @ '가'..='힣') if (u32::from(last) - u32::from('가')).is_multiple_of(28) => "를",

@@ -1,7 +1,8 @@
-//! What people are told: the words of the gift message and of every news, in their language, for their channel.
+//! The texts of the gift message and of all notifications, by language and channel.
 //!
-//! A text contains names, product, price and moments, as the facts say, and the link beside it; no code, no address, nothing of the
-//! inside. Names come from people: they are put on one line and cut, and never decide about anything.
+//! A text for a customer contains only names, the product, its price and times, and comes with a link. It never
+//! contains a redemption code, an address or internal details. Names are user input: they are reduced to one line and
+//! shortened, and never affect any decision.
 
 mod en;
 mod facts;
@@ -17,37 +18,37 @@ use proto::notification::v1::News;
 
 use crate::providers::message::Language;
 
-/// What a message is about.
+/// The kind of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
-    /// The gift itself, to the recipient.
+    /// To the recipient: the gift itself.
     Gift,
-    /// To the sender: it is reserved.
+    /// To the sender: the gift is reserved.
     Reserved,
-    /// To the sender: it was sent.
+    /// To the sender: the gift was sent.
     Sent,
-    /// To the sender: the recipient took it.
+    /// To the sender: the recipient has received the gift.
     Received,
-    /// To the sender: it could not be sent.
+    /// To the sender: the gift could not be sent.
     Failed,
-    /// To the sender: here is the link to pass on.
+    /// To the sender: the link, which the sender must forward to the recipient.
     PassOn,
-    /// To the sender: the money is back.
+    /// To the sender: the payment was refunded.
     Refunded,
-    /// To somebody to whom a gift was passed on.
+    /// To the new holder: a gift was transferred to them.
     Arrived,
-    /// To the recipient: it expires soon.
+    /// To the recipient: the gift expires soon.
     ExpiresSoon,
-    /// To the operators: a gift waits for them.
+    /// To the operators: a gift needs manual review.
     Attention,
-    /// To the sender: the payment was declined after all.
+    /// To the sender: the payment was declined.
     Declined,
-    /// To the operators: a terminal of a shop is locked.
+    /// To the operators: a shop's terminal is locked.
     TerminalLocked,
 }
 
 impl Subject {
-    /// All of them.
+    /// All subjects.
     pub const ALL: [Subject; 12] = [
         Subject::Gift,
         Subject::Reserved,
@@ -63,7 +64,7 @@ impl Subject {
         Subject::TerminalLocked,
     ];
 
-    /// As settings name it: `gift`, `reserved`, `expires_soon`, …
+    /// Returns the name of the subject in the configuration file, such as `gift` or `expires_soon`.
     pub fn name(self) -> &'static str {
         match self {
             Subject::Gift => "gift",
@@ -81,7 +82,7 @@ impl Subject {
         }
     }
 
-    /// Of a news; `None` of one that is not known here.
+    /// Returns the subject of a notification, or `None` if this build does not know its kind.
     pub(super) fn of(news: News) -> Option<Self> {
         Some(match news {
             News::Unspecified => return None,
@@ -99,7 +100,7 @@ impl Subject {
         })
     }
 
-    /// Whether it makes no sense without the link to the gift.
+    /// Returns whether the message needs the link to the gift.
     pub(super) fn has_link(self) -> bool {
         matches!(self, Subject::Gift | Subject::PassOn | Subject::Arrived | Subject::ExpiresSoon)
     }
@@ -112,12 +113,12 @@ pub(super) struct Words {
     pub title: String,
     /// At most 2,000 characters; for SMS and KakaoTalk at most 90 bytes of EUC-KR.
     pub body: String,
-    /// Of the button, at most 14 characters. Empty where there is no link.
+    /// The label of the link's button, at most 14 characters. It is empty if there is no link.
     pub label: &'static str,
 }
 
-/// The words about a subject. Text messages are short, and so are the words for KakaoTalk: Kakao has its own, the template's, and these
-/// are the text message that goes out in its place.
+/// Returns the text for a subject. SMS and KakaoTalk get the short text: KakaoTalk itself shows its template, and uses
+/// this text only for its fallback to SMS.
 pub(super) fn words(subject: Subject, facts: &Facts, language: Language, channel: Channel) -> Words {
     let mut words = match (language, channel) {
         (Language::Korean, Channel::Sms | Channel::Kakao) => ko::short(subject, &facts.shortened(language)),

@@ -1,4 +1,4 @@
-//! Which approved text stands for which words at Kakao.
+//! The approved KakaoTalk templates, and the values of their placeholders.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,38 +8,35 @@ use crate::providers::message::{Language, Template};
 use super::Subject;
 use super::facts::Facts;
 
-/// What a template may be filled with.
+/// The fields that the placeholders of a template can be mapped to.
 pub const TEMPLATE_FIELDS: [&str; 8] =
     ["sender", "recipient", "product", "brand", "price", "message", "send_at", "expires_at"];
 
-/// Kakao cuts or refuses longer ones.
+/// The length limit of a placeholder's value. Kakao truncates or rejects longer ones.
 const VARIABLE_CHARS_MAX: usize = 500;
 
-/// An approved text.
+/// The settings of one template that Kakao has approved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TemplateConfig {
-    /// The provider's name for it, 1 to 100 characters.
+    /// The provider's id of the template, 1 to 100 characters.
     pub id: String,
-    /// Names of its gaps, without decoration, and which of [`TEMPLATE_FIELDS`] goes into each.
+    /// A map from the name of each placeholder (`name` for `#{name}`) to one of [`TEMPLATE_FIELDS`].
     pub variables: BTreeMap<String, String>,
 }
 
-/// The approved texts there are. Where there is none for a subject in a language, the next channel is tried: Kakao takes nothing else.
-/// Cheap to clone.
+/// A set of approved templates, by subject and language. KakaoTalk accepts only templates, so a message without one
+/// goes to the next channel. It is cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Templates(Arc<BTreeMap<(Subject, Language), TemplateConfig>>);
 
 impl Templates {
-    /// None.
+    /// Creates an empty set.
     pub fn new() -> Self {
         Templates::default()
     }
 
-    /// With this one too.
-    ///
-    /// # Errors
-    ///
-    /// When a gap is to be filled with something there is not: the names of the gap and of what was wanted.
+    /// Adds a template, and replaces any other with the same subject and language. Returns an error if its id has an
+    /// invalid length, or if a placeholder is mapped to an unknown field.
     pub fn with(mut self, subject: Subject, language: Language, template: TemplateConfig) -> Result<Self, String> {
         if !(1..=100).contains(&template.id.chars().count()) {
             return Err("id: 1 to 100 characters expected".to_owned());
@@ -57,7 +54,7 @@ impl Templates {
         let template = self.0.get(&(subject, language))?;
         let variables = template.variables.iter().map(|(gap, field)| {
             let value = facts.field(field).unwrap_or_default();
-            // A gap that is left empty makes Kakao refuse the message.
+            // Kakao rejects a message with an empty value.
             let value = if value.is_empty() { "-" } else { value };
             (gap.clone(), input::text::cut(value, VARIABLE_CHARS_MAX).to_owned())
         });

@@ -12,7 +12,7 @@ const LANGUAGES: [Language; 2] = [Language::Korean, Language::English];
 const SEND_AT_MS: u64 = 1_802_530_800_000;
 const EXPIRES_AT_MS: u64 = 1_805_122_800_000;
 
-/// Everything there is to know about somebody, of which no text may say more than the name.
+/// Returns a party with all personal fields set. A text may show only the name.
 fn party(name: &str) -> Party {
     Party {
         id: "person-7421".into(),
@@ -60,7 +60,7 @@ fn euc_kr_bytes(text: &str) -> usize {
     text.chars().map(|c| if c.is_ascii() { 1 } else { 2 }).sum()
 }
 
-/// Red when a placeholder is left or a fact is empty that was there.
+/// Fails if a text has an unfilled placeholder or an empty value.
 #[test]
 fn nothing_is_left_to_fill_in() {
     each(|subject, language, channel| {
@@ -77,7 +77,7 @@ fn nothing_is_left_to_fill_in() {
     });
 }
 
-/// Red when an address, an id or an inner error is put into a text for people.
+/// Fails if a text for a customer contains an address, an id or an internal error.
 #[test]
 fn no_text_says_more_of_a_person_than_the_name() {
     each(|subject, language, channel| {
@@ -97,7 +97,7 @@ fn no_text_says_more_of_a_person_than_the_name() {
     });
 }
 
-/// Red when a text grows or names are not shortened.
+/// Fails if a text grows too long, or if names are not shortened.
 #[test]
 fn text_messages_are_short() {
     for filler in ["가", "김보신각종", "Wq"] {
@@ -135,7 +135,7 @@ fn each_says_what_it_is_about() {
         let locked = say(Subject::TerminalLocked, Channel::Operator);
         let until = if language == Language::Korean { "2월 14일 00:00까지" } else { "14 Feb 00:00" };
         assert!(locked.contains("gangnam-1") && locked.contains("till-2") && locked.contains(until), "{locked}");
-        // No two of them are the same.
+        // All subjects have different texts.
         let bodies: std::collections::BTreeSet<_> =
             Subject::ALL.iter().map(|subject| say(*subject, Channel::Email)).collect();
         assert_eq!(bodies.len(), Subject::ALL.len());
@@ -164,7 +164,7 @@ fn the_gift_carries_the_senders_words() {
     assert_eq!(words(Subject::Gift, &facts, Language::Korean, Channel::Kakao), short, "it may have to replace it");
 }
 
-/// Red when a name that text messages cannot carry leaves a gap in a sentence.
+/// Fails if a name without any supported character leaves a gap in a sentence.
 #[test]
 fn names_that_are_no_letters_become_words() {
     let of = |name: &str, language, channel| {

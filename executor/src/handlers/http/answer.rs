@@ -1,4 +1,4 @@
-//! What an answer means for the work.
+//! Maps an HTTP response to a redirect or an outcome.
 
 use std::time::SystemTime;
 
@@ -10,22 +10,23 @@ use crate::handlers::snooze_delay;
 use crate::outbound::retry_after_or_zero;
 use crate::outcome::Outcome;
 
-/// Bytes of an answer that are read for the error text.
+/// The number of bytes of a response body that are read for the error text.
 const ANSWER_BYTES_MAX: usize = 512;
 
-/// Where an answer sends the request.
+/// The decision about a redirect.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Redirect {
-    /// Nowhere.
+    /// The response is not a redirect.
     None,
-    /// The same request, there.
+    /// Send the same request to this URL.
     Follow(Url),
-    /// Somewhere it does not go, for this reason.
+    /// The redirect is not followed, for this reason.
     Refuse(String),
 }
 
-/// Reads a redirect. The request goes on as it is, with method and body: 307 and 308 say so, and 301 and 302 allow it (RFC 9110, 15.4).
-/// A 303 asks for a GET, which would bring no work, and whose 200 would be taken for work that was done.
+/// Decides whether to follow a redirect. The request keeps its method and body: 307 and 308 require that, and 301 and
+/// 302 allow it (RFC 9110, 15.4). A 303 asks for a GET, which would carry no payload, and whose 200 would be mistaken
+/// for success.
 ///
 /// Only a redirect to the same resource is followed. Any other page, such as a login form, may respond with 200 too.
 pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> Redirect {
@@ -43,7 +44,7 @@ pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> R
     let same_server = (from.host(), from.port()) == (to.host(), to.port());
     let upgraded = same_server && (from.scheme(), to.scheme()) == ("http", "https");
     if from.origin() != to.origin() && !upgraded {
-        // Not the whole URL: it may hold what is nobody's business.
+        // The rest of the URL is left out, because it may contain a secret.
         let place = to.origin().ascii_serialization();
         return refuse(&format!("not followed to {place}, which is another server; post to its URL if that is right"));
     }
@@ -55,14 +56,14 @@ pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> R
         ));
     }
     if to.username().is_empty() && to.password().is_none() {
-        // Only a URL without a host refuses them.
+        // These fail only for a URL without a host.
         let _ = to.set_username(from.username());
         let _ = to.set_password(from.password());
     }
     Redirect::Follow(to)
 }
 
-/// What became of the work, by an answer that is no redirect.
+/// Returns the outcome for a response that is not a redirect.
 pub(super) async fn outcome(delivery: &Delivery, response: Response) -> Outcome {
     let status = response.status();
     if status.is_success() {
@@ -81,7 +82,8 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response) -> Outcome 
     }
 }
 
-/// Whether the answer is about the receiver rather than the work: it is busy, or not, or not yet, set up for such a request.
+/// Returns whether the status describes the receiver rather than the work: it is busy, or not set up for such a request
+/// yet.
 fn may_pass(status: StatusCode) -> bool {
     let busy = status.is_server_error() || matches!(status.as_u16(), 408 | 425 | 429);
     busy || matches!(status.as_u16(), 401 | 403 | 404 | 405 | 407 | 413 | 415 | 421 | 422)

@@ -1,4 +1,4 @@
-//! What a request says beside the payload.
+//! Builds the headers of a request.
 
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use serde::de::IgnoredAny;
@@ -6,16 +6,16 @@ use serde::de::IgnoredAny;
 use crate::delivery::Delivery;
 use crate::handlers::{rfc3339, token_text};
 
-/// Names by which HTTP finds the end of a message, or that are about the connection.
+/// The headers that control the HTTP connection or framing.
 const OF_THE_CONNECTION: [&str; 7] =
     ["connection", "content-length", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade"];
 
-/// Why a header cannot be sent. Says nothing of its value, which may be a secret.
+/// The error for a header that cannot be sent. It never contains the header's value, which may be a secret.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct HeaderError(String);
 
-/// A header that the user wants to be sent.
+/// Validates a header that the user configured.
 pub(super) fn own(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), HeaderError> {
     let parsed: HeaderName = name.trim().parse().map_err(|_| {
         HeaderError(format!("{name:?} is no name of a header; letters, digits and hyphens expected, as in X-Api-Key"))
@@ -30,7 +30,7 @@ pub(super) fn own(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), 
     Ok((parsed, value))
 }
 
-/// All headers of the request about a delivery. Fails on a label `content-type` that cannot be one.
+/// Returns the headers of the request for a delivery. Fails if the label `content-type` is not a valid header value.
 pub(super) fn of(delivery: &Delivery, own: &HeaderMap) -> Result<HeaderMap, String> {
     let mut headers = own.clone();
     if let Some(label) = delivery.labels().get("content-type") {
@@ -40,10 +40,10 @@ pub(super) fn of(delivery: &Delivery, own: &HeaderMap) -> Result<HeaderMap, Stri
         let kind = if is_json(delivery.payload()) { "application/json" } else { "application/octet-stream" };
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     }
-    // Not as `traceparent`: receivers would continue a trace that may be months old.
+    // The name is not `traceparent`, because receivers would then continue a trace that may be months old.
     let trace = delivery.traceparent().map(|trace| ("bosingak-traceparent", trace.to_owned()));
     for (name, value) in facts(delivery).into_iter().chain(trace) {
-        // Ids are printable ASCII by the protocol; a server that sends others gets no header for them.
+        // The protocol allows only printable ASCII in ids. If a server sends anything else, the header is left out.
         if let Ok(value) = value.parse() {
             headers.insert(HeaderName::from_static(name), value);
         }
@@ -52,7 +52,7 @@ pub(super) fn of(delivery: &Delivery, own: &HeaderMap) -> Result<HeaderMap, Stri
 }
 
 fn is_json(payload: &[u8]) -> bool {
-    // Text first: what is skipped in JSON is not checked for being UTF-8.
+    // Check the UTF-8 first, because the JSON parser does not validate the values that it skips.
     std::str::from_utf8(payload).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
 }
 
@@ -137,7 +137,7 @@ mod tests {
         }
     }
 
-    /// Red when a header is sent that the page for receivers does not name.
+    /// Fails if a header is sent that the guide for receivers does not mention.
     #[test]
     fn the_docs_name_every_header() {
         let page = include_str!("../../../../docs/guides/http-delivery.md");

@@ -1,4 +1,4 @@
-//! Receivers that do with a request what Express, FastAPI and Spring do, as far as it decides what becomes of the work.
+//! Fake receivers that imitate Express, FastAPI and Spring, as far as their behaviour affects the outcome.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -12,25 +12,26 @@ use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-/// What takes the requests.
+/// The framework to imitate.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Framework {
-    /// With `express.json()`: a body of another type is left alone, and the handler runs without one.
+    /// Express with `express.json()`. It ignores a body of another content type, and runs the handler without one.
     Express,
-    /// With a model as parameter: what is no such JSON is answered 422. Its route ends in a slash, and it redirects there.
+    /// FastAPI with a model as the parameter. It responds to any other body with 422. Its route ends in a slash, and it
+    /// redirects to that route.
     FastApi,
-    /// With `@RequestBody`: another type is answered 415, JSON that cannot be read 400.
+    /// Spring with `@RequestBody`. It responds to another content type with 415, and to invalid JSON with 400.
     Spring,
 }
 
-/// An application with one route, `/orders`, whose handler does the work and answers 200.
+/// An application with one route, `/orders`, whose handler records the call and responds with 200.
 pub(super) struct Receiver {
     address: String,
     work: Work,
     server: JoinHandle<()>,
 }
 
-/// What the handler was called with, each time; `None`: without a body.
+/// The body of each call of the handler, or `None` for a call without one.
 type Work = Arc<Mutex<Vec<Option<Value>>>>;
 
 impl Receiver {
@@ -47,7 +48,7 @@ impl Receiver {
         format!("http://{}{path}", self.address)
     }
 
-    /// What the handler was called with.
+    /// Returns the bodies that the handler was called with.
     pub(super) fn work(&self) -> Vec<Option<Value>> {
         self.work.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -68,7 +69,7 @@ async fn take(
 ) -> Response {
     match (framework, uri.path()) {
         (Framework::FastApi, "/orders") => {
-            // Like Starlette, which names the whole URL.
+            // Starlette redirects with an absolute URL.
             let host = headers.get("host").and_then(|host| host.to_str().ok()).unwrap_or_default();
             return (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, format!("http://{host}/orders/"))]).into_response();
         }

@@ -24,7 +24,7 @@ fn delivery(payload: &str, lease: Duration) -> Delivery {
     Delivery::new(Arc::new(facts), Instant::now() + lease)
 }
 
-/// An outcome in one line.
+/// Formats an outcome as one line.
 fn told(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Success => "done".to_owned(),
@@ -35,7 +35,8 @@ fn told(outcome: &Outcome) -> String {
     }
 }
 
-/// Red when JSON is sent as anything else, a redirect is not followed, or what the receiver can mend ends the work.
+/// Fails if JSON is sent with another content type, if a redirect is not followed, or if an error that the receiver can
+/// fix is permanent.
 #[tokio::test]
 async fn frameworks_get_the_work_or_get_it_again() {
     let order = r#"{"order": 42}"#;
@@ -135,7 +136,7 @@ async fn facts_are_headers_and_the_payload_is_the_body() {
 async fn nobody_there_and_too_slow_are_retried() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
-    // Accepts into the backlog and never answers.
+    // The listener accepts connections into its backlog and never responds.
     let soon = Duration::from_millis(200);
     let outcome = Http::new(&url).expect("a URL").handle(delivery("", soon)).await;
     assert_eq!(outcome, Outcome::retry("no answer within the lease"));

@@ -1,4 +1,4 @@
-//! Tokens of OAuth 2 for a service account.
+//! OAuth 2 access tokens for a service account.
 
 use std::fmt;
 use std::path::Path;
@@ -21,12 +21,12 @@ use crate::providers::endpoint::{Answer, Endpoint, EndpointConfig, NoAnswer};
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
-/// The longest an assertion may be good for.
+/// The longest lifetime that Google allows for an assertion.
 const ASSERTION_LIFE: Duration = Duration::from_secs(3_600);
-/// A token is not used in the last part of its life, for requests under way with it.
+/// A token is replaced this long before it expires, so that requests in flight can still use it.
 const MARGIN: Duration = Duration::from_secs(300);
 
-/// What the file of a service account says.
+/// The parsed file of a service account.
 pub(super) struct ServiceAccount {
     project_id: String,
     client_email: String,
@@ -49,7 +49,8 @@ impl ServiceAccount {
     pub(super) fn from_file(path: &Path) -> Result<Self, Error> {
         let wrong = |what: String| Error::new("service_account_file", format!("{}: {what}", path.display()));
         let text = input::file::read(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
-        // Errors of serde name place and kind only; those of keys nothing at all.
+        // The errors below do not reveal the key: serde reports only a position and a kind, and key errors are
+        // discarded.
         let file: File = serde_json::from_str(&text).map_err(|error| wrong(format!("no service account: {error}")))?;
         let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.:".contains(&b);
         if file.project_id.is_empty() || !file.project_id.bytes().all(plain) {
@@ -67,7 +68,7 @@ impl ServiceAccount {
         &self.project_id
     }
 
-    /// The signed statement a token is given for.
+    /// Returns the signed JWT that is exchanged for a token.
     fn assertion(&self, now: SystemTime) -> Result<String, String> {
         let issued = now.duration_since(UNIX_EPOCH).map_err(|_| "the clock is before 1970".to_owned())?.as_secs();
         let header = json!({ "alg": "RS256", "typ": "JWT", "kid": self.key_id });
@@ -94,7 +95,7 @@ impl fmt::Debug for ServiceAccount {
     }
 }
 
-/// A token that is good for now.
+/// An access token. `Debug` does not show it.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Token(Arc<str>);
 
@@ -110,16 +111,16 @@ impl fmt::Debug for Token {
     }
 }
 
-/// Why there is no token. No message was sent for want of it.
+/// The reason why no token was obtained. The message has not been sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TokenError {
-    /// The account or its key is not good.
+    /// The account or its key was rejected.
     Refused { code: String, message: String },
-    /// Nobody there, or not now.
+    /// The token service is unreachable or temporarily unavailable.
     Later { after: Option<Duration>, error: String },
 }
 
-/// The current token, fetched by one call at a time while others wait for it.
+/// A cache of the current token. One call fetches a new token while the others wait.
 #[derive(Debug)]
 pub(super) struct Tokens {
     endpoint: Endpoint,
@@ -128,7 +129,7 @@ pub(super) struct Tokens {
 }
 
 impl Tokens {
-    /// `settings` are those of the API; where tokens are given, the account says.
+    /// Creates an empty cache. It uses the API's `settings` with the token address of `account`.
     pub(super) fn new(settings: &EndpointConfig, account: ServiceAccount) -> Result<Self, Error> {
         let settings = EndpointConfig { base_url: account.token_uri.clone(), ..settings.clone() };
         let wrong = |error: Error| Error::new("service_account_file", format!("token_uri: {}", error.message));
@@ -136,7 +137,7 @@ impl Tokens {
         Ok(Tokens { endpoint, account, current: Mutex::new(None) })
     }
 
-    /// A token that is good for some minutes more; fetches one if there is none.
+    /// Returns a token that is not about to expire, and fetches a new one if necessary.
     pub(super) async fn get(&self) -> Result<Token, TokenError> {
         let mut current = self.current.lock().await;
         if let Some((token, until)) = &*current
@@ -149,7 +150,7 @@ impl Tokens {
         Ok(token)
     }
 
-    /// Drops a token that was refused, unless another has taken its place.
+    /// Discards a token that was rejected, unless it has already been replaced.
     pub(super) async fn forget(&self, refused: &Token) {
         self.current.lock().await.take_if(|(token, _)| token == refused);
     }
@@ -157,12 +158,12 @@ impl Tokens {
     async fn fetch(&self) -> Result<(Token, Duration), TokenError> {
         let later = |error| TokenError::Later { after: None, error };
         let assertion = self.account.assertion(SystemTime::now()).map_err(later)?;
-        // Both values consist of letters that a form leaves as they are, but for the colons.
+        // Only the colons in these two values need form encoding.
         let body = format!("grant_type={}&assertion={assertion}", GRANT.replace(':', "%3A"));
         let request = self.endpoint.post(&[]).header("content-type", "application/x-www-form-urlencoded");
         match self.endpoint.send(request.body(body)).await {
             Ok(answer) => judge(&answer),
-            // A token too many harms nobody.
+            // Fetching a token twice is harmless, so an unknown outcome is simply retried.
             Err(NoAnswer::NotReached(error) | NoAnswer::Unknown(error)) => Err(later(format!("no token: {error}"))),
         }
     }
@@ -181,7 +182,7 @@ struct TokenAnswer {
     error_description: Option<String>,
 }
 
-/// Texts of answers are not passed on where they could be a token.
+/// Interprets the response to a token request. Errors never quote its body, which could contain a token.
 fn judge(answer: &Answer) -> Result<(Token, Duration), TokenError> {
     let Answer { status, retry_after, body } = answer;
     let facts: TokenAnswer = serde_json::from_slice(body).unwrap_or_default();

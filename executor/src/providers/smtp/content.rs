@@ -1,4 +1,4 @@
-//! An e-mail out of a message: plain text, and the same as HTML with a button.
+//! Formats a message as an e-mail with two parts: plain text, and HTML with a button.
 
 use lettre::message::header::{ContentType, Header, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MultiPart, SinglePart};
@@ -6,7 +6,7 @@ use lettre::message::{Mailbox, MultiPart, SinglePart};
 use super::recipient;
 use crate::providers::message::{InvalidMessage, Message, tag};
 
-/// What goes over the wire.
+/// A formatted e-mail.
 pub(super) struct Content {
     pub(super) to: lettre::Address,
     pub(super) message_id: String,
@@ -17,7 +17,7 @@ impl Content {
     pub(super) fn new(sender: &Mailbox, message: &Message) -> Result<Self, InvalidMessage> {
         message.validate()?;
         let to = recipient(message)?;
-        // The same for every attempt, so that one which arrives twice can be recognized.
+        // The id is the same for every attempt, so that a mailbox can recognize a duplicate.
         let message_id = format!("<{}@{}>", tag(&message.idempotency_key), sender.email.domain());
         let plain = SinglePart::builder().header(ContentType::TEXT_PLAIN).body(plain(message));
         let html = SinglePart::builder().header(ContentType::TEXT_HTML).body(html(message));
@@ -79,7 +79,7 @@ impl Header for Language {
     }
 }
 
-/// `Auto-Submitted`, RFC 3834: nobody's holiday answers this.
+/// `Auto-Submitted`, RFC 3834. It suppresses out-of-office replies.
 #[derive(Clone)]
 struct AutoSubmitted;
 

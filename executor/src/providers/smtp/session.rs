@@ -1,4 +1,4 @@
-//! What it means that a session broke, and where.
+//! Classifies a failed SMTP session by its stage and its reply.
 
 use std::error::Error as _;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use lettre::transport::smtp::Error;
 use crate::providers::address::Address;
 use crate::providers::message::{SendOutcome, said};
 
-/// Until a greylisted mail box is asked for again: the time most of them are shut to strangers.
+/// The delay before a retry at a mailbox that uses greylisting. Most block an unknown sender for this long.
 const GREYLISTED: Duration = Duration::from_secs(300);
 
 /// The wait after a temporary rejection of the account. A rejection with a wait uses none of a gift's retries.
@@ -17,7 +17,7 @@ const ACCOUNT_RETRY_AFTER: Duration = Duration::from_secs(30);
 /// The code of a rejection that concerns the account, at any stage: its login, its sender address or its quota.
 pub(super) const NOT_ADMITTED: &str = "not_admitted";
 
-/// How far a session has come.
+/// The step that a session has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     Connect,
@@ -41,11 +41,11 @@ impl Stage {
     }
 }
 
-/// A session that broke.
+/// The failure of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Broken {
     stage: Stage,
-    /// Three digits, when the relay said something.
+    /// The three-digit reply code, if the relay sent one.
     code: Option<u16>,
     text: String,
 }
@@ -54,7 +54,7 @@ impl Broken {
     pub(super) fn of(stage: Stage, error: &Error) -> Self {
         let code = error.status().map(u16::from);
         let text = match (code, error.source()) {
-            // Then the source is what the relay said.
+            // With a reply code, the source is the text of the relay's reply.
             (Some(_), Some(said)) => said.to_string(),
             (_, source) => {
                 let mut cause = source;
@@ -115,7 +115,7 @@ fn is_about_message(stage: Stage, code: u16, text: &str) -> bool {
     has_message_code && !names_account(text)
 }
 
-/// Returns whether a reply speaks of the sending side.
+/// Returns whether a reply mentions the sending side.
 fn names_account(text: &str) -> bool {
     let text = text.to_lowercase();
     ["sender", "sending", "submission", "from address", "relay", "authenticat", "daily"]
@@ -123,14 +123,16 @@ fn names_account(text: &str) -> bool {
         .any(|word| text.contains(word))
 }
 
-/// By the code with dots that begins the text: no such box, moved away, shut.
+/// Returns whether the enhanced status code at the start of the text means that the mailbox does not exist, has moved,
+/// or is disabled.
 fn nobody_there(text: &str) -> bool {
     let code = text.split_whitespace().next().unwrap_or_default();
     matches!(code, "5.1.1" | "5.1.6" | "5.1.10" | "5.2.1")
 }
 
-/// Whether a mail box is shut to whoever it does not know yet. There is no code for that alone: relays say 450 or 451, and behind it
-/// mostly 4.7.x. Theirs are also mail boxes that are full (4.2.2) and troubles of their own (4.3.x), which are something else.
+/// Returns whether a reply looks like greylisting, which has no code of its own. Relays use 450 or 451, mostly with
+/// 4.7.x. They use the same replies for a full mailbox (4.2.2) and for their own problems (4.3.x), so those are
+/// excluded.
 fn is_greylisted(stage: Stage, code: u16, text: &str) -> bool {
     let is_of_mail_box = matches!(stage, Stage::Recipient | Stage::Data | Stage::Content);
     is_of_mail_box && matches!(code, 450 | 451) && !text.starts_with("4.2.2") && !text.starts_with("4.3.")

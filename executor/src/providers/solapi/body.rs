@@ -1,14 +1,14 @@
-//! Messages as SOLAPI reads them.
+//! The JSON of a message in a send request.
 
 use serde::Serialize;
 
-/// A message of a call. What is absent is not sent.
+/// One message of a send request. Absent fields are not serialized.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Body {
-    /// As it is dialled in its country.
+    /// The recipient's number, without the country code.
     pub(super) to: String,
-    /// The calling code, outside Korea.
+    /// The country code of a number outside Korea.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) country: Option<String>,
     pub(super) from: String,
@@ -21,32 +21,32 @@ pub(super) struct Body {
     pub(super) text: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) kakao_options: Option<KakaoOptions>,
-    /// What is sent when this is not delivered: at most one.
+    /// The message to send if this one is not delivered. There is at most one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) replacements: Vec<Body>,
-    /// What it is found by.
+    /// The tag by which the message can be found.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) custom_fields: Option<CustomFields>,
-    /// The type is given; nothing is left for the provider to guess.
+    /// Always false, because the type is set explicitly.
     pub(super) auto_type_detect: bool,
 }
 
-/// What makes it a notification in KakaoTalk.
+/// The fields that only an AlimTalk has.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct KakaoOptions {
     pub(super) pf_id: String,
     pub(super) template_id: String,
-    /// Whether it is not to be replaced by a text message.
+    /// Whether SOLAPI must not fall back to a text message.
     pub(super) disable_sms: bool,
-    /// By `#{name}`.
+    /// The template's values, with keys of the form `#{name}`.
     #[serde(serialize_with = "as_map")]
     pub(super) variables: Vec<(String, String)>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) buttons: Option<[Button; 1]>,
 }
 
-/// A link.
+/// A button that opens a link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Button {
@@ -56,7 +56,7 @@ pub(super) struct Button {
     pub(super) link_pc: String,
 }
 
-/// What comes back with whatever is said of a message. The name has its like in what is read: [`super::TAG_FIELD`].
+/// The fields that SOLAPI returns with every status of a message. The JSON name must equal [`super::TAG_FIELD`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct CustomFields {
     #[serde(rename = "bosingakTag")]
@@ -64,7 +64,7 @@ pub(super) struct CustomFields {
 }
 
 impl Body {
-    /// Names the message by the tag it is found by, and with it the one that may replace it.
+    /// Sets the tag of the message and of its replacement.
     pub(super) fn mark(&mut self, tag: &str) {
         self.custom_fields = Some(CustomFields { tag: tag.to_owned() });
         for replacement in &mut self.replacements {

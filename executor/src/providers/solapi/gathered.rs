@@ -1,4 +1,4 @@
-//! Sends messages in paced batches ([`Gathered`]). Each message gets its own outcome.
+//! Sends messages in paced batches ([`Batcher`]). Each message gets its own outcome.
 //!
 //! A single message also goes to `send-many/detail`, because only that response shows a group that has failed.
 
@@ -12,16 +12,16 @@ use super::{Answer, NoAnswer, SendOutcome, Solapi};
 use crate::gathered::{Gathered, Waiting};
 use crate::providers::address::Address;
 
-/// Messages in one call. SOLAPI takes 10,000, but a lost response costs one search for each.
+/// The maximum number of messages in one call. SOLAPI accepts 10,000, but a lost response costs one search for each.
 pub(super) const BATCH_MAX: usize = 500;
 
 /// The outcome of a message is `None` if it expired unsent.
 type Batch = Vec<Waiting<Ready, Option<SendOutcome>>>;
 
-/// Those that wait for the next call.
+/// The messages that wait for the next call.
 pub(super) type Queue = Gathered<Ready, Option<SendOutcome>>;
 
-/// A message that is ready to go.
+/// A message that is ready to be sent.
 #[derive(Debug)]
 pub(super) struct Ready {
     pub(super) body: Body,
@@ -90,7 +90,7 @@ impl Solapi {
 
     async fn post(&self, messages: &[&Ready]) -> Result<Answer, SendOutcome> {
         let messages = messages.iter().map(|message| &message.body).collect();
-        // Somebody may get two gifts at one midnight.
+        // One recipient may get two gifts in the same batch.
         let body = Many { messages, allow_duplicates: true, show_message_list: true };
         let later = |error| SendOutcome::Later { after: None, error };
         let authorization = self.authorization().map_err(later)?;

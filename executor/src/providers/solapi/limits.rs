@@ -11,20 +11,21 @@ const WINDOW: Duration = Duration::from_secs(5);
 /// Calls are spread over a longer time, because the network can bunch them.
 const PACED_WINDOW: Duration = Duration::from_millis(5_500);
 const CALLS_MAX: u32 = 1_000_000;
-/// With fewer, a gift's turn could expire between any two calls.
+/// With fewer calls, a gift's send attempt could expire between any two of them.
 const SEND_CALLS_MIN: u32 = 5;
-/// The wait after a 429 that names none.
+/// The wait after a 429 that gives no delay.
 const WAIT_DEFAULT: Duration = Duration::from_secs(1);
 /// How often one operation repeats a call after a 429.
 const REPEATS_MAX: u32 = 5;
 
-/// The calls that one process makes within five seconds. Processes that share an account must divide its limits.
+/// The number of calls that one process may make within five seconds. Processes that share an account must divide its
+/// limits between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Calls that send a batch of messages, 5 to 1,000,000. Default: 100.
+    /// The limit of calls that send a batch of messages, 5 to 1,000,000. Default: 100.
     pub send_calls_per_5s: u32,
-    /// Calls that read messages or groups, 1 to 1,000,000. Default: 20.
+    /// The limit of calls that read messages or groups, 1 to 1,000,000. Default: 20.
     pub read_calls_per_5s: u32,
 }
 

@@ -1,24 +1,25 @@
-//! Phone numbers as SOLAPI takes them: the country by itself, and the number as it is dialled there.
+//! Splits a phone number into its country code and its national number, as SOLAPI requires.
 
 use crate::providers::address::Address;
 
-/// Countries and territories behind +1 other than the United States and Canada. SOLAPI wants them with their area: `1441` is Bermuda.
+/// The countries and territories that share +1 with the United States and Canada. SOLAPI expects their area code as
+/// part of the country code: `1441` is Bermuda.
 const BEHIND_ONE: [&str; 27] = [
     "1242", "1246", "1264", "1268", "1284", "1340", "1345", "1441", "1473", "1649", "1658", "1664", "1670", "1671",
     "1684", "1721", "1758", "1767", "1784", "1787", "1809", "1829", "1849", "1868", "1869", "1876", "1939",
 ];
 
-/// A number and where it is.
+/// A phone number in SOLAPI's format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Number {
-    /// Without the country; in Korea with the 0 before it.
+    /// The number without the country code. A Korean number has its leading 0.
     pub(super) to: String,
-    /// The calling code; `None` is Korea, which SOLAPI takes for granted.
+    /// The country code, or `None` for Korea, which is SOLAPI's default.
     pub(super) country: Option<String>,
 }
 
 impl Number {
-    /// `None` when the address is no phone number.
+    /// Returns `None` if the address is not a phone number.
     pub(super) fn of(address: &Address) -> Option<Self> {
         if let Some(to) = address.as_korean_phone() {
             return Some(Number { to, country: None });
@@ -29,8 +30,8 @@ impl Number {
     }
 }
 
-/// Digits of the calling code at the beginning of a number, by the list of ITU-T E.164. Codes are told apart by their first two digits:
-/// none is the beginning of another.
+/// Returns the length of the country code at the start of a number, according to ITU-T E.164. The first two digits
+/// determine it, because no code is a prefix of another.
 fn country_length(digits: &str) -> usize {
     if digits.starts_with('1') {
         return if BEHIND_ONE.iter().any(|code| digits.starts_with(code)) { 4 } else { 1 };
@@ -72,7 +73,7 @@ mod tests {
     proptest! {
         #[test]
         fn nothing_of_a_number_is_lost(digits in "[1-9][0-9]{7,14}") {
-            // With a 0 behind 82 it may be one digit too short.
+            // A 0 after 82 is removed, which can make the number too short.
             let Ok(address) = Address::phone(&format!("+{digits}")) else { return Ok(()) };
             let number = Number::of(&address).expect("a number");
             match number.country {

@@ -1,5 +1,5 @@
-//! What became of messages after SOLAPI took them: a wrong number is found out by the carrier, minutes later. Those that are asked about at
-//! nearly the same time are asked about in one call ([`Gathered`]).
+//! Looks up the delivery status of accepted messages. A carrier may report a wrong number only minutes after SOLAPI has
+//! accepted the message. Lookups that are made at nearly the same time share one call ([`Batcher`]).
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -10,11 +10,12 @@ use crate::handlers::rfc3339;
 use crate::providers::address::Address;
 use crate::providers::message::FindOutcome;
 
-/// Names of messages that wait for the next call.
+/// The message ids that wait for the next call.
 pub(super) type Questions = Gathered<String, FindOutcome>;
 
 impl Solapi {
-    /// What became of the message with this name. Of an AlimTalk that failed, what became of the text message in its place.
+    /// Returns the status of the message with this id. For a failed AlimTalk, it is the status of the text message that
+    /// replaces it.
     pub(super) async fn result(&self, provider_id: &str) -> FindOutcome {
         let account = self.clone();
         let told = self.0.questions.ask(provider_id.to_owned(), move |batch| account.clone().answer(batch)).await;
@@ -46,7 +47,7 @@ impl Solapi {
                 },
                 Err(reason) => FindOutcome::CannotTell { reason: reason.clone() },
             };
-            // Whoever gave up waiting asks again.
+            // A caller that has stopped waiting will ask again.
             let _ = answer.send(outcome);
         }
         for (group, messages) in queued {
@@ -55,7 +56,7 @@ impl Solapi {
                 let _ = answer.send(FindOutcome::Found { provider_id, delivered });
             }
         }
-        // Few, each with a question of its own: nobody else waits for these.
+        // Each of these needs its own call. They are rare, and come last so that they delay no other lookup.
         for (id, answer, (to, tag, since)) in replaced {
             if !answer.is_closed() {
                 let _ = answer.send(self.replacement(id, to, tag, since).await);
@@ -68,7 +69,7 @@ impl Solapi {
         self.read(&["groups", group], &[]).await.is_ok_and(|answer| wire::is_failed_group(&answer))
     }
 
-    /// Where the text message is that SOLAPI sends in the place of an AlimTalk.
+    /// Returns the status of the text message that SOLAPI sends instead of a failed AlimTalk.
     async fn replacement(&self, provider_id: String, to: &str, tag: &str, since: &str) -> FindOutcome {
         let (until, limit) = (rfc3339(SystemTime::now() + LISTED_AHEAD), PAGE.to_string());
         let query = [("to", to), ("dateType", "CREATED"), ("startDate", since), ("endDate", &until), ("limit", &limit)];
@@ -83,7 +84,7 @@ impl Solapi {
     }
 
     async fn page(&self, query: &[(&str, &str)]) -> Result<wire::Page, String> {
-        // What is said when there is no list names no number.
+        // There is no address to redact: the error text of a failed listing contains no phone number.
         self.read(&["list"], query).await.and_then(|answer| wire::read_page(&answer, &Address::operators()))
     }
 }

@@ -1,19 +1,20 @@
-//! How long a text is for the carriers.
+//! Measures and shortens texts by their length in EUC-KR.
 
-/// Bytes of a short message.
+/// The size limit of a short message.
 pub(super) const SMS_BYTES_MAX: usize = 90;
-/// Bytes of a long message.
+/// The size limit of a long message.
 pub(super) const LMS_BYTES_MAX: usize = 2_000;
-/// Bytes of the subject of a long message.
+/// The size limit of the subject of a long message.
 pub(super) const SUBJECT_BYTES_MAX: usize = 40;
 
-/// Bytes of a text in EUC-KR, by which carriers tell short from long: one per character of ASCII, two per other one. For texts that are
-/// [carried](crate::providers::charset::carried).
+/// Returns the length of a text in EUC-KR, by which carriers distinguish short from long messages: one byte for an
+/// ASCII character, and two for any other. The text must already be
+/// [transliterated](crate::providers::charset::transliterate).
 pub(super) fn euc_kr_length(text: &str) -> usize {
     text.chars().map(width).sum()
 }
 
-/// As much of the beginning as fits.
+/// Returns the longest prefix that fits.
 pub(super) fn beginning(text: &str, bytes_max: usize) -> &str {
     let mut bytes = 0;
     for (at, c) in text.char_indices() {
@@ -25,7 +26,7 @@ pub(super) fn beginning(text: &str, bytes_max: usize) -> &str {
     text
 }
 
-/// As many sentences of the beginning as fit; when not one does, as many words, or characters.
+/// Returns the longest prefix that fits and ends after a sentence, or else after a word, or else after a character.
 pub(super) fn opening(text: &str, bytes_max: usize) -> &str {
     let fits = beginning(text, bytes_max).len();
     if fits == text.len() {

@@ -27,7 +27,7 @@ struct ErrorAnswer {
     error_message: Option<String>,
 }
 
-/// What SOLAPI itself does about a message that fails after it was taken.
+/// SOLAPI's own reaction to a message that fails after it was accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fallback {
     None,
@@ -37,43 +37,45 @@ pub(super) enum Fallback {
 
 fn judge_error(answer: &Answer, to: &Address) -> SendOutcome {
     let (status, after, body) = (answer.status, answer.retry_after, String::from_utf8_lossy(&answer.body));
-    // What cannot be read has no fields; the status alone decides then.
+    // If the body cannot be parsed, the HTTP status decides alone.
     let answer: ErrorAnswer = serde_json::from_str(&body).unwrap_or_default();
     let text = first_of(&[answer.error_message.as_deref(), Some(&body)], "no text");
     let text = said(&text, to);
     let error = format!("HTTP {status}: {text}");
     let code = || match answer.error_code.clone() {
-        // By its status it is about the account, whatever the word for it.
+        // The status shows that it is about the account, even if the code is unknown.
         Some(code) if (401..=403).contains(&status) && !is_about_account(&code) => format!("HTTP {status} {code}"),
         Some(code) => code,
         None => format!("HTTP {status}"),
     };
     match status {
-        // Not even read, or not this time: a request is signed anew.
+        // The request was not processed. A retry gets a new signature.
         408 | 425 | 429 => SendOutcome::Later { after, error },
         403 if matches!(answer.error_code.as_deref(), Some("RequestTimeTooSkewed" | "DuplicatedSignature")) => {
             SendOutcome::Later { after, error }
         }
         400..=499 => SendOutcome::Rejected { code: code(), message: text },
-        // Somebody on the way, or a server that broke while it worked on it.
+        // A proxy responded, or the server failed while it processed the request.
         _ => SendOutcome::Unknown { error },
     }
 }
 
-/// What no message can help: balance, keys and permissions, and the numbers and channels that are registered.
+/// Returns whether a code is about the account, not the message: its balance, keys, permissions, or registered numbers
+/// and channels.
 pub(super) fn is_about_account(code: &str) -> bool {
     const CODES: [&str; 15] = [
         GROUP_FAILED,
         "NotEnoughBalance",
         "InvalidAPIKey",
         "SignatureDoesNotMatch",
-        // No such account; no balance; no such channel of KakaoTalk; the sender is not registered, or blocked by the authorities.
+        // Unknown account; no balance; unknown KakaoTalk channel; the sender is not registered, or is blocked by the
+        // authorities.
         "1020",
         "1030",
         "1041",
         "1062",
         "1064",
-        // The same, found out later; 2063: the account is blocked.
+        // The same problems when they are detected after acceptance, and 2063: the account is blocked.
         "2062",
         "2063",
         "2064",
@@ -99,10 +101,10 @@ pub(super) fn is_failed_group(answer: &Answer) -> bool {
     answer.status == 200 && serde_json::from_slice::<Value>(&answer.body).is_ok_and(|it| group_failure(&it).is_some())
 }
 
-/// By the status it has in the answer to the call it was sent with.
+/// Returns the outcome for the status that a message has in the response to its send request.
 fn judge_status(code: &str, id: &str, text: String, after: Option<Duration>, fallback: Fallback) -> SendOutcome {
     match progress_of(code) {
-        // A text message is on its way, or will be: the list tells.
+        // SOLAPI sends a text message instead, and a query will find it.
         Progress::Failed if fallback == Fallback::Text && was_taken(code) => {
             SendOutcome::Unknown { error: format!("{code}: {text}") }
         }
@@ -112,11 +114,11 @@ fn judge_status(code: &str, id: &str, text: String, after: Option<Duration>, fal
     }
 }
 
-/// The answer to a call with several messages.
+/// The response to a send request.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ManyAnswer {
-    /// Those that were not taken.
+    /// The messages that were not accepted.
     failed_message_list: Vec<OneOfMany>,
     #[serde(default)]
     message_list: Vec<OneOfMany>,
@@ -143,7 +145,7 @@ impl OneOfMany {
         let text = said(self.status_message.as_deref().unwrap_or("no text"), &message.to);
         match (self.message_id.as_deref(), self.status_code.as_deref()) {
             (Some(id), Some(code)) if !id.is_empty() => judge_status(code, id, text, after, message.fallback),
-            // What was refused needs no name.
+            // A rejected message needs no id.
             (_, Some(code)) if progress_of(code) == Progress::Failed => {
                 judge_status(code, "", text, after, message.fallback)
             }
@@ -188,7 +190,8 @@ fn by_tag(told: &[OneOfMany]) -> BTreeMap<&str, &OneOfMany> {
 }
 
 impl ManyAnswer {
-    /// A refused message may be told without its `customFields`. It is known by its number, when no other message goes there.
+    /// Finds a rejected message that is listed without its `customFields`. It is identified by its number, if no other
+    /// message of the call has that number.
     fn refused_without_tag(&self, message: &Ready, messages: &[&Ready]) -> Option<&OneOfMany> {
         let to = message.body.to.as_str();
         let told = self.failed_message_list.iter().find(|one| one.tag().is_none() && one.to.as_deref() == Some(to))?;
@@ -196,7 +199,7 @@ impl ManyAnswer {
     }
 }
 
-/// How far a message has come.
+/// The delivery status of a message, ordered from worst to best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Progress {
     Failed,
@@ -214,8 +217,8 @@ impl Progress {
     }
 }
 
-/// 2000 and 3000 are on the way and 4000 is done; everything else in 1xxx to 3xxx failed. A code of another kind is not
-/// final.
+/// Classifies a status code. 2000 and 3000 are pending, 4000 is delivered, and all other codes from 1xxx to 3xxx are
+/// failures. An unknown kind of code counts as pending.
 fn progress_of(status_code: &str) -> Progress {
     match status_code {
         "2000" | "3000" => Progress::Open,
@@ -225,17 +228,17 @@ fn progress_of(status_code: &str) -> Progress {
     }
 }
 
-/// 1xxx is what went wrong while a message was being taken; everything else came after.
+/// Returns whether SOLAPI had accepted the message. Only the failures 1xxx occur before that.
 fn was_taken(status_code: &str) -> bool {
     !status_code.starts_with('1')
 }
 
-/// Failures on the provider's side, which say nothing about the message.
+/// Returns whether a code is an internal error of SOLAPI, which is not caused by the message.
 fn server_error(status_code: &str) -> bool {
     matches!(status_code, "1024" | "2024")
 }
 
-/// A message as the list and the reports show it.
+/// A message in the list or in a delivery report.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct StoredMessage {
@@ -260,7 +263,7 @@ impl StoredMessage {
         self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED))
     }
 
-    /// Whether it is an AlimTalk that failed, for which SOLAPI sends a text message.
+    /// Returns whether this is a failed AlimTalk, for which SOLAPI sends a text message.
     fn is_replaced(&self) -> bool {
         let options = self.kakao_options.as_ref();
         let is_off = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
@@ -277,18 +280,18 @@ pub(super) struct Page {
     pub(super) next_key: Option<String>,
 }
 
-/// What is listed of a message by its name.
+/// The status of a message that was looked up by its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Taken<'a> {
-    /// So far it has come.
+    /// The message has this status.
     Is(Progress),
     /// It has not left SOLAPI, and never will if this group has failed.
     Queued { group: &'a str },
-    /// It failed, and SOLAPI sends a text message instead: to this number, with this tag, not before this moment.
+    /// It failed, and SOLAPI sends a text message instead, with this number and tag and no earlier than `since`.
     Replaced { to: &'a str, tag: &'a str, since: &'a str },
 }
 
-/// One that was looked for. Ordered by how far it has come.
+/// A message that a search by tag has found. Messages are ordered by their progress.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Found {
     pub(super) progress: Progress,
@@ -302,7 +305,7 @@ pub(super) struct Found {
 }
 
 impl Page {
-    /// What became of the message with this name; `None` when it is not listed.
+    /// Returns the status of the message with this id, or `None` if it is not listed.
     pub(super) fn result_of(&self, id: &str) -> Option<Taken<'_>> {
         let message = self.message_list.get(id)?;
         let tag = message.custom_fields.as_ref().and_then(|fields| fields.get(TAG_FIELD)?.as_str());
@@ -312,12 +315,12 @@ impl Page {
         })
     }
 
-    /// The messages with this tag, and of one of these types.
+    /// Returns the messages that have this tag and one of these types.
     pub(super) fn with_tag(&self, tag_field: &str, tag: &str, types: &[&str]) -> impl Iterator<Item = Found> {
         let ours = move |message: &&StoredMessage| {
             let fields = message.custom_fields.as_ref();
             let value = fields.and_then(|fields| fields.get(tag_field)).and_then(|value| value.as_str());
-            // A message that was just taken may be listed without a type.
+            // A message that was just accepted may be listed without a type.
             value == Some(tag) && message.kind.as_deref().is_none_or(|kind| types.contains(&kind))
         };
         self.message_list.iter().filter(move |(_, message)| ours(message)).map(|(id, message)| Found {
@@ -331,10 +334,12 @@ impl Page {
     }
 }
 
-/// Where a message is, by everything that is listed under its tag, and the provider's name for it; `None` when nothing is.
+/// Combines all messages that are listed with one tag into a provider id and a status. Returns `None` if there are
+/// none.
 ///
-/// Sent twice, it counts by the copy that got furthest. An AlimTalk that failed counts as on its way until the text message that
-/// replaces it is listed too: how long that takes is not published, and whoever heard "failed" meanwhile would send a second one.
+/// If a message was sent twice, the copy with the best status counts. A failed AlimTalk counts as pending until the
+/// text message that replaces it is listed too. SOLAPI does not publish how long that takes, and a caller that saw a
+/// failure meanwhile would send a second text message.
 pub(super) fn fate(listed: Vec<Found>) -> Option<(String, Progress)> {
     let replaced = listed.iter().filter(|found| found.is_replaced).count();
     let replacements = listed.iter().filter(|found| found.is_text).count();
@@ -353,26 +358,25 @@ pub(super) fn read_page(answer: &Answer, to: &Address) -> Result<Page, String> {
     Ok(page)
 }
 
-/// What became of a message, as SOLAPI posts it to the address set for message reports.
+/// A delivery report, which SOLAPI posts to the webhook that the account has set for message reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// The provider's name for the message.
+    /// The provider's id of the message.
     pub provider_id: String,
-    /// [`tag`](crate::providers::message::tag) of the message; `None` for one that was not sent from here.
+    /// The [`tag`](crate::providers::message::tag) of the message, or `None` if this adapter did not send it.
     pub tag: Option<String>,
-    /// Whether it reached the person; `None` while that is open, as it is of an AlimTalk that a text message replaces.
+    /// Whether the message reached the recipient. It is `None` while the delivery is pending, and for a failed AlimTalk
+    /// that a text message replaces.
     pub delivered: Option<bool>,
-    /// The four digits of the status, for people.
+    /// SOLAPI's four-digit status code, for operators.
     pub status_code: String,
 }
 
-/// Reads the body of a message report: an array of messages. The same report may come more than once, and before the
-/// answer to the send; nothing in it proves who sent it, so it is a reason to
-/// [`query`](crate::providers::message::MessageProvider::query) rather than a fact.
+/// Parses the body of a message report, which is an array of messages. Returns a description of the problem if the body
+/// does not have the documented format.
 ///
-/// # Errors
-///
-/// A text that says what is not as documented.
+/// The same report may arrive more than once, and before the response to the send. It is not authenticated, so confirm
+/// it with [`query`](crate::providers::message::MessageProvider::query) before you act on it.
 pub fn parse_reports(body: &[u8]) -> Result<Vec<Report>, String> {
     let messages: Vec<StoredMessage> =
         serde_json::from_slice(body).map_err(|error| format!("an array of messages is expected: {error}"))?;
@@ -473,7 +477,7 @@ mod tests {
             let outcome = judge_one(&answer(status, after, &body), Fallback::None);
             assert_eq!(word(&outcome), expected, "{status} {body}");
         }
-        // Red when the next channel is tried, or the same one again, although SOLAPI sends a text message.
+        // The caller must not retry or try the next channel when SOLAPI sends a text message itself.
         for (code, expected) in [
             ("2000", "accepted M1"),
             ("1062", "rejected 1062"),
@@ -487,7 +491,8 @@ mod tests {
         }
     }
 
-    /// Red when one message is told what became of another, or a refused call is held against its messages.
+    /// Fails if a message gets the outcome of another, or if the rejection of a whole call is blamed on each of its
+    /// messages.
     #[test]
     fn each_of_many_is_told_its_own() {
         let none = Fallback::None;
@@ -563,7 +568,7 @@ mod tests {
         assert!(read_page(&answer(200, None, "[]"), &to()).is_err());
     }
 
-    /// Red when an AlimTalk is given up while a text message replaces it.
+    /// Fails if an AlimTalk counts as failed while a text message replaces it.
     #[test]
     fn an_alimtalk_that_failed_is_where_its_replacement_is() {
         let fate = |codes: &[(&str, &str)]| {
@@ -574,17 +579,17 @@ mod tests {
         assert_eq!(fate(&[("ATA", "3104"), ("LMS", "3000")]), None);
         assert_eq!(fate(&[("ATA", "3104"), ("LMS", "4000")]), Some(true));
         assert_eq!(fate(&[("ATA", "3104"), ("SMS", "3047")]), Some(false));
-        // Listed in place of the one it replaces.
+        // The text message is listed instead of the AlimTalk.
         assert_eq!(fate(&[("SMS", "3047")]), Some(false));
-        // Refused: nothing replaces it.
+        // A rejected AlimTalk is not replaced.
         assert_eq!(fate(&[("ATA", "1062")]), Some(false));
-        // Sent twice: of the second one nothing is known yet.
+        // It was sent twice, and the second replacement is not listed yet.
         assert_eq!(fate(&[("ATA", "3104"), ("SMS", "3047"), ("ATA", "3104")]), None);
         let alone = r#"{"type":"ATA","statusCode":"3104","customFields":{"t":"a"},"kakaoOptions":{"disableSms":true}}"#;
         assert_eq!(listed(&[alone.to_owned()], "a", &["ATA"]), Some(("M0".into(), Some(false))));
     }
 
-    /// Red when a number is given up while a text message is on its way there.
+    /// Fails if a number counts as unreachable while a text message to it is pending.
     #[test]
     fn an_alimtalk_that_failed_is_looked_for_by_its_replacement() {
         let rest = r#""to":"01012345678","dateCreated":"2027-02-13T15:00:00.000Z","customFields":{"bosingakTag":"a"}"#;

@@ -1,5 +1,5 @@
-//! From what Toss Payments answered to what became of the money. Pure: no input panics, and none is `Done` unless payment, order
-//! and amount are those that were asked.
+//! Maps the responses of Toss Payments to outcomes. It does no I/O, and no input causes a panic. A confirmation is
+//! `Done` only if the payment key, the order and the amount match the request.
 
 use std::time::SystemTime;
 
@@ -12,25 +12,25 @@ use crate::providers::payment::{
     Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, Mismatch, PaymentRef, QueryOutcome,
 };
 
-/// What is to be done after an answer.
+/// The next step after a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Next<T> {
-    /// It says what became of it.
+    /// The response determines the outcome.
     Say(T),
-    /// Only the payment itself says that.
+    /// The outcome depends on the state of the payment, which must be queried.
     Query(Said),
 }
 
-/// What an answer said that is not the whole truth.
+/// An error response that does not determine the outcome by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Said {
     pub(super) code: String,
     pub(super) message: String,
-    /// It said no: nothing but an earlier attempt can have moved money.
+    /// The provider rejected this attempt, so only an earlier one can have moved money.
     pub(super) is_no: bool,
 }
 
-/// The payment object, as far as it matters here.
+/// The fields of the payment object that the adapter uses.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Payment {
@@ -95,11 +95,12 @@ pub(super) fn confirm(asked: &Confirm, answer: Result<Answer, NoAnswer>) -> Next
     }
 }
 
-/// What became of a payment whose confirm was not answered with a capture: an earlier attempt, whose answer was lost, may have made one.
+/// Returns the outcome of a confirmation that got an error, given the result of the query that followed. An earlier
+/// attempt whose response was lost may have captured the payment.
 pub(super) fn confirm_found(asked: &Confirm, said: Said, found: QueryOutcome) -> ConfirmOutcome {
     let Said { code, message, is_no } = said;
     match found {
-        // Somebody brought the key of another order's payment.
+        // The caller supplied the payment key of another order.
         QueryOutcome::Done(captured) if captured.order_id != asked.order_id => {
             ConfirmOutcome::Declined { code, message: "the payment belongs to another order".to_owned() }
         }
@@ -120,7 +121,7 @@ pub(super) fn confirm_found(asked: &Confirm, said: Said, found: QueryOutcome) ->
         }
         QueryOutcome::Ended { status } => ConfirmOutcome::Declined { code: if is_no { code } else { status }, message },
         QueryOutcome::Open { .. } if is_no => ConfirmOutcome::Declined { code, message },
-        // Said twice.
+        // The confirmation and the query agree.
         QueryOutcome::NotFound if is_no || codes::is_not_found(&code) => ConfirmOutcome::Declined { code, message },
         QueryOutcome::Open { status } => {
             ConfirmOutcome::Unknown { error: format!("{code}, and yet the payment is {status}") }
@@ -179,10 +180,10 @@ fn state_of(asked: &PaymentRef, payment: Payment) -> Result<QueryOutcome, String
     }
     let status = payment.status.clone();
     match status.as_str() {
-        // A virtual account that was closed before anything was paid in.
+        // A virtual account that was closed before any deposit.
         "CANCELED" if payment.approved_at.is_none() => Ok(QueryOutcome::Ended { status }),
         "DONE" if payment.balance_amount == payment.total_amount => captured(payment).map(QueryOutcome::Done),
-        // What is left says how much was given back: after two halves the status is still PARTIAL_CANCELED.
+        // The balance determines the refunded amount: after two half refunds, the status is still PARTIAL_CANCELED.
         "DONE" | "CANCELED" | "PARTIAL_CANCELED" => {
             let (total, remaining_won) = (payment.total_amount, payment.balance_amount);
             let Some(refunded_won) = total.checked_sub(remaining_won).filter(|won| *won > 0) else {
@@ -226,13 +227,13 @@ pub(super) fn cancel(asked: &Cancel, answer: Result<Answer, NoAnswer>) -> Next<C
     }
 }
 
-/// What became of a cancel that was not answered with a refund. It is refused only while the money is still there: else somebody would give
-/// it back once more by other means.
+/// Returns the outcome of a refund that got an error, given the result of the query that followed. It is `Refused` only
+/// while money is still captured, or an operator would refund it a second time by other means.
 pub(super) fn cancel_found(said: Said, found: QueryOutcome) -> CancelOutcome {
     let Said { code, message, is_no } = said;
     match found {
         QueryOutcome::Cancelled { remaining_won: 0, .. } => CancelOutcome::AlreadyDone,
-        // Nothing was ever paid into it.
+        // The payment never received any money.
         QueryOutcome::Ended { .. } if !is_no => CancelOutcome::AlreadyDone,
         QueryOutcome::Unknown { error } => CancelOutcome::Unknown { error: format!("{code}, and the query: {error}") },
         QueryOutcome::NotFound => CancelOutcome::Unknown { error: format!("{code}, and yet there is no such payment") },
@@ -275,7 +276,7 @@ fn captured(payment: Payment) -> Result<Captured, String> {
     })
 }
 
-/// The refund that was asked, out of a payment that lists all there were.
+/// Finds the requested refund among all refunds of the payment, and returns its amount and time.
 fn refunded(asked: &Cancel, answer: &Answer) -> Result<(u64, SystemTime), String> {
     let payment = payment(answer)?;
     if payment.payment_key != asked.payment_key {
@@ -323,7 +324,7 @@ fn problem(answer: &Answer) -> Option<Problem> {
 fn text_of(answer: &Answer, problem: Option<&Problem>) -> String {
     match problem {
         Some(Problem { code, message }) => format!("HTTP {} {code}: {message}", answer.status),
-        // What somebody else says in the provider's place may be long, and about anybody.
+        // The body is left out: a response from a proxy may be long, and may contain other people's data.
         None => format!("HTTP {} without a code, {} bytes", answer.status, answer.body.len()),
     }
 }

@@ -1,43 +1,45 @@
-//! What each error code of Toss Payments means for money.
+//! Classifies the error codes of Toss Payments by whether money may have moved.
 //!
-//! Read from <https://docs.tosspayments.com/reference/error-codes> (confirm, query, cancel) and, for the two about idempotency
-//! keys, <https://docs.tosspayments.com/reference/using-api/authorization>. The status is no guide: `PROVIDER_ERROR` is a 400 and
-//! may have moved money, `REFUND_REJECTED` is a 400 and has not. What is not in a table is judged by [`Unlisted`].
+//! The codes come from <https://docs.tosspayments.com/reference/error-codes> (confirm, query, cancel) and, for the two
+//! about idempotency keys, from <https://docs.tosspayments.com/reference/using-api/authorization>. The HTTP status is
+//! not enough: `PROVIDER_ERROR` is a 400 and may have moved money, while `REFUND_REJECTED` is a 400 and has not.
+//! [`Unlisted`] classifies the codes that are in no table.
 
-/// What a code says about a confirm.
+/// The meaning of an error code for a confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConfirmCode {
-    /// Not captured by this attempt, for good. What an earlier one did, a query tells.
+    /// This attempt was declined permanently. A query shows whether an earlier one succeeded.
     Declined,
-    /// Not captured, for now.
+    /// The payment was not captured, and a retry may succeed.
     Later,
-    /// Captured or not.
+    /// The payment may have been captured.
     Unknown,
-    /// Captured, over, or under way; a query tells.
+    /// The payment is already captured, ended or in progress. A query shows which.
     Processed,
 }
 
-/// What a code says about a cancel.
+/// The meaning of an error code for a refund.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CancelCode {
-    /// Nothing is left to be given back; a query tells whether that is so.
+    /// Nothing is left to refund. A query confirms that.
     AlreadyDone,
-    /// Not given back by this attempt, for good; or it is back already, which a query tells.
+    /// This attempt was rejected permanently. A query shows whether the money was already refunded.
     Refused,
-    /// Not given back, for now.
+    /// The refund was not made, and a retry may succeed.
     Later,
-    /// Given back or not.
+    /// The refund may have been made.
     Unknown,
 }
 
-/// What an answer without a listed code says, by its status.
+/// The meaning of a response without a listed code, by its HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unlisted {
-    /// 429: turned away before anything was done, whoever did it.
+    /// 429: the provider or a proxy rejected the request before it had any effect.
     TooMany,
-    /// 4xx with a code: the provider said something in a word that is new to us.
+    /// 4xx with a code that this adapter does not know.
     NewCode,
-    /// Everything else, 4xx without a code too: who knows who answered, and what was done before.
+    /// Anything else, including 4xx without a code. It is unknown which server responded, and whether the request had
+    /// an effect.
     Unknown,
 }
 
@@ -49,8 +51,8 @@ pub(super) fn unlisted(status: u16, has_code: bool) -> Unlisted {
     }
 }
 
-/// Whether a code is about the merchant's settings (key, terminal, contract): a human has to mend them, and every call fails alike
-/// until then. Worth an alert.
+/// Returns whether an error code is about the merchant's settings (key, terminal or contract). Every call then fails
+/// until an operator fixes them, so it deserves an alert.
 pub fn is_configuration(code: &str) -> bool {
     CONFIGURATION.contains(&code)
 }
@@ -59,7 +61,7 @@ pub(super) fn confirm(code: &str) -> Option<ConfirmCode> {
     find(
         code,
         &[
-            // Nobody's card is at fault: once the key is right, the payment can be captured.
+            // The customer's card is not at fault: the payment can be captured once the settings are fixed.
             (&CONFIGURATION, ConfirmCode::Later),
             (&CONFIRM_DECLINED, ConfirmCode::Declined),
             (&CONFIRM_LATER, ConfirmCode::Later),
@@ -75,7 +77,7 @@ pub(super) fn cancel(code: &str) -> Option<CancelCode> {
         &[
             (&CANCEL_DONE, CancelCode::AlreadyDone),
             (&CANCEL_REFUSED, CancelCode::Refused),
-            // The money is owed to a customer whatever our settings are: it is not given up.
+            // The customer is owed the money even if the settings are wrong, so the refund is retried.
             (&CONFIGURATION, CancelCode::Later),
             (&CANCEL_LATER, CancelCode::Later),
             (&CANCEL_UNKNOWN, CancelCode::Unknown),
@@ -89,7 +91,8 @@ pub(super) fn is_stored(code: &str) -> bool {
     code != "IDEMPOTENT_REQUEST_PROCESSING" && !is_configuration(code)
 }
 
-/// Whether a code of a query says that there is no such payment. Every other one says that it could not be found out.
+/// Returns whether the error code of a query means that the payment does not exist. Any other code means that the query
+/// failed.
 pub(super) fn is_not_found(code: &str) -> bool {
     matches!(code, "NOT_FOUND_PAYMENT" | "NOT_FOUND")
 }
@@ -108,7 +111,7 @@ const CONFIGURATION: [&str; 7] = [
     "NOT_REGISTERED_BUSINESS",
 ];
 
-/// The card, the account, the customer or the request is at fault, or the ten minutes to confirm are over.
+/// The card, the account, the customer or the request is at fault, or the ten minutes for the confirmation have passed.
 const CONFIRM_DECLINED: [&str; 33] = [
     "EXCEED_MAX_CARD_INSTALLMENT_PLAN",
     "INVALID_REQUEST",
@@ -145,11 +148,11 @@ const CONFIRM_DECLINED: [&str; 33] = [
     "PAY_PROCESS_ABORTED",
 ];
 
-/// Turned away: too many requests for this payment, outside the hours of bank or provider, or while one of them is being serviced.
+/// Temporary rejections: too many requests for this payment, or the bank or provider is closed or in maintenance.
 const CONFIRM_LATER: [&str; 4] =
     ["FORBIDDEN_CONSECUTIVE_REQUEST", "NOT_AVAILABLE_PAYMENT", "NOT_AVAILABLE_BANK", "MAINTAINED_METHOD"];
 
-/// Failed on the way, beyond which point nobody says.
+/// Failures at an unknown point of the processing.
 const CONFIRM_UNKNOWN: [&str; 9] = [
     "PROVIDER_ERROR",
     "CARD_PROCESSING_ERROR",
@@ -159,12 +162,12 @@ const CONFIRM_UNKNOWN: [&str; 9] = [
     "UNKNOWN_PAYMENT_ERROR",
     // "An order that is not yet approved": the documentation says no more than that.
     "UNAPPROVED_ORDER_ID",
-    // An earlier request is under way.
+    // An earlier request is in flight.
     "ALREADY_PROCESSING_REQUEST",
     "IDEMPOTENT_REQUEST_PROCESSING",
 ];
 
-/// The session of a payment ends when it is captured, too.
+/// These include `NOT_FOUND_PAYMENT_SESSION`, because a capture also ends the session of a payment.
 const CONFIRM_PROCESSED: [&str; 6] = [
     "ALREADY_PROCESSED_PAYMENT",
     "ALREADY_COMPLETED_PAYMENT",
@@ -191,11 +194,11 @@ const CANCEL_REFUSED: [&str; 15] = [
     "NOT_ALLOWED_PARTIAL_REFUND",
     "NOT_CANCELABLE_PAYMENT_FOR_DORMANT_USER",
     "INVALID_IDEMPOTENCY_KEY",
-    // More than there is, or all was given back bit by bit before.
+    // The amount exceeds the balance, or earlier partial refunds have returned everything.
     "NOT_CANCELABLE_AMOUNT",
 ];
 
-/// As with a confirm, or more was given back today than the shop may.
+/// Temporary rejections like those of a confirmation, and the merchant's daily refund limit.
 const CANCEL_LATER: [&str; 4] =
     ["FORBIDDEN_CONSECUTIVE_REQUEST", "NOT_AVAILABLE_BANK", "MAINTAINED_METHOD", "EXCEED_MAX_REFUND_AMOUNT"];
 
@@ -207,12 +210,12 @@ const CANCEL_UNKNOWN: [&str; 11] = [
     "FAILED_REFUND_PROCESS",
     "FAILED_METHOD_HANDLING_CANCEL",
     "FAILED_PARTIAL_REFUND",
-    // The balance is another than was thought: somebody else is refunding.
+    // The balance differs from the expected one, so another refund is in progress.
     "NOT_MATCHES_REFUNDABLE_AMOUNT",
-    // An earlier request is under way.
+    // An earlier request is in flight.
     "IDEMPOTENT_REQUEST_PROCESSING",
     "ALREADY_REFUNDING_PAYMENT",
-    // It was captured: the key of another shop does not find it.
+    // The payment was captured, so it exists. The secret key may belong to another merchant.
     "NOT_FOUND_PAYMENT",
 ];
 

@@ -1,20 +1,22 @@
 //! Toss Payments: <https://docs.tosspayments.com/reference>, version 2022-11-16.
 //!
-//! | call | |
+//! | call | request |
 //! |---|---|
 //! | confirm | `POST /v1/payments/confirm` `{paymentKey, orderId, amount}` |
 //! | query | `GET /v1/payments/{paymentKey}`, `GET /v1/payments/orders/{orderId}` |
 //! | cancel | `POST /v1/payments/{paymentKey}/cancel` `{cancelReason, cancelAmount?, taxFreeAmount?, refundableAmount?}` |
 //! | transactions | `GET /v1/transactions?startDate&endDate&startingAfter&limit` |
 //!
-//! Authentication is Basic, with the secret key for a user and nothing for a password. An `Idempotency-Key` has at most 300 characters
-//! and is answered alike for 15 days; it counts per secret key, method and path, so the same key for two payments is answered about the
-//! first one, which this adapter notices ([`Captured::judge`](super::payment::Captured::judge)).
+//! Requests use Basic authentication, with the secret key as the user and an empty password. An `Idempotency-Key` has
+//! at most 300 characters, and its response is replayed for 15 days. Its scope is the secret key, the method and the
+//! path. So if one key is used to confirm two payments, the second response is about the first payment, which the
+//! adapter detects ([`Captured::judge`](super::payment::Captured::judge)).
 //!
-//! Errors are judged by their code (`codes.rs` lists them), never by status alone. One that says no is followed by a query, for it is about
-//! this attempt: an earlier one, whose answer was lost, may have captured or given back. What the payment itself says counts.
+//! Errors are classified by their code (see `codes.rs`), never by the HTTP status alone. A rejection is followed by a
+//! query, because it describes only this attempt: an earlier attempt whose response was lost may have captured or
+//! refunded the payment. The state of the payment decides the outcome.
 //!
-//! A refund without `cancelAmount` is one of all that is left. Some ways of paying know no other.
+//! A refund without `cancelAmount` returns the whole balance, and some payment methods support only that.
 //! `refundableAmount` is deprecated. It is still sent as a second safeguard, but nothing relies on it.
 
 mod answers;
@@ -44,30 +46,30 @@ use crate::providers::payment::{
 };
 use crate::providers::{EndpointConfig, Error, Secret};
 
-/// Where Toss Payments is.
+/// The public address of the Toss Payments API.
 pub const BASE_URL: &str = "https://api.tosspayments.com";
 
 const IDEMPOTENCY_KEY_CHARS_MAX: usize = 300;
 const PAYMENT_KEY_CHARS_MAX: usize = 200;
 const REASON_CHARS_MAX: usize = 200;
 
-/// Settings of the adapter.
+/// The settings of a Toss Payments account.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Where it is. Default: [`BASE_URL`], 10 s.
+    /// The address of the API and the time limit of one call. Default: [`BASE_URL`] and 10 s.
     pub endpoint: EndpointConfig,
-    /// A file with the secret key, such as `live_sk_…` or the payment widget's `live_gsk_…`, and nothing else.
+    /// A file that contains only the secret key, such as `live_sk_…` or the payment widget's `live_gsk_…`.
     pub secret_key_file: PathBuf,
 }
 
 impl Config {
-    /// The real Toss Payments with the key in this file.
+    /// Creates settings with the public address of Toss Payments and the key in this file.
     pub fn new(secret_key_file: impl Into<PathBuf>) -> Self {
         Config { endpoint: EndpointConfig::new(BASE_URL), secret_key_file: secret_key_file.into() }
     }
 }
 
-/// Toss Payments. Clones share their connections.
+/// A payment provider for one Toss Payments account. Clones share their connections.
 #[derive(Clone)]
 pub struct Toss {
     endpoint: Endpoint,
@@ -75,11 +77,7 @@ pub struct Toss {
 }
 
 impl Toss {
-    /// Reads the secret key. Calls nobody.
-    ///
-    /// # Errors
-    ///
-    /// Which setting is wrong, and what was expected.
+    /// Validates the settings and reads the secret key. It makes no network call.
     pub fn new(config: &Config) -> Result<Self, Error> {
         let secret = Secret::from_file("secret_key_file", &config.secret_key_file)?;
         let basic = format!("Basic {}", BASE64_STANDARD.encode(format!("{}:", secret.expose())));
@@ -195,7 +193,8 @@ impl PaymentProvider for Toss {
         status == "WAITING_FOR_DEPOSIT"
     }
 
-    /// A phone bill is given back in the month it was paid, in Korea; a transfer within 180 days.
+    /// A payment by phone bill can be refunded until the end of its month in Korean time, and a bank transfer for 180
+    /// days.
     fn refundable_until(&self, captured: &Captured) -> Option<SystemTime> {
         let paid = Timestamp::try_from(captured.approved_at).ok()?.to_zoned(TimeZone::fixed(Offset::constant(9)));
         let until = match captured.method.as_str() {
@@ -243,7 +242,7 @@ fn check_payment_key(key: &str) -> Result<(), String> {
     Err(format!("payment_key: 1..={PAYMENT_KEY_CHARS_MAX} letters, digits, '-', '_', '=' and '~' expected"))
 }
 
-/// As published for `orderId`.
+/// Checks the documented format of `orderId`.
 fn check_order_id(id: &str) -> Result<(), String> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_=".contains(&byte);
     if (6..=64).contains(&id.len()) && id.bytes().all(is_plain) {

@@ -42,7 +42,7 @@ fn captured() -> Captured {
     }
 }
 
-/// A captured payment with some fields exchanged.
+/// Returns a captured payment with these fields replaced.
 fn payment(changes: Value) -> Value {
     let mut payment = json!({
         "paymentKey": "key-1",
@@ -62,7 +62,7 @@ fn payment(changes: Value) -> Value {
     payment
 }
 
-/// A payment of which 4,000 won were given back, by the refund with these fields exchanged.
+/// Returns a payment with one refund of 4,000 won, in which these fields are replaced.
 fn refunded(changes: Value) -> Value {
     let mut refund = json!({
         "cancelAmount": 4_000,
@@ -90,7 +90,7 @@ fn error(status: u16, code: &str) -> Result<Answer, NoAnswer> {
     answer(status, &json!({"code": code, "message": "because"}))
 }
 
-/// The kind of what is said, as a word.
+/// Returns the name of the outcome's variant.
 fn confirm_kind(outcome: &ConfirmOutcome) -> &'static str {
     match outcome {
         ConfirmOutcome::Done(_) => "done",
@@ -170,7 +170,7 @@ fn a_confirm_is_judged_by_payment_and_code() {
         // The code decides, whatever the status.
         (500, "REJECT_CARD_PAYMENT", "no"),
         (429, "PROVIDER_ERROR", "unknown"),
-        // Codes of next year.
+        // Codes that the adapter does not know.
         (429, "SLOW_DOWN", "later"),
         (400, "BRAND_NEW", "query"),
         (503, "BRAND_NEW", "unknown"),
@@ -230,7 +230,7 @@ fn what_was_processed_before_is_done_only_when_it_is_ours() {
     }
 }
 
-/// Red when a "no" outweighs the capture of an earlier attempt, or nothing is ever declined.
+/// Fails if a rejection overrides the capture of an earlier attempt, or if nothing is ever declined.
 #[test]
 fn a_no_counts_when_nothing_was_captured() {
     let settle = |code, is_no, found| match answers::confirm_found(&asked(), said(code, is_no), found) {
@@ -260,11 +260,11 @@ fn a_query_is_judged_by_status_and_sums() {
         (json!({"status": "WAITING_FOR_DEPOSIT", "approvedAt": null}), "open"),
         (json!({"status": "ABORTED"}), "ended"),
         (json!({"status": "EXPIRED"}), "ended"),
-        // In parts, until nothing was left.
+        // Partial refunds have returned everything.
         (json!({"status": "PARTIAL_CANCELED", "balanceAmount": 0}), "cancelled"),
         (json!({"status": "CANCELED", "balanceAmount": 1}), "cancelled"),
         (json!({"status": "DONE", "balanceAmount": 6_000}), "cancelled"),
-        // Sums that cannot be.
+        // Impossible amounts.
         (json!({"status": "DONE", "balanceAmount": WON + 1}), "unknown"),
         (json!({"status": "CANCELED", "balanceAmount": WON}), "unknown"),
         (json!({"status": "PARTIAL_CANCELED", "balanceAmount": WON}), "unknown"),
@@ -278,7 +278,7 @@ fn a_query_is_judged_by_status_and_sums() {
     for (status, code, word) in [
         (404, "NOT_FOUND_PAYMENT", "not found"),
         (404, "NOT_FOUND", "not found"),
-        // Somebody else's 404 says nothing about payments.
+        // A 404 from a proxy proves nothing about the payment.
         (404, "NO_SUCH_ROUTE", "unknown"),
         (404, "", "unknown"),
         (401, "UNAUTHORIZED_KEY", "unknown"),
@@ -372,7 +372,7 @@ fn the_newest_refund_is_ours() {
         let Next::Say(outcome) = answers::cancel(&asked_back(), answer(200, &twice)) else { panic!("it says") };
         assert_eq!(outcome, CancelOutcome::Done { refunded_won: 4_000, at: approved_at() });
     }
-    // Without a key to tell them apart, the last one of the list.
+    // Without a transaction key, the last refund in the list is used.
     twice["lastTransactionKey"] = Value::Null;
     assert_eq!(cancel_word(answer(200, &twice)), "unknown");
 }
@@ -391,7 +391,7 @@ fn a_refund_that_is_refused_is_told_from_one_that_is_made() {
     for found in [QueryOutcome::NotFound, QueryOutcome::Unknown { error: "reset".into() }] {
         assert!(matches!(settle(found), CancelOutcome::Unknown { .. }));
     }
-    // "All is back", and it is not.
+    // The code claims a full refund, and the query must confirm it.
     let settle = |found| answers::cancel_found(said("ALREADY_CANCELED_PAYMENT", false), found);
     assert_eq!(settle(cancelled(0)), CancelOutcome::AlreadyDone);
     assert!(matches!(settle(cancelled(1)), CancelOutcome::Unknown { .. }));
@@ -428,7 +428,7 @@ fn requests_are_checked_field_by_field() {
     }
 }
 
-/// Values a broken or hostile answer may have in a field.
+/// Generates the values that a field of a broken or hostile response may have.
 fn anything() -> impl Strategy<Value = Value> {
     prop_oneof![
         Just(Value::Null),
@@ -443,7 +443,7 @@ fn anything() -> impl Strategy<Value = Value> {
     ]
 }
 
-/// A payment with up to three fields exchanged for anything.
+/// Generates a payment with up to three fields replaced by arbitrary values.
 fn payments() -> impl Strategy<Value = Vec<u8>> {
     let fields =
         ["paymentKey", "orderId", "status", "currency", "totalAmount", "balanceAmount", "approvedAt", "cancels"];
@@ -470,10 +470,10 @@ fn bodies() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
-    // As many as it takes to meet a payment that is right but for its amount: it is one in some hundred.
+    // Only one in several hundred cases is a payment that is valid except for its amount.
     #![proptest_config(ProptestConfig::with_cases(8_192))]
 
-    /// Red when `Captured::judge` is left out of `answers::confirm`.
+    /// Fails if `responses::confirm` does not call `Captured::judge`.
     #[test]
     fn no_answer_panics_or_is_done_without_the_amount(
         status in prop_oneof![4 => Just(200_u16), 1 => 100_u16..=599, 1 => any::<u16>()],

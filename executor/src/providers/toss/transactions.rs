@@ -38,9 +38,7 @@ impl Toss {
     /// `after` is the key of the previous page's last transaction. An empty page ends the list. Toss Payments can take
     /// 60 seconds to respond, so the endpoint's timeout should be longer than that.
     ///
-    /// # Errors
-    ///
-    /// A description of the failure. The call changes nothing and can be retried.
+    /// An error is a description of the failure. The call changes nothing and can be retried.
     pub async fn transactions(
         &self,
         since: SystemTime,
