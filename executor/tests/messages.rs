@@ -1,4 +1,5 @@
-//! Every adapter of messages against the published contract of its provider, over real sockets: the same cases for each.
+//! Runs the same cases against every message adapter, over real sockets, with fakes that follow each provider's
+//! documentation.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,30 +15,30 @@ use fakes::{Fakes, Options};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// Long enough never to be met by a provider that answers.
+/// A timeout that never expires if the provider responds.
 const PATIENT: Duration = Duration::from_secs(60);
-/// Met by one that does not.
+/// A short timeout, for a provider that does not respond.
 const HASTY: Duration = Duration::from_secs(1);
 
-/// The fakes, and the files adapters read.
+/// The fake providers, and the files that the adapters read.
 struct Outside {
     fakes: Fakes,
     files: tempfile::TempDir,
 }
 
-/// An adapter, and what its provider says to the cases of the table.
+/// An adapter, with its provider's errors for the shared cases.
 struct Case {
     adapter: Box<dyn MessageProvider>,
-    /// Its provider's name in switches.
+    /// The provider's name in switches.
     fake: &'static str,
     to: Address,
-    /// Where messages to it arrive.
+    /// The inbox in which the messages arrive.
     inbox: String,
-    /// Never, in the provider's words, and the code it is told by.
+    /// A permanent rejection, and the code that the adapter must report.
     never: (Failure, &'static str),
-    /// Not now, and the wait asked for.
+    /// A temporary rejection, and the delay that the adapter must report.
     not_now: (Failure, Option<Duration>),
-    /// Nobody there, where the provider has a word for it.
+    /// The error for an address that no longer exists, if the provider has one.
     gone: Option<Failure>,
     can_be_asked: bool,
 }
@@ -101,7 +102,7 @@ impl Outside {
         config
     }
 
-    /// The table.
+    /// Returns one case for each adapter.
     fn cases(&self, timeout: Duration) -> Vec<Case> {
         let phone = || Address::phone("010-1234-5678").expect("a number");
         let solapi = self.solapi(timeout, fakes::solapi::API_SECRET);
@@ -145,7 +146,7 @@ impl Outside {
                 to: Address::email("kim@example.com").expect("an address"),
                 inbox: "kim@example.com".into(),
                 never: (Failure::new(552, "5.2.2"), "552"),
-                // SMTP has no word for how long.
+                // SMTP cannot state a delay.
                 not_now: (Failure::new(451, "4.3.0").retry_after(7), None),
                 gone: Some(Failure::new(550, "5.1.1")),
                 can_be_asked: false,
@@ -156,13 +157,13 @@ impl Outside {
     async fn switch(&self, case: &Case, mode: Mode, reach: Reach) {
         let switch = match mode {
             Mode::Refuse => Switch::new(case.fake, mode),
-            // Not the call for a token before it.
+            // The token request before the send is not affected.
             _ => Switch::new(case.fake, mode).call("send").reach(reach),
         };
         self.fakes.switches().set(switch).await.expect("a switch");
     }
 
-    /// What arrived for a message, by its tag where the channel carries one.
+    /// Counts the copies of a message that have arrived, by its tag if the channel carries one.
     fn arrived(&self, case: &Case, message: &Message) -> usize {
         let tag = tag(&message.idempotency_key);
         let of_message = |arrived: &&fakes::inbox::Message| arrived.tag.as_ref().is_none_or(|arrived| *arrived == tag);
@@ -170,7 +171,7 @@ impl Outside {
         all.iter().filter(|arrived| arrived.channel == case.adapter.channel().as_str()).filter(of_message).count()
     }
 
-    /// Waits until this many arrived.
+    /// Waits until this many copies have arrived.
     async fn until_arrived(&self, case: &Case, message: &Message, count: usize) {
         while self.arrived(case, message) < count {
             tokio::task::yield_now().await;
@@ -195,7 +196,7 @@ impl Case {
         self.adapter.query(&message.idempotency_key, &message.to, since).await
     }
 
-    /// Checks what asking after a message tells, whose fate is known here: it was accepted, or not.
+    /// Checks the result of a query for a message that is known to have been accepted, or not.
     async fn check_query(&self, message: &Message, since: SystemTime, accepted: bool) {
         let found = self.find(message, since).await;
         match (&found, self.can_be_asked, accepted) {
@@ -231,7 +232,7 @@ async fn what_is_accepted_arrives_once_and_is_found() {
         );
         assert_eq!(outside.arrived(&case, &message), 1, "{name}");
         case.check_query(&message, since, true).await;
-        // Of another key nothing is found.
+        // A search for another key finds nothing.
         case.check_query(&case.message("other"), since, false).await;
     }
 }
@@ -271,7 +272,7 @@ async fn what_is_refused_for_good_says_why() {
         match case.adapter.send(&message).await {
             SendOutcome::Rejected { code: told, message: text } => {
                 assert_eq!(told, code, "{}", case.adapter.name());
-                // Its own address, that is; it does not know of others.
+                // Only the recipient's own address is redacted.
                 let hyphens = case.to.as_phone().is_some() && text.contains("010-1234-5678");
                 assert!(!hyphens && !text.contains(&case.inbox), "{text}");
             }
@@ -310,7 +311,7 @@ async fn addresses_that_are_gone_are_told_as_such() {
         let outcome = case.adapter.send(&case.message("gone")).await;
         assert_eq!(outcome, SendOutcome::Unregistered, "{}", case.adapter.name());
     }
-    // The same, by the provider's own book.
+    // The same, with addresses that the fakes have unregistered.
     post(&outside, "/fake/fcm/unregister", r#"{"token":"dQw4:APA91b-_x"}"#).await;
     post(&outside, "/fake/smtp/unregister", r#"{"address":"Kim@Example.com"}"#).await;
     for case in outside.cases(PATIENT).iter().filter(|case| case.gone.is_some()) {
@@ -340,7 +341,7 @@ async fn too_slow_is_unknown_and_asking_tells() {
 }
 
 impl Case {
-    /// Asks by an adapter that has time.
+    /// Like `check_query`, with an adapter that has a long timeout.
     async fn check_patiently(&self, outside: &Outside, message: &Message, since: SystemTime, accepted: bool) {
         let patient = outside.cases(PATIENT).into_iter().find(|case| case.adapter.name() == self.adapter.name());
         patient.expect("the same table").check_query(message, since, accepted).await;
@@ -390,7 +391,8 @@ async fn many_at_a_time_all_arrive() {
     }
 }
 
-/// Red when messages of one moment go one by one, when one that is refused takes others with it, or when one recipient gets one of two.
+/// Fails if simultaneous messages go one by one, if one rejection fails the others, or if a recipient gets only one of
+/// two messages.
 #[tokio::test]
 async fn messages_of_one_moment_go_in_one_call() {
     let outside = Outside::start().await;
@@ -400,7 +402,7 @@ async fn messages_of_one_moment_go_in_one_call() {
         let all = outside.fakes.switches().list();
         all.into_iter().find(|status| status.switch.provider == fakes::solapi::NAME).expect("there").seen
     };
-    // 1061: this person wants no messages.
+    // 1061: the recipient has opted out.
     outside.fakes.solapi().end_with("010-1111-0003", "", "1061", true).expect("a result");
     let to = |number: usize| Address::phone(&format!("010-1111-{:04}", number / 2)).expect("a number");
     let messages: Vec<_> =
@@ -415,7 +417,7 @@ async fn messages_of_one_moment_go_in_one_call() {
     assert!(calls() < 6, "{} calls for 60 messages", calls());
     assert_eq!(outside.fakes.inbox().at("010-1111-0004").len(), 2);
 
-    // A call that is refused says nothing of the messages in it.
+    // The rejection of a whole call is not blamed on its messages.
     outside.switch(sms, Mode::Fail(Failure::new(400, "ValidationError")), Reach::Next(1)).await;
     let accepted = send().await.into_iter().filter(|outcome| matches!(outcome, SendOutcome::Accepted { .. })).count();
     assert_eq!(accepted, 58);
@@ -513,13 +515,14 @@ async fn addresses_of_another_kind_are_refused_without_a_call() {
     assert_eq!(calls, 0);
 }
 
-/// Red when nobody looks after a KakaoTalk message that was taken, or when the text message in its place is not found.
+/// Fails if an accepted KakaoTalk message has no fallback, or if a query does not find the text message that replaces
+/// it.
 #[tokio::test]
 async fn a_kakao_message_that_fails_later_is_replaced_by_a_text() {
     let outside = Outside::start().await;
     let kakao = &outside.cases(PATIENT)[0];
     let end = |kind: &str, code: &str| outside.fakes.solapi().end_with("010-1234-5678", kind, code, false);
-    // 3104: no user of KakaoTalk.
+    // 3104: not a KakaoTalk user.
     end("ATA", "3104").expect("a result");
     let since = SystemTime::now();
     let message = kakao.message("replaced");
@@ -530,7 +533,7 @@ async fn a_kakao_message_that_fails_later_is_replaced_by_a_text() {
     assert!(received[0].body.ends_with(&message.link.as_ref().expect("a link").url), "{}", received[0].body);
     kakao.check_query(&message, since, true).await;
 
-    // 3043: the telephone is off. Then it reached nobody.
+    // 3043: the phone is off, so the text message fails too.
     end("LMS", "3043").expect("a result");
     end("SMS", "3043").expect("a result");
     let message = kakao.message("neither");
@@ -540,7 +543,7 @@ async fn a_kakao_message_that_fails_later_is_replaced_by_a_text() {
     assert_eq!(outside.fakes.inbox().at(&kakao.inbox).len(), 1);
 }
 
-/// Red when a relay that takes its time over the content is given up: the message is sent, and a human has to find that out.
+/// Fails if the adapter stops waiting for a slow relay: the message would be sent, but need manual review.
 #[tokio::test]
 async fn a_relay_has_ten_minutes_for_the_content() {
     let outside = Outside::start().await;
@@ -551,11 +554,11 @@ async fn a_relay_has_ten_minutes_for_the_content() {
     assert!(matches!(outcome, SendOutcome::Accepted { .. }), "{outcome:?}");
 }
 
-/// Red when a letter that text messages cannot carry has SOLAPI refuse them: the gift would be refunded for a heart in a name.
+/// Fails if an unsupported character makes SOLAPI reject a text: an emoji in a name would get the gift refunded.
 #[tokio::test]
 async fn letters_that_texts_do_not_carry_are_written_otherwise() {
     let outside = Outside::start().await;
-    // 3104: no user of KakaoTalk.
+    // 3104: not a KakaoTalk user.
     outside.fakes.solapi().end_with("010-1234-5678", "ATA", "3104", false).expect("a result");
     for case in &outside.cases(PATIENT)[..2] {
         let body = "[보신각] 민지💕님의 선물 Häagen-Dazs.";
@@ -572,7 +575,7 @@ async fn letters_that_texts_do_not_carry_are_written_otherwise() {
     }
 }
 
-/// Red when a text message abroad is refused, goes to a Korean number, or is not found again.
+/// Fails if a text message to another country is rejected, goes to a Korean number, or is not found by a query.
 #[tokio::test]
 async fn text_messages_leave_the_country_and_kakao_messages_do_not() {
     let outside = Outside::start().await;
@@ -598,7 +601,7 @@ async fn a_message_is_found_behind_many_others() {
     let others: Vec<_> = (0..150).map(|number| sms.message(&format!("other-{number}"))).collect();
     futures::future::join_all(others.iter().map(|message| sms.adapter.send(message))).await;
     sms.check_query(&wanted, since, true).await;
-    // What was created long before is not looked at.
+    // Messages from long before `not_before` are not searched.
     let found = sms.find(&wanted, since + Duration::from_secs(3_600)).await;
     assert_eq!(found, FindOutcome::NotFound);
 }

@@ -1,4 +1,4 @@
-//! The adapter for Toss Payments against a Toss Payments that is right, slow, wrong or gone, over real sockets.
+//! Tests the Toss Payments adapter over real sockets, against a fake that can be slow, faulty or down.
 
 mod provider;
 
@@ -48,7 +48,7 @@ async fn a_payment_is_captured_found_and_captured_once() {
     assert_eq!(open(shop.query(&confirm).await), "IN_PROGRESS");
     let captured = done(shop.confirm(&confirm).await);
     assert_eq!((captured.amount_won, captured.method.as_str()), (WON, "카드"));
-    // Of the same attempt, repeated, and of another one: both are told of the one capture there is.
+    // A retry returns the same capture, with the same key or with a new one.
     assert_eq!(done(shop.confirm(&confirm).await), captured);
     let again = Confirm { idempotency_key: "order-1/2".into(), ..confirm.clone() };
     assert_eq!(done(shop.confirm(&again).await), captured);
@@ -67,7 +67,7 @@ async fn a_refusal_is_told_with_its_code() {
     let confirm = shop.order_of(new);
     assert_eq!(declined(shop.confirm(&confirm).await), "REJECT_CARD_PAYMENT");
     assert_eq!(shop.query(&confirm).await, QueryOutcome::Ended { status: "ABORTED".into() });
-    // Another attempt with a new key is told that it is over, not that nobody knows.
+    // A retry with a new key is declined, not unknown.
     let again = Confirm { idempotency_key: "order-1/2".into(), ..confirm };
     assert_eq!(declined(shop.confirm(&again).await), "ABORTED");
 
@@ -95,7 +95,7 @@ async fn another_amount_is_never_done() {
     shop.close().await;
 }
 
-/// Red when a payment that was processed before is taken for ours without looking at its order.
+/// Fails if an already processed payment is accepted without checking its order.
 #[tokio::test]
 async fn the_payment_of_another_order_pays_for_nothing() {
     let shop = Shop::open().await;
@@ -103,7 +103,7 @@ async fn the_payment_of_another_order_pays_for_nothing() {
     done(shop.confirm(&theirs).await);
     let ours = Confirm { order_id: "order-2".into(), idempotency_key: "order-2/1".into(), ..theirs };
     assert_eq!(declined(shop.confirm(&ours).await), "ALREADY_PROCESSED_PAYMENT");
-    // A key used for another payment is answered about that one.
+    // A key that was used for another payment gets the response about that payment.
     let mine = Confirm { idempotency_key: "order-1/1".into(), ..shop.order("order-3") };
     assert!(unknown(shop.confirm(&mine).await).contains("another payment"));
     assert_eq!(shop.captured(), (1, WON));
@@ -117,7 +117,7 @@ async fn what_is_too_slow_is_unknown_and_then_found() {
     shop.switch(Switch::new(NAME, Mode::Slow { ms: 600_000 }).call("confirm").reach(Reach::Next(1))).await;
     assert_eq!(unknown(shop.confirm(&confirm).await), "no answer within 2s");
     shop.until_captured(WON).await;
-    // The first request is under way still, so its key is answered by nobody.
+    // The first request is still in flight, so its key has no stored response.
     assert!(unknown(shop.confirm(&confirm).await).contains("IDEMPOTENT_REQUEST_PROCESSING"));
     let QueryOutcome::Done(captured) = shop.query(&confirm).await else { panic!("captured") };
     assert_eq!(done(captured.judge(&confirm)).amount_won, WON);
@@ -136,7 +136,7 @@ async fn what_is_never_answered_is_unknown_and_then_open() {
     shop.close().await;
 }
 
-/// Red when an error after the request was sent is taken for one before.
+/// Fails if an error after the request was sent is classified as "not reached".
 #[tokio::test]
 async fn a_reset_is_unknown_and_then_found() {
     let shop = Shop::open().await;
@@ -209,7 +209,7 @@ async fn money_is_given_back_once() {
     assert!(matches!(first, CancelOutcome::Done { refunded_won: WON, .. }), "{first:?}");
     assert_eq!(shop.cancel(&cancel).await, first);
     assert_eq!(shop.cancel(&shop.refund(&confirm, WON, "refund/2")).await, CancelOutcome::AlreadyDone);
-    // What was given back is not captured again by whoever confirms once more.
+    // Another confirmation does not capture a refunded payment again.
     let again = Confirm { idempotency_key: "order-1/2".into(), ..confirm };
     assert_eq!(declined(shop.confirm(&again).await), "ALREADY_PROCESSED_PAYMENT");
     assert_eq!(shop.refunded(), (1, WON));
@@ -227,7 +227,7 @@ async fn parts_are_given_back_until_nothing_is_left() {
         panic!("a part")
     };
     assert_eq!((refunded_won, remaining_won), (4_000, 6_000));
-    // Too much is refused; the same part again, with a new key, is noticed by the balance it says.
+    // An amount above the balance is rejected. A repeated part with a new key is detected by its expected balance.
     shop.a_second_passes();
     let more = shop.cancel(&part(6_001, "refund/2")).await;
     assert!(matches!(more, CancelOutcome::Refused { code, .. } if code == "NOT_CANCELABLE_AMOUNT"));
@@ -243,7 +243,7 @@ async fn parts_are_given_back_until_nothing_is_left() {
     shop.close().await;
 }
 
-/// Red when what is under way, or a word that is new to us, is "refused": a human would give the money back a second time.
+/// Fails if a refund in progress, or an unknown code, is reported as `Refused`: an operator would refund a second time.
 #[tokio::test]
 async fn a_refund_is_refused_only_when_the_money_is_still_there() {
     let shop = Shop::open().await;
@@ -265,14 +265,15 @@ async fn a_refund_is_refused_only_when_the_money_is_still_there() {
     let outcome = shop.cancel(&cancel("refused")).await;
     assert!(matches!(&outcome, CancelOutcome::Refused { code, .. } if code == "NOT_CANCELABLE_PAYMENT"), "{outcome:?}");
     assert!(matches!(shop.cancel(&cancel("refund")).await, CancelOutcome::Done { .. }));
-    // The same word, of what is back already.
+    // The same code, for a payment that is already refunded.
     shop.switch(refuse()).await;
     assert_eq!(shop.cancel(&cancel("again")).await, CancelOutcome::AlreadyDone);
     assert_eq!(shop.refunded(), (1, WON));
     shop.close().await;
 }
 
-/// Red when a later attempt is told "no" and the first had captured: the customer pays for a gift that was never reserved.
+/// Fails if the rejection of a retry hides an earlier capture: the customer would pay for a gift that is never
+/// reserved.
 #[tokio::test]
 async fn a_payment_is_declined_only_when_it_says_so_itself() {
     let shop = Shop::open().await;
@@ -293,7 +294,8 @@ async fn a_payment_is_declined_only_when_it_says_so_itself() {
     shop.close().await;
 }
 
-/// Red when an amount is named for the whole: some ways of paying know no other refund, and take that for a part.
+/// Fails if a full refund has an amount. Some payment methods treat that as a partial refund, which they do not
+/// support.
 #[tokio::test]
 async fn a_whole_refund_names_no_amount() {
     let shop = Shop::open().await;
@@ -313,13 +315,13 @@ async fn a_wrong_key_is_a_setting_and_is_told_to_nobody() {
     let stranger = toss::Toss::new(&config).expect("settings are right");
     let outcome = stranger.confirm(confirm.clone()).await;
     assert!(!format!("{outcome:?} {stranger:?} {config:?}").contains("somebody_else"));
-    // A key that somebody mistyped declines nobody's payment.
+    // A mistyped secret key must not decline a customer's payment.
     assert!(
         matches!(&outcome, ConfirmOutcome::Later { error, .. } if error.contains("UNAUTHORIZED_KEY")),
         "{outcome:?}"
     );
     done(shop.confirm(&confirm).await);
-    // What is owed to a customer is not given up for it.
+    // Nor must it fail a refund permanently.
     let outcome = stranger.cancel(shop.refund(&confirm, WON, "refund/1")).await;
     assert!(matches!(outcome, CancelOutcome::Later { .. }), "{outcome:?}");
     shop.close().await;
@@ -347,11 +349,11 @@ async fn nonsense_is_unknown() {
         "HTTP/1.1 302 Found\r\nlocation: http://127.0.0.1:1/\r\ncontent-length: 0\r\n\r\n".to_owned(),
         "HTTP/1.1 403 Forbidden\r\ncontent-length: 9\r\n\r\nforbidden".to_owned(),
         "HTTP/1.1 502 Bad Gateway\r\ncontent-length: 2\r\n\r\n{}".to_owned(),
-        // Breaks off in the middle, at either layer.
+        // The response is truncated: its JSON, its body, or its headers.
         format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{payment}", payment.len()),
         format!("HTTP/1.1 200 OK\r\ncontent-length: 500\r\n\r\n{payment}"),
         "HTTP/1.1 200 OK\r\ncontent-le".to_owned(),
-        // More than anybody would read.
+        // The response exceeds the size limit.
         format!("HTTP/1.1 200 OK\r\ncontent-length: 2000000\r\n\r\n{}", "x".repeat(2_000_000)),
         "220 mail.example ESMTP\r\n".to_owned(),
         String::new(),
@@ -377,7 +379,7 @@ async fn only_certificates_that_are_trusted_are_spoken_to() {
     let front = provider::TlsFront::before(shop.fakes.addr_of(NAME)).await;
     let (_file, mut config) = shop.config(fakes::toss::SECRET_KEY);
     config.endpoint.base_url = front.url();
-    // By the system's list, and by one that names somebody else.
+    // Neither the system's roots nor another CA file trust the certificate.
     let other = provider::TlsFront::before(shop.fakes.addr_of(NAME)).await;
     for ca_file in [None, Some(other.ca_file())] {
         config.endpoint.ca_file = ca_file;

@@ -1,4 +1,4 @@
-//! The runtime under a paused clock, against a server that is late, wrong or gone, and handlers that are no better.
+//! Tests the runtime under a paused clock, with servers and handlers that are slow, faulty or gone.
 
 mod fake;
 
@@ -14,7 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tonic_types::StatusExt;
 
-/// An executor at work, and the way to stop it.
+/// A running executor, and the means to stop it.
 struct Running {
     stop: oneshot::Sender<()>,
     task: JoinHandle<Summary>,
@@ -45,7 +45,7 @@ async fn succeed(_: Delivery) -> Outcome {
     Outcome::Success
 }
 
-/// Red when a handler is awaited instead of spawned (`Driver::start`).
+/// Fails if `Driver::start` awaits a handler instead of spawning it.
 #[tokio::test(start_paused = true)]
 async fn handlers_that_panic_hang_or_are_late_delay_nobody() {
     let mut net = Net::with(&["a:1"]);
@@ -96,7 +96,7 @@ async fn a_report_follows_the_leadership() {
     session.welcome();
     session.deliver("t", "x", 1);
     let first = session.outcomes().await;
-    // Killed before it answers; the election takes a while.
+    // The leader is killed before it responds, and the election takes some time.
     net.kill("a:1");
     let begun = Instant::now();
     tokio::time::sleep(Duration::from_millis(800)).await;
@@ -104,7 +104,7 @@ async fn a_report_follows_the_leadership() {
     let mut session = net.session().await;
     assert_eq!(session.node, "b:1");
     assert_eq!(session.hello.held[0].id, "x");
-    // In virtual time: the longest pause between two tries is 400 ms, between two questions for leaders no more.
+    // In virtual time, the longest pause is 400 ms, both between tries and between requests for leaders.
     assert!(begun.elapsed() <= Duration::from_secs(2), "{:?}", begun.elapsed());
     session.welcome();
     let again = session.outcomes().await;
@@ -114,7 +114,7 @@ async fn a_report_follows_the_leadership() {
     assert_eq!((summary.accepted, summary.started, summary.left), (1, 1, 0));
 }
 
-/// Red when an executor goes on asking only those it was given.
+/// Fails if an executor asks only the addresses that it was started with.
 #[tokio::test(start_paused = true)]
 async fn one_address_is_enough_when_its_node_dies() {
     let mut net = Net::with(&["a:1", "b:1"]);
@@ -134,7 +134,8 @@ async fn one_address_is_enough_when_its_node_dies() {
     assert_eq!((summary.partitions, summary.accepted), (1, 1));
 }
 
-/// Red when an executor that cannot work keeps that to itself, or asks many times a second a node that does not want it.
+/// Fails if an executor that gets no work does not report it, or if it retries many times a second at a node that
+/// rejects it.
 #[tokio::test(start_paused = true)]
 async fn what_keeps_it_from_its_work_is_said() {
     let mut net = Net::with(&[]);
@@ -146,7 +147,7 @@ async fn what_keeps_it_from_its_work_is_said() {
             told.send(trouble.map(|trouble| trouble.message.clone())).expect("the test listens");
         }))
     };
-    // Silence is a failure, not a test that hangs.
+    // A missing report must fail the test, not hang it.
     let mut next =
         async || tokio::time::timeout(Duration::from_secs(90), heard.recv()).await.expect("a word").expect("it runs");
     let running = begin(&net);
@@ -224,7 +225,7 @@ async fn nobody_there_at_first_is_waited_for() {
     running.stop().await;
 }
 
-/// Red when `Engine::drain` is left out of the shutdown: the report would be lost with the process.
+/// Fails if the shutdown does not drain: the report would be lost with the process.
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_finishes_what_is_in_hand() {
     let mut net = Net::with(&["a:1"]);
@@ -362,7 +363,7 @@ async fn many_outcomes_share_messages_and_credit_comes_back() {
     assert_eq!(running.stop().await.accepted, 200);
 }
 
-/// Red when an outcome that a server of the first release ended the stream for is sent again on the next one.
+/// A server of release 0.1.0 ends the stream when it rejects an outcome.
 #[tokio::test(start_paused = true)]
 async fn an_outcome_that_ends_its_stream_is_not_sent_again() {
     let mut net = Net::with(&["a:1"]);

@@ -82,7 +82,7 @@ async fn a_queued_message_has_failed_only_if_its_group_has() {
     world.close().await;
 }
 
-/// A report of the kind "unknown" starts a manual review if it names the message.
+/// A report of the kind "unknown" starts a manual review if it has the message's id.
 #[tokio::test]
 async fn a_message_that_is_not_listed_is_unknown_only_at_the_last_check() {
     let mut world = World::open().await;

@@ -1,5 +1,5 @@
-//! A provider of text messages of a class that none of the real ones is of, or that says what a test has it say: it honours
-//! idempotency keys, lists what it took late, or refuses in between.
+//! A scriptable SMS provider, for behaviour that no real provider has or that is hard to provoke: it can honour
+//! idempotency keys, list messages late, or reject single calls.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
@@ -10,38 +10,36 @@ use executor::providers::message::{Channel, FindOutcome, Idempotency, Message, M
 use futures::future::BoxFuture;
 use tokio::sync::{Barrier, Notify};
 
-/// Clones are the same carrier.
+/// The fake provider. Clones share its state.
 #[derive(Clone)]
 pub struct Carrier {
     state: Arc<Mutex<State>>,
     idempotency: Idempotency,
-    /// Told when a message was taken.
+    /// Notified when `Reply::DeliverAndHang` has delivered a message.
     pub took: Arc<Notify>,
 }
 
 #[derive(Default)]
 struct State {
-    /// Keys of what was delivered, in order.
+    /// The keys of the delivered messages, in order.
     delivered: Vec<String>,
-    /// Calls of send.
     sends: u32,
-    /// Calls of query.
     queries: u32,
-    /// What the next calls of send say instead.
+    /// The scripted behaviour of the next calls of `send`.
     says: VecDeque<Say>,
-    /// What the next calls of query say instead.
+    /// The scripted results of the next calls of `query`.
     lists: VecDeque<FindOutcome>,
     /// Queries respond in groups of the barrier's size.
     barrier: Option<Arc<Barrier>>,
 }
 
-/// What a call does other than it should.
+/// The scripted behaviour of one call of `send`.
 pub enum Say {
-    /// Delivers, and never answers.
+    /// Delivers the message and never responds.
     NothingAfterAll,
-    /// Delivers, and the answer is lost.
+    /// Delivers the message and loses the response.
     LostAfterAll,
-    /// Delivers nothing and says this.
+    /// Delivers nothing and returns this outcome.
     Instead(SendOutcome),
 }
 
@@ -50,7 +48,7 @@ impl Carrier {
         Carrier { state: Arc::default(), idempotency, took: Arc::default() }
     }
 
-    /// One that honours keys for a day.
+    /// Returns a carrier that deduplicates keys for a day.
     pub fn keyed() -> Self {
         Carrier::new(Idempotency::Honoured { within: Duration::from_secs(24 * 3_600) })
     }
@@ -72,7 +70,7 @@ impl Carrier {
         self.state.lock().expect("not poisoned").delivered.len()
     }
 
-    /// Calls of send and of query.
+    /// Returns the numbers of calls of `send` and of `query`.
     pub fn calls(&self) -> (u32, u32) {
         let state = self.state.lock().expect("not poisoned");
         (state.sends, state.queries)

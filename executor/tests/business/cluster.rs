@@ -1,4 +1,4 @@
-//! What executors see of the cluster: turns at sending, and links. The rules are those of the domain (`gift/send.rs` there).
+//! A fake cluster that grants turns and returns links, by the rules of `domain/src/gift/send.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +23,7 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Code, Request, Response, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
-/// The cluster, until it is dropped.
+/// The fake cluster. It serves until it is dropped.
 pub struct Cluster {
     gifts: Gifts,
     address: String,
@@ -33,39 +33,39 @@ pub struct Cluster {
 #[derive(Clone, Default)]
 struct Gifts {
     gifts: Arc<Mutex<BTreeMap<String, Gift>>>,
-    /// Turns that were given in one call, at most.
+    /// The size of the largest batch of turns.
     together: Arc<AtomicUsize>,
     load: Arc<Mutex<Load>>,
     /// Delays the response to the next turn that is granted.
     hold: Arc<Mutex<Option<oneshot::Receiver<()>>>>,
 }
 
-/// Too much to do, once.
+/// A simulated overload that affects one call.
 #[derive(Default)]
 struct Load {
-    /// The next call for turns is refused, and may be made again after this.
+    /// If set, the next batch is rejected with this retry delay.
     refuses: Option<Duration>,
-    /// When those that were refused may ask again.
+    /// The time from which the rejected requests may be retried.
     again: Option<Instant>,
     refused: BTreeSet<String>,
-    /// Turns that were asked for again too early.
+    /// The number of requests that were retried too early.
     hasty: usize,
 }
 
-/// What is known of a gift that is being sent.
+/// The state of a gift that is being sent.
 #[derive(Clone, Debug)]
 pub struct Gift {
     pub recipient: Party,
     pub round: u32,
     pub begun: Option<(Channel, SystemTime)>,
     pub rejected: Vec<Rejection>,
-    /// Why it is not being sent any more.
+    /// The reason why sending has ended.
     pub over: Option<&'static str>,
-    /// Turns that were given.
+    /// The number of turns granted.
     pub turns: u32,
-    /// The link is void.
+    /// The link is no longer valid.
     pub void: bool,
-    /// The cluster was restored, and may have sent it before.
+    /// The cluster was restored from a backup, and may have sent the gift before.
     pub restored: bool,
     /// Turns have numbers, as they do from feature level 2 on.
     pub numbered: bool,
@@ -106,12 +106,12 @@ impl Cluster {
         self.gifts.lock()[id].clone()
     }
 
-    /// Turns that were given in one call, at most; 0 when each was asked for alone.
+    /// Returns the size of the largest batch of turns, or 0 if there was no batch.
     pub fn together(&self) -> usize {
         self.gifts.together.load(Ordering::Relaxed)
     }
 
-    /// Refuses the next call for turns, as a node that has too much to do.
+    /// Rejects the next batch of turns, like an overloaded node.
     pub fn refuse_turns_once(&self, retry_after: Duration) {
         self.gifts.load().refuses = Some(retry_after);
     }
@@ -123,7 +123,7 @@ impl Cluster {
         release
     }
 
-    /// Turns that were refused like that, and those of them that were asked for again too early.
+    /// Returns the number of requests that were rejected, and how many of them were retried too early.
     pub fn refused(&self) -> (usize, usize) {
         let load = self.gifts.load();
         (load.refused.len(), load.hasty)
@@ -133,7 +133,7 @@ impl Cluster {
         change(self.gifts.lock().get_mut(id).expect("a gift"));
     }
 
-    /// Applies what an executor reports with a completion, as the log would.
+    /// Applies an executor's report, as the state machine would.
     pub fn apply(&self, outcome: &Outcome) {
         let Outcome::Result(any) = outcome else { panic!("not a result: {outcome:?}") };
         let bytes = any.value.as_slice();
@@ -188,7 +188,7 @@ impl Gifts {
         self.load.lock().expect("not poisoned")
     }
 
-    /// The refusal of all of a call's turns, if they are refused.
+    /// Returns the error for all turns of a batch, if the batch is to be rejected.
     fn too_much(&self, turns: &[BeginSendRequest]) -> Option<proto::RpcStatus> {
         let mut load = self.load();
         let retry_after = load.refuses.take()?;

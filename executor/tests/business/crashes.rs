@@ -1,5 +1,5 @@
-//! An executor dies after the provider took the message and before it said so; another one gets the work. One test per class of
-//! providers, and one for a report the cluster refuses.
+//! An executor crashes after the provider has accepted a message and before it reports that, and another executor gets
+//! the work. There is one test for each class of provider, and one for a report that the cluster rejects.
 
 use executor::Outcome;
 use fakes::switches::{Failure, Mode, Reach, Switch};
@@ -10,9 +10,9 @@ use crate::carrier::{Carrier, Say};
 use crate::gifts::send;
 use crate::world::*;
 
-/// The executor of round 1 dies when the message has arrived.
+/// Starts round 1, and crashes its executor once the message has arrived.
 async fn dies_when_received(world: &World, provider: &str, address: &str) {
-    // It does what it should, and is never heard of again.
+    // The provider delivers the message but does not respond.
     let slow = Mode::Slow { ms: 600_000 };
     world.switch(Switch::new(provider, slow).call("send").reach(Reach::Next(1))).await;
     let first = working(&send(&world.services), delivery("gift.send", &send_work("g", 1), 1));
@@ -25,7 +25,7 @@ fn sent(outcome: &Outcome) -> (Channel, String) {
     (sent.channel(), sent.provider_id)
 }
 
-/// Red when the key is made anew for each attempt.
+/// Fails if each attempt has a new key.
 #[tokio::test]
 async fn a_provider_that_honours_keys_is_given_the_same_one() {
     let mut world = World::open().await;
@@ -38,12 +38,12 @@ async fn a_provider_that_honours_keys_is_given_the_same_one() {
     die(first).await;
     let outcome = world.send("g", 1, 2).await;
     assert_eq!(sent(&outcome).0, Channel::Sms);
-    // Sent twice, delivered once, and nobody had to be asked.
+    // Sent twice and delivered once, without any query.
     assert_eq!((carrier.delivered(), carrier.calls()), (1, (2, 0)));
     world.close().await;
 }
 
-/// Red when `resumed` is not looked at.
+/// Fails if `resumed` is ignored.
 #[tokio::test]
 async fn kakao_is_asked_and_finds_it() {
     let world = World::open().await;
@@ -58,7 +58,7 @@ async fn kakao_is_asked_and_finds_it() {
 #[tokio::test]
 async fn text_messages_are_asked_for_and_found() {
     let world = World::open().await;
-    // Without a template in English there is the text message only.
+    // There is no English template, so the gift goes by SMS.
     world.cluster.add("g", Party { language: "en".into(), ..person() });
     dies_when_received(&world, solapi::NAME, PHONE).await;
     let outcome = world.send("g", 1, 2).await;
@@ -67,7 +67,7 @@ async fn text_messages_are_asked_for_and_found() {
     world.close().await;
 }
 
-/// Red when an e-mail that may have been sent is sent again.
+/// Fails if an e-mail that may have been sent is sent again.
 #[tokio::test]
 async fn a_relay_cannot_be_asked_and_is_not_called_again() {
     let world = World::open().await;
@@ -82,7 +82,8 @@ async fn a_relay_cannot_be_asked_and_is_not_called_again() {
     world.close().await;
 }
 
-/// Red when a report does not say of which turn it is: held up, it would begin another round while somebody else is sending.
+/// Fails if a report does not name its turn. A delayed report would then begin a new round while another executor is
+/// sending.
 #[tokio::test]
 async fn a_report_that_was_held_up_changes_nothing() {
     let world = World::open().await;
@@ -100,12 +101,12 @@ async fn a_report_that_was_held_up_changes_nothing() {
     world.close().await;
 }
 
-/// Before the provider was called nothing was sent: the one that comes after sends it.
+/// The first executor never called the provider, so the next one sends the message.
 #[tokio::test]
 async fn an_executor_that_dies_before_the_call_is_replaced() {
     let world = World::open().await;
     world.cluster.add("g", person());
-    // The turn was given, and nobody made use of it.
+    // A turn is granted and never used.
     let begin = proto::gift::v1::BeginSendRequest { gift_id: "g".into(), round: 1, ..Default::default() };
     let turn = world.services.client.begin_send(begin).await.expect("a turn");
     assert!(!turn.resumed);
@@ -114,7 +115,8 @@ async fn an_executor_that_dies_before_the_call_is_replaced() {
     world.close().await;
 }
 
-/// Red when an executor takes its own report for granted. The cluster refuses it and delivers again, as often as it likes.
+/// Fails if an executor assumes that its report was applied. The cluster can reject it and redeliver any number of
+/// times.
 #[tokio::test]
 async fn a_report_that_is_refused_sends_nothing_again() {
     let mut world = World::open().await;

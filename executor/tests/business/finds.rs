@@ -1,4 +1,4 @@
-//! Gifts of which nobody knows whether they were sent.
+//! `gift.find`: gifts whose send has an unknown outcome, and the delivery status of accepted messages.
 
 use std::time::{Duration, SystemTime};
 
@@ -20,7 +20,7 @@ impl World {
         find.handle(delivery("gift.find", &send_work("g", 1), attempt)).await
     }
 
-    /// A gift whose message may be on its way, begun so long ago.
+    /// Adds a gift whose send began `ago` and has an unknown outcome.
     async fn begun(&self, recipient: proto::gift::v1::Party, ago: Duration) {
         self.cluster.add("g", recipient);
         let begin = proto::gift::v1::BeginSendRequest { gift_id: "g".into(), round: 1, ..Default::default() };
@@ -47,9 +47,7 @@ async fn what_the_provider_lists_was_sent() {
     world.close().await;
 }
 
-/// Whether a message that was taken reached anybody. SOLAPI replaces KakaoTalk by a text message, which has a fate of its own.
-///
-/// Red when nobody asks what became of it, or one question is one call.
+/// SOLAPI replaces a failed KakaoTalk message by a text message, which has its own delivery status.
 #[tokio::test]
 async fn what_was_taken_is_asked_about_later() {
     let world = World::open().await;
@@ -58,7 +56,7 @@ async fn what_was_taken_is_asked_about_later() {
         FindGift::new(client, messengers, settle)
     };
     let (gone, off) = ("+821011111111", "+821022222222");
-    // Nobody's: neither takes it. Without KakaoTalk, and the text message arrives.
+    // At `gone`, both channels fail. At `off`, only KakaoTalk fails, and the text message arrives.
     world.fakes.solapi().end_with(gone, "", "3104", false).expect("a result");
     world.fakes.solapi().end_with(off, "ATA", "3104", false).expect("a result");
     let mut works = Vec::new();
@@ -71,7 +69,7 @@ async fn what_was_taken_is_asked_about_later() {
     let kinds: Vec<Kind> = join_all(asked).await.iter().map(kind).collect();
     assert_eq!(kinds, [Kind::Sent, Kind::NotSent, Kind::Sent]);
 
-    // On its way: asked about again, for a day.
+    // A pending message is checked again for a day.
     world.fakes.solapi().end_with(PHONE, "", "3000", false).expect("a result");
     world.cluster.add("slow", person());
     let sent: Sent = result(&world.send("slow", 1, 1).await);
@@ -81,7 +79,7 @@ async fn what_was_taken_is_asked_about_later() {
     world.close().await;
 }
 
-/// Red when a list that lags behind is believed at once: the money would go back for a gift that arrives.
+/// Fails if the first "not found" is trusted: a gift that arrives would be refunded.
 #[tokio::test]
 async fn what_is_not_listed_in_time_was_not_sent() {
     let (mut world, carrier) = (World::open().await, Carrier::new(Idempotency::None));
@@ -109,7 +107,7 @@ async fn who_cannot_tell_is_asked_some_more_times_then_a_human_is() {
     world.cluster.add("g", correspondent());
     world.switch(Switch::new(smtp::NAME, Mode::ResetAfterAccept).reach(Reach::Next(1))).await;
     world.cluster.apply(&world.send("g", 1, 1).await);
-    // Nobody can be asked about an e-mail: a human is at once.
+    // An e-mail cannot be looked up, so it goes to manual review at once.
     assert_eq!(kind(&world.find(1).await), Kind::Unspecified);
     assert_eq!(world.inbox(EMAIL).len(), 1);
     world.close().await;

@@ -45,7 +45,7 @@ async fn every_handler_snoozes_a_callers_trigger_and_calls_no_provider() {
     handlers[2].handle(with_id("bosingak.order.{s}.o.refund.7", &work)).await;
     assert_eq!(refunded_won(), WON);
 
-    // A trigger that has waited for long comes back less often.
+    // A trigger that has waited for a long time is snoozed for longer.
     let fired = Some((SystemTime::now() - Duration::from_secs(86_400)).into());
     let old = Delivery::from_proto(proto::v1::Delivery { fired, ..with_id("mine", &work).as_proto().clone() });
     assert_eq!(retry(handlers[2].handle(old).await).0, Some(Duration::from_secs(300)));

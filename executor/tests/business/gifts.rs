@@ -1,4 +1,4 @@
-//! Gifts are sent: which channel, when again, and what is said of it.
+//! `gift.send`: the choice of channel, retries, and reports.
 
 use std::time::Duration;
 
@@ -21,12 +21,12 @@ pub fn send(services: &Services) -> SendGift {
 }
 
 impl World {
-    /// The executor of this round, once.
+    /// Runs the handler once for this round.
     pub async fn send(&self, gift: &str, round: u32, attempt: u32) -> Outcome {
         send(&self.services).handle(delivery("gift.send", &send_work(gift, round), attempt)).await
     }
 
-    /// The same with no other provider than this.
+    /// Replaces all message providers by this one.
     pub fn only(&mut self, carrier: &Carrier) {
         self.services.messengers = Messengers::new().with(carrier.clone(), None);
     }
@@ -38,7 +38,8 @@ fn sent_by(outcome: &Outcome) -> Channel {
     sent.channel()
 }
 
-/// Red when turns are asked for one by one, when one gift is sent for another, or when one that is refused takes others with it.
+/// Fails if turns are requested one by one, if a gift gets the turn of another, or if one rejection fails the whole
+/// batch.
 #[tokio::test]
 async fn gifts_of_one_moment_ask_for_their_turns_together() {
     let world = World::open().await;
@@ -61,7 +62,7 @@ async fn gifts_of_one_moment_ask_for_their_turns_together() {
     world.close().await;
 }
 
-/// Red when a node that has too much to do costs a gift an attempt, or is asked again by all at once.
+/// Fails if an overloaded node costs a gift an attempt, or gets all requests again at once.
 #[tokio::test]
 async fn turns_that_are_refused_under_load_are_asked_for_when_the_node_says_so() {
     let world = World::open().await;
@@ -93,14 +94,14 @@ async fn the_first_channel_that_takes_it_is_the_last() {
         assert!(received[0].body.contains(word), "{}", received[0].body);
     }
     assert_eq!(received[0].links[0].url, "https://gift.example/g/g");
-    // Reported, and delivered once more all the same.
+    // The trigger is delivered again after its report was applied.
     world.cluster.apply(&outcome);
     assert_eq!(world.send("g", 1, 2).await, Outcome::Success);
     assert_eq!(world.inbox(PHONE).len(), 1);
     world.close().await;
 }
 
-/// Red when a refusal ends it, or the order of channels is lost.
+/// Fails if one rejection fails the gift, or if the channels are tried in the wrong order.
 #[tokio::test]
 async fn a_channel_that_refuses_makes_way() {
     let world = World::open().await;
@@ -129,16 +130,16 @@ async fn a_channel_that_refuses_makes_way() {
 #[tokio::test]
 async fn what_cannot_be_tried_is_passed_over() {
     let mut world = World::open().await;
-    // No template in English: the text message.
+    // There is no English template, so the gift goes by SMS.
     world.cluster.add("english", Party { language: "en".into(), ..person() });
     assert_eq!(sent_by(&world.send("english", 1, 1).await), Channel::Sms);
     assert_eq!(world.cluster.gift("english").rejected[0].error, "NO_TEMPLATE");
     assert!(world.inbox(PHONE)[0].body.starts_with("[Bosingak] "), "{}", world.inbox(PHONE)[0].body);
-    // An id that no directory resolved to a number is no address.
+    // A Kakao id that no directory has resolved to a number is not an address.
     world.cluster.add("kakao", Party { kakao: "kim".into(), ..correspondent() });
     assert_eq!(sent_by(&world.send("kakao", 1, 1).await), Channel::Email);
     assert_eq!(world.cluster.gift("kakao").rejected[0].error, "NO_ADDRESS");
-    // No provider.
+    // KakaoTalk has no provider.
     world.only(&Carrier::keyed());
     world.cluster.add("less", person());
     assert_eq!(sent_by(&world.send("less", 1, 1).await), Channel::Sms);
@@ -146,7 +147,7 @@ async fn what_cannot_be_tried_is_passed_over() {
     world.close().await;
 }
 
-/// Kakao is for Korean numbers; a text message is for all.
+/// KakaoTalk works only for Korean numbers.
 #[tokio::test]
 async fn whoever_lives_abroad_gets_a_text_message() {
     let world = World::open().await;
@@ -166,7 +167,7 @@ async fn whoever_gave_it_may_pass_the_link_on() {
     world.close().await;
 }
 
-/// Red when the retries of a gift are used up while a provider is down.
+/// Fails if a gift uses up its retries while a provider is down.
 #[tokio::test]
 async fn a_provider_that_is_down_is_waited_for() {
     let world = World::open().await;
@@ -186,20 +187,19 @@ async fn a_provider_that_is_down_is_waited_for() {
 
     world.fakes.switches().reset(solapi::NAME).await.expect("a switch");
     assert_eq!(sent_by(&world.send("g", 3, 1).await), Channel::Kakao);
-    // An earlier round has nothing to say any more.
+    // A trigger of an earlier round has no effect.
     assert_eq!(world.send("g", 2, 2).await, Outcome::Success);
     assert_eq!(world.inbox(PHONE).len(), 1);
     world.close().await;
 }
 
-/// An account without balance at midnight: nothing fails, what the alert looks at grows, and everything is sent once it is mended.
-///
-/// Red when what concerns our account is held against a gift.
+/// The account has no balance at the midnight peak. No gift fails, the counters that the alert uses show the problem,
+/// and all gifts are sent once the account is fixed.
 #[tokio::test]
 async fn an_account_without_balance_is_waited_for() {
     let recorder = PrometheusBuilder::new().build_recorder();
     let counters = recorder.handle();
-    // Of this thread, on which everything here runs.
+    // The recorder is local to this thread, on which the whole test runs.
     let _counted = metrics::set_default_local_recorder(&recorder);
     let count = |result: &str| {
         let page = counters.render();
@@ -221,7 +221,7 @@ async fn an_account_without_balance_is_waited_for() {
         assert!(later.outage && later.error.contains("NotEnoughBalance"), "{later:?}");
         world.cluster.apply(&outcome);
     }
-    // By KakaoTalk and by text message; which is what the alert BosingakChannelRefuses looks at.
+    // Each gift tried KakaoTalk and SMS. The alert BosingakChannelRefuses uses these counters.
     assert_eq!((count("begun"), count("accepted")), (200, 0));
     world.fakes.switches().reset(solapi::NAME).await.expect("a switch");
     for outcome in join_all(gifts.iter().map(|gift| world.send(gift, 2, 1))).await {
@@ -229,14 +229,14 @@ async fn an_account_without_balance_is_waited_for() {
     }
     assert_eq!((world.inbox(PHONE).len(), count("accepted")), (100, 100));
 
-    // Another channel takes it meanwhile.
+    // Another channel can accept a gift meanwhile.
     world.switch(Switch::new(solapi::NAME, Mode::Fail(Failure::new(403, "InvalidAPIKey"))).call("send")).await;
     world.cluster.add("mail", person());
     assert_eq!(sent_by(&world.send("mail", 1, 1).await), Channel::Email);
     world.close().await;
 }
 
-/// Red when a mail box that is full is taken for a relay that is down: its gift would wait for a day.
+/// Fails if a full mailbox is mistaken for an outage of the relay: its gift would wait for a day.
 #[tokio::test]
 async fn a_mail_box_that_is_full_is_not_the_relay() {
     let world = World::open().await;
@@ -256,13 +256,13 @@ async fn a_mail_box_that_is_full_is_not_the_relay() {
     world.close().await;
 }
 
-/// What a recipient without KakaoTalk gets: one text message, whenever SOLAPI finds out, and whether or not its answer arrives.
+/// The recipient gets exactly one text message, whenever SOLAPI detects the failure, and even if its response is lost.
 ///
-/// Red when nobody sends one, or both SOLAPI and the next channel do.
+/// Fails if no text message is sent, or if both SOLAPI and the next channel send one.
 #[tokio::test]
 async fn whoever_has_no_kakaotalk_gets_one_text_message() {
     let world = World::open().await;
-    // 3104: no user of KakaoTalk; 1060: a number that is blocked, which SOLAPI says instead of taking the message.
+    // 3104: not a KakaoTalk user. 1060: a blocked number, for which SOLAPI rejects the message.
     let cases = [("3104", false, Channel::Kakao), ("3104", true, Channel::Kakao), ("1060", true, Channel::Sms)];
     let mut texts = 0;
     for (number, (code, at_once, by)) in cases.into_iter().enumerate() {
@@ -275,7 +275,7 @@ async fn whoever_has_no_kakaotalk_gets_one_text_message() {
                 world.switch(switch).await;
             }
             let mut outcome = world.send(&gift, 1, 1).await;
-            // Not listed: whether it was taken shows the second look, with the next attempt.
+            // The message is not listed, so the next attempt searches again before it sends.
             if matches!(outcome, Outcome::Retry { .. }) {
                 assert!(lost && by == Channel::Sms, "{gift}: {outcome:?}");
                 outcome = world.send(&gift, 1, 2).await;
@@ -307,7 +307,7 @@ async fn an_answer_that_is_lost_is_looked_for() {
     world.close().await;
 }
 
-/// Red when a time-out fails a gift that nobody got: it is sent by the next attempt, which knows that the first sent nothing.
+/// Fails if a timeout fails a gift that was never sent. The next attempt finds no message, and sends it.
 #[tokio::test]
 async fn what_was_not_taken_is_sent_by_the_next_attempt() {
     let world = World::with(HASTY_MS).await;
@@ -319,7 +319,7 @@ async fn what_was_not_taken_is_sent_by_the_next_attempt() {
     world.close().await;
 }
 
-/// Red when one look is enough: a list that lags behind has the message a moment later.
+/// Fails if one search is trusted: the provider's list may show the message a moment later.
 #[tokio::test]
 async fn a_list_that_lags_behind_is_given_time() {
     let mut world = World::open().await;
@@ -335,7 +335,7 @@ async fn a_list_that_lags_behind_is_given_time() {
     world.close().await;
 }
 
-/// Red when a provider that is down for a while leaves its gifts to a human.
+/// Fails if a short outage of the provider sends its gifts to manual review.
 #[tokio::test]
 async fn a_list_that_is_down_is_waited_for() {
     let world = World::open().await;
@@ -350,13 +350,12 @@ async fn a_list_that_is_down_is_waited_for() {
     world.close().await;
 }
 
-/// A message that was taken and did not reach anybody makes way for the next channel.
 #[tokio::test]
 async fn what_did_not_reach_anybody_goes_by_the_next_channel() {
     let mut world = World::open().await;
     let carrier = Carrier::new(Idempotency::None);
     let smtp = world.services.messengers.clone();
-    // The other channels stay, but for the text messages.
+    // Only the SMS provider is replaced.
     world.services.messengers = smtp.with(carrier.clone(), None);
     world.cluster.add("g", Party { language: "en".into(), ..person() });
     carrier.say(Say::LostAfterAll);
@@ -367,7 +366,7 @@ async fn what_did_not_reach_anybody_goes_by_the_next_channel() {
     world.close().await;
 }
 
-/// While one attempt's fate is unknown, no other round with another key may begin.
+/// While the outcome of an attempt is unknown, no new round may begin, because it would have another key.
 #[tokio::test]
 async fn a_round_ends_only_when_it_is_known_what_it_sent() {
     let mut world = World::open().await;
@@ -379,7 +378,7 @@ async fn a_round_ends_only_when_it_is_known_what_it_sent() {
     let busy = SendOutcome::Later { after: Some(Duration::from_secs(3)), error: "busy".into() };
     carrier.say(Say::Instead(busy));
     assert_eq!(retry(world.send("g", 1, 2).await), (Some(Duration::from_secs(3)), "busy".into()));
-    // A refusal says nothing of what was taken before.
+    // A rejection proves nothing about an earlier call.
     carrier.say(Say::Instead(SendOutcome::Rejected { code: "NO_BALANCE".into(), message: String::new() }));
     assert_eq!(sent_by(&world.send("g", 1, 3).await), Channel::Sms);
     assert_eq!(carrier.delivered(), 1);
@@ -394,7 +393,7 @@ async fn what_the_cluster_does_not_know_is_given_up_and_what_it_cannot_say_is_no
     let nonsense =
         executor::Delivery::from_proto(Facts { id: "bosingak.gift.{g}.send.7".into(), payload, ..Facts::default() });
     assert!(failure(send(&world.services).handle(nonsense).await).starts_with("payload: "));
-    // Nobody listens there.
+    // No server listens on this port.
     let policy = client::retry::Policy { attempts_max: 1, ..world.services.client.policy() };
     let gone = client::Client::builder().endpoints(["http://127.0.0.1:9"]).connect_lazy().expect("an address");
     world.services.client = gone.with_policy(policy);

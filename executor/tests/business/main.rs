@@ -1,5 +1,5 @@
-//! The executors of the gift business against providers that are right, slow, wrong or gone, over real sockets, and a cluster that
-//! keeps of a gift what theirs does.
+//! Tests the handlers of gifts and payments over real sockets, against a fake cluster and against fake providers that
+//! can be slow, faulty or down.
 
 mod accounts;
 mod carrier;

@@ -1,4 +1,4 @@
-//! News: to whom, by which channel, how often.
+//! `notify.*`: the choice of channel, and the prevention of duplicates.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ fn notify(services: &Services) -> Notify {
     Notify::new(client, messengers, templates, operators, settle)
 }
 
-/// The channel that took it, and the provider's name for the message.
+/// Returns the reported channel and the provider's id of the message.
 fn told(outcome: &Outcome) -> (Channel, String) {
     let told: Told = result(outcome);
     assert_eq!((told.gift.as_str(), told.moot), ("g", false));
@@ -69,7 +69,8 @@ async fn every_channel_brings_its_news() {
     world.close().await;
 }
 
-/// Red when a report about no gift is made: the cluster would refuse it, and the operators be told again and again.
+/// Fails if it is reported without a gift: the cluster would reject the report, and the operators would be notified
+/// again and again.
 #[tokio::test]
 async fn operators_are_told_of_a_terminal_that_is_locked() {
     let world = World::open().await;
@@ -109,7 +110,7 @@ async fn later_is_later_and_not_another_channel() {
     assert_eq!(retry(world.tell(&news, 1).await).0, Some(Duration::from_secs(7)));
     assert_eq!(told(&world.tell(&news, 2).await).0, Channel::Push);
     assert_eq!((world.inbox(DEVICE).len(), world.inbox(PHONE).len()), (1, 0));
-    // An e-mail that was put off is told by the next attempt, though a relay cannot be asked.
+    // After a temporary failure the next attempt sends the e-mail, although a relay cannot be queried.
     let mail = notice(News::Sent, &[Channel::Email]);
     world.switch(Switch::new(smtp::NAME, Mode::Refuse)).await;
     retry(world.tell(&mail, 1).await);
@@ -119,7 +120,6 @@ async fn later_is_later_and_not_another_channel() {
     world.close().await;
 }
 
-/// Red when an answer that was lost is followed by a second message.
 #[tokio::test]
 async fn an_answer_that_is_lost_costs_no_second_message() {
     let world = World::open().await;
@@ -132,7 +132,7 @@ async fn an_answer_that_is_lost_costs_no_second_message() {
     let (by, provider_id) = told(&world.tell(&notice(News::Sent, &[Channel::Sms]), 1).await);
     assert_eq!((by, provider_id.is_empty()), (Channel::Sms, false), "the provider was asked");
     assert_eq!(world.inbox(PHONE).len(), 1);
-    // A push replaces itself, and a line for the operators is read twice rather than never.
+    // Push notifications and operator alerts are sent at least once.
     for (provider, channel) in [(fcm::NAME, Channel::Push), (slack::NAME, Channel::Operator)] {
         world.switch(Switch::new(provider, Mode::ResetAfterAccept).call("send").reach(Reach::Next(1))).await;
         retry(world.tell(&notice(News::Attention, &[channel]), 1).await);

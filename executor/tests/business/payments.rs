@@ -1,4 +1,4 @@
-//! Money: confirmed, asked after, given back.
+//! The handlers that capture, query and refund payments.
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ impl World {
         RefundPayment::new(self.services.payments.clone()).handle(delivery("payment.refund", work, attempt)).await
     }
 
-    /// A payment that was captured, and the work of giving it back.
+    /// Captures a payment, and returns the payload of its refund.
     async fn captured(&self, order: &str) -> RefundWork {
         self.captured_as(NewPayment::new(order, WON)).await
     }
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// What somebody does in the provider's own pages.
+    /// Makes a manual refund, as in the provider's console.
     pub async fn by_hand(&self, payment_key: &str, amount_won: u64) {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), fakes::toss::SECRET_KEY).expect("written");
@@ -77,11 +77,11 @@ impl World {
         };
         let toss = Toss::new(&config).expect("settings");
         assert!(matches!(toss.cancel(request).await, CancelOutcome::Done { .. }));
-        // Nobody may follow at once.
+        // The provider rejects another refund within a second.
         self.fakes.toss().clock().advance(SignedDuration::from_secs(1));
     }
 
-    /// Captures, captured, refunds, refunded.
+    /// Returns the number of captures, their total, the number of refunds, and their total.
     pub fn ledger(&self) -> (u64, u64, u64, u64) {
         let ledger = self.fakes.toss().ledger(0);
         (ledger.captures, ledger.captured_won, ledger.refunds, ledger.refunded_won)
@@ -126,7 +126,7 @@ async fn a_refusal_is_final_and_says_why() {
     world.close().await;
 }
 
-/// Red when a redelivery that finds nobody says that nobody was ever asked: the money of an executor that died is lost.
+/// Fails if a redelivery reports `NOT_REACHED`: a payment that a crashed executor captured would be lost.
 #[tokio::test]
 async fn nobody_there_is_not_reached_only_the_first_time() {
     let world = World::open().await;
@@ -134,7 +134,7 @@ async fn nobody_there_is_not_reached_only_the_first_time() {
     world.switch(Switch::new(NAME, Mode::Refuse)).await;
     assert_eq!(kind(&world.confirm(&work, 1).await), Kind::NotReached);
     assert_eq!(kind(&world.confirm(&work, 2).await), Kind::Unknown);
-    // A new leader delivers again what the one before it may have delivered, and its attempt is the first all the same.
+    // A new leader redelivers with the same attempt number, although the previous leader may have delivered it.
     let again = ConfirmPayment::new(world.services.payments.clone());
     let outcome = again.handle(delivery_by("payment.confirm", &work, 1, false)).await;
     assert_eq!(kind(&outcome), Kind::Unknown);
@@ -143,7 +143,7 @@ async fn nobody_there_is_not_reached_only_the_first_time() {
     world.close().await;
 }
 
-/// Red when the key of an attempt that was told to come later is used again: its answer is "later" for days.
+/// Fails if a retry reuses its idempotency key: the provider would replay the error for days.
 #[tokio::test]
 async fn a_busy_provider_is_asked_again_when_it_wants_to_be() {
     let world = World::open().await;
@@ -167,7 +167,7 @@ async fn an_answer_that_is_lost_is_unknown_and_then_found() {
     world.close().await;
 }
 
-/// The crash window of money: the provider honours keys, and a payment is captured once whatever the key.
+/// The executor crashes between the capture and its report. A payment is captured only once, whatever the key.
 #[tokio::test]
 async fn an_executor_that_dies_after_the_capture_leaves_one() {
     let world = World::open().await;
@@ -192,14 +192,14 @@ async fn a_query_says_what_became_of_it() {
     world.confirm(&late, 1).await;
     assert_eq!(kind(&world.query(&late, 1).await), Kind::Declined);
 
-    // A key nobody has: believed the fourth time.
+    // An unknown payment key is declined at the fourth attempt.
     let forged = PayWork { payment_key: "pk_forged".into(), ..open.clone() };
     for attempt in 1..4 {
         assert_eq!(retry(world.query(&forged, attempt).await).0, Some(Duration::from_secs(60)));
     }
     assert_eq!(kind(&world.query(&forged, 4).await), Kind::Declined);
 
-    // The payment of another order is not ours, captured or not.
+    // The payment of another order never counts as ours, even if it is captured.
     world.confirm(&open, 1).await;
     let theirs = PayWork { order_id: "order-9".into(), ..open.clone() };
     assert_eq!(kind(&world.query(&theirs, 1).await), Kind::Unknown);
@@ -209,7 +209,7 @@ async fn a_query_says_what_became_of_it() {
     world.close().await;
 }
 
-/// Red when nobody is told that a phone bill cannot be given back next month.
+/// Fails if the report omits that a payment by phone bill cannot be refunded in the next month.
 #[tokio::test]
 async fn what_is_given_back_for_a_while_only_says_so() {
     let world = World::open().await;
@@ -224,14 +224,14 @@ async fn what_is_given_back_for_a_while_only_says_so() {
         let work = world.order(NewPayment { method: Some(method.into()), ..NewPayment::new(order, WON) });
         for outcome in [world.confirm(&work, 1).await, world.query(&work, 1).await] {
             let outcome: PaymentOutcome = result(&outcome);
-            // The provider says when to the second, and some may have passed.
+            // The provider's clock keeps running, so compare only minutes.
             assert_eq!(outcome.refundable_until_ms / 60_000, until / 60_000, "{method}");
         }
     }
     world.close().await;
 }
 
-/// Red when a gift waits for a day for somebody to pay into an account, who may never do so.
+/// Fails if a gift waits for a day for a deposit that may never come.
 #[tokio::test]
 async fn a_virtual_account_is_closed_and_the_payment_declined() {
     let world = World::open().await;
@@ -245,13 +245,13 @@ async fn a_virtual_account_is_closed_and_the_payment_declined() {
     }
     assert!(!world.fakes.toss().deposit("order-1"), "nobody can pay into it any more");
 
-    // Paid into while it was to be closed: that counts.
+    // A deposit that arrives before the account is closed counts.
     let paid = world.order(account("order-2"));
     world.confirm(&paid, 1).await;
     assert!(world.fakes.toss().deposit("order-2"));
     assert_eq!(kind(&world.query(&paid, 1).await), Kind::Captured);
 
-    // It cannot be closed now: it is asked about again.
+    // If the account cannot be closed now, the payment is queried again.
     let busy = world.order(account("order-3"));
     world.confirm(&busy, 1).await;
     world.switch(Switch::new(NAME, Mode::Fail(Failure::new(500, "COMMON_ERROR"))).call("cancel")).await;
@@ -259,7 +259,7 @@ async fn a_virtual_account_is_closed_and_the_payment_declined() {
     world.close().await;
 }
 
-/// Red when money that was given back by hand is taken for held.
+/// Fails if manually refunded money still counts as captured.
 #[tokio::test]
 async fn a_query_sees_what_was_given_back_by_hand() {
     let world = World::open().await;
@@ -317,8 +317,8 @@ async fn a_refund_waits_for_a_provider_that_is_away() {
     world.close().await;
 }
 
-/// Red when a pause is asked for: it would replace those of the trigger, which grow to an hour, and its eighty attempts would be over
-/// within minutes instead of days.
+/// Fails if the handler sets a delay. It would replace the trigger's backoff, which grows to an hour, so the 80
+/// attempts would last minutes instead of days.
 #[tokio::test]
 async fn a_refund_that_fails_again_and_again_leaves_the_pauses_to_the_trigger() {
     let world = World::open().await;
@@ -336,7 +336,7 @@ async fn a_refund_that_fails_again_and_again_leaves_the_pauses_to_the_trigger() 
     world.close().await;
 }
 
-/// Fails if the first attempt trusts the books instead of reading the balance.
+/// Fails if the first attempt trusts the ledger instead of reading the balance.
 #[tokio::test]
 async fn what_was_given_back_by_hand_counts() {
     let world = World::open().await;
@@ -345,7 +345,7 @@ async fn what_was_given_back_by_hand_counts() {
     assert_eq!(refunded(&world.refund(&work, 1).await), refund_outcome::Kind::Done);
     assert_eq!(world.ledger(), (1, WON, 2, WON));
 
-    // More at the provider than in the books is nobody's to give back without a human.
+    // A balance above the ledger's needs manual review.
     let more = RefundWork { amount_won: WON - 1, ..world.captured("order-2").await };
     let outcome: RefundOutcome = result(&world.refund(&more, 1).await);
     assert_eq!(outcome.kind(), refund_outcome::Kind::Refused);
@@ -354,7 +354,7 @@ async fn what_was_given_back_by_hand_counts() {
     world.close().await;
 }
 
-/// Red when a partial refund is made twice after a lost answer, or a balance that somebody else has changed is passed over.
+/// Fails if a partial refund is made twice after a lost response, or if a manual change of the balance is ignored.
 #[tokio::test]
 async fn a_part_goes_back_once_and_the_balance_decides() {
     let world = World::open().await;

@@ -35,7 +35,7 @@ fn start(world: &World) -> JoinHandle<Outcome> {
     working(&send(&world.services), delivery("gift.send", &send_work("g", 1), 1))
 }
 
-/// Takes a turn as an executor that then dies.
+/// Takes a turn like an executor that then crashes.
 async fn abandon_turn(world: &World) {
     let request = BeginSendRequest { gift_id: "g".into(), round: 1, ..Default::default() };
     world.services.client.begin_send(request).await.expect("a turn");
@@ -64,7 +64,7 @@ async fn two_executors_that_both_find_no_message_do_not_both_send() {
     carrier.answer_together(2);
     let outcomes = join_all([start(&world), start(&world)]).await;
     assert!(carrier.delivered() <= 1, "{outcomes:?}");
-    // Both may have stood back. The next attempt is alone.
+    // Both may have declined to send. The next attempt has no competitor.
     carrier.answer_together(1);
     let _: Sent = result(&world.send("g", 1, 2).await);
     assert_eq!(carrier.delivered(), 1);

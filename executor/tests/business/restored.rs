@@ -36,7 +36,7 @@ async fn an_email_waits_for_an_operator() {
     world.close().await;
 }
 
-/// Kakao is not configured here, which must not hold the gift up.
+/// KakaoTalk has no provider here, which must not delay the gift.
 #[tokio::test]
 async fn a_gift_is_sent_once_the_provider_says_that_it_has_none() {
     let (mut world, carrier) = (World::open().await, Carrier::new(Idempotency::None));

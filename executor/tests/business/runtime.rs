@@ -1,4 +1,4 @@
-//! All of it together: settings, registration, a stream, a delivery, a report.
+//! A payment through the whole executor: configuration, registration, stream, delivery and report.
 
 #[path = "../fake/mod.rs"]
 #[expect(dead_code, reason = "the tests of the runtime itself use the rest")]
@@ -16,7 +16,7 @@ use proto::v1::{Deliveries, Delivery, FencingToken, delivery_outcome, work_respo
 use crate::world::World;
 use fake::Net;
 
-/// Red when a handler is on the wrong topic.
+/// Fails if a handler is registered for the wrong topic.
 #[tokio::test]
 async fn a_payment_goes_all_the_way() {
     let world = World::open().await;

@@ -1,4 +1,4 @@
-//! Providers, a cluster, and the services of an executor that is set up from a file, as in production.
+//! The test fixture: fake providers, a fake cluster, and services that are configured from a file as in production.
 
 use std::fmt::Debug;
 use std::time::{Duration, SystemTime};
@@ -26,7 +26,7 @@ pub struct World {
     _files: tempfile::TempDir,
 }
 
-/// Time-outs that are never met, or met at once.
+/// A timeout that never expires in a test, and one that expires quickly.
 pub const PATIENT_MS: u64 = 60_000;
 pub const HASTY_MS: u64 = 400;
 
@@ -106,18 +106,18 @@ impl World {
         self.fakes.switches().set(switch).await.expect("a switch");
     }
 
-    /// What arrived somewhere.
+    /// Returns the messages that have arrived at an address.
     pub fn inbox(&self, address: &str) -> Vec<Received> {
         self.fakes.inbox().at(address)
     }
 
-    /// Waits for what nobody answers for.
+    /// Waits until this many messages have arrived at an address.
     pub async fn until_received(&self, address: &str, messages: usize) {
         until("the message arrives", || self.inbox(address).len() == messages).await;
     }
 }
 
-/// Waits for a condition that others bring about.
+/// Waits up to 60 s for a condition.
 pub async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     let met = async {
         while !condition() {
@@ -127,12 +127,12 @@ pub async fn until(what: &str, mut condition: impl FnMut() -> bool) {
     tokio::time::timeout(Duration::from_secs(60), met).await.expect(what);
 }
 
-/// A delivery of this work, by the leader under which it was scheduled.
+/// Returns a delivery whose first attempt is known to be the first delivery.
 pub fn delivery(topic: &str, work: &impl Message, attempt: u32) -> Delivery {
     delivery_by(topic, work, attempt, attempt == 1)
 }
 
-/// One of which it is known that nobody had it before, or not.
+/// Returns a delivery with an explicit `first` flag.
 pub fn delivery_by(topic: &str, work: &impl Message, attempt: u32, first: bool) -> Delivery {
     let now: prost_types::Timestamp = SystemTime::now().into();
     Delivery::from_proto(proto::v1::Delivery {
@@ -150,23 +150,23 @@ pub fn delivery_by(topic: &str, work: &impl Message, attempt: u32, first: bool) 
     })
 }
 
-/// The send trigger of a gift in a round.
+/// Returns the payload of a gift's send trigger.
 pub fn send_work(gift: &str, round: u32) -> SendWork {
     SendWork { gift: gift.to_owned(), round, ..SendWork::default() }
 }
 
-/// An executor at work on it, which dies when the task is aborted.
+/// Runs a handler in its own task, so that `die` can abort it.
 pub fn working(handler: &impl Handler, delivery: Delivery) -> JoinHandle<Outcome> {
     tokio::spawn(handler.handle(delivery))
 }
 
-/// Ends an executor in the middle of its work.
+/// Aborts a running handler, as a crash would.
 pub async fn die(working: JoinHandle<Outcome>) {
     working.abort();
     assert!(working.await.is_err_and(|error| error.is_cancelled()), "it was still at work");
 }
 
-/// The result an outcome carries.
+/// Decodes the result in an outcome.
 pub fn result<M: Message + Default + Debug>(outcome: &Outcome) -> M {
     let Outcome::Result(any) = outcome else { panic!("not a result: {outcome:?}") };
     let name = std::any::type_name::<M>().rsplit("::").next().expect("a name");
@@ -174,7 +174,7 @@ pub fn result<M: Message + Default + Debug>(outcome: &Outcome) -> M {
     M::decode(any.value.as_slice()).expect("its bytes")
 }
 
-/// The pause and error of a retry.
+/// Returns the delay and the error of a retry.
 pub fn retry(outcome: Outcome) -> (Option<Duration>, String) {
     match outcome {
         Outcome::Retry { error, after } => (after, error),
@@ -182,7 +182,7 @@ pub fn retry(outcome: Outcome) -> (Option<Duration>, String) {
     }
 }
 
-/// The error of a failure for good.
+/// Returns the error of a permanent failure.
 pub fn failure(outcome: Outcome) -> String {
     match outcome {
         Outcome::Fail { error } => error,
@@ -190,12 +190,12 @@ pub fn failure(outcome: Outcome) -> String {
     }
 }
 
-/// Somebody with a phone and an e-mail address.
+/// Returns a recipient with a phone number and an e-mail address.
 pub fn person() -> Party {
     Party { name: "김받음".into(), phone: PHONE.into(), email: EMAIL.into(), ..Party::default() }
 }
 
-/// Somebody with an e-mail address only.
+/// Returns a recipient with only an e-mail address.
 pub fn correspondent() -> Party {
     Party { phone: String::new(), ..person() }
 }

@@ -1,4 +1,4 @@
-//! A partition leader in this process, reached through memory, whose every word the test says itself.
+//! Fake nodes in this process, connected through memory. The test sends every message of their work streams itself.
 
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -21,10 +21,10 @@ type Leaders = Arc<Mutex<Vec<PartitionLeader>>>;
 type Epochs = Arc<Mutex<HashMap<String, u64>>>;
 type Refusal = Arc<Mutex<Option<Status>>>;
 
-/// Nodes by name, and who is said to lead.
+/// The fake nodes by name, and the leaders that they report.
 pub struct Net {
     pub leaders: Leaders,
-    /// What every node answers to whoever wants to work.
+    /// If set, every node rejects work streams with this status.
     pub refusal: Refusal,
     /// The cluster epoch that each node reports with its leaders.
     pub epochs: Epochs,
@@ -118,14 +118,14 @@ impl Net {
         builder.connect_lazy().expect("endpoints are right")
     }
 
-    /// The next stream an executor opens.
+    /// Waits for the next stream that an executor opens.
     pub async fn session(&mut self) -> Session {
         self.opened.recv().await.expect("the net lives")
     }
 }
 
 impl Session {
-    /// Greets back; everything held is adopted.
+    /// Sends a welcome that adopts all held leases.
     pub fn welcome(&self) {
         let welcome = Welcome { adopted: self.hello.held.clone(), ..Welcome::default() };
         self.say(work_response::Message::Welcome(welcome));
@@ -139,7 +139,7 @@ impl Session {
     }
 
     pub fn say(&self, message: work_response::Message) {
-        // One that has hung up does not hear it.
+        // The executor may have closed the stream.
         let _ = self.answers.send(Ok(WorkResponse { message: Some(message) }));
     }
 
@@ -158,12 +158,12 @@ impl Session {
         self.say(work_response::Message::Deliveries(Deliveries { deliveries: vec![delivery] }));
     }
 
-    /// The next thing the executor says; `None` when it has hung up.
+    /// Returns the executor's next message, or `None` if it has closed the stream.
     pub async fn heard(&mut self) -> Option<work_request::Message> {
         self.requests.next().await?.ok()?.message
     }
 
-    /// The next outcomes, whatever else is said before.
+    /// Returns the next outcomes, and skips all other messages.
     pub async fn outcomes(&mut self) -> Vec<DeliveryOutcome> {
         loop {
             match self.heard().await.expect("the executor is there") {
@@ -173,7 +173,7 @@ impl Session {
         }
     }
 
-    /// Ends the stream because a field of what was said is wrong.
+    /// Ends the stream with an error about this field.
     pub fn refuse(&self, field: &str) {
         let details = ErrorDetails::with_bad_request_violation(field, "expected something else");
         let _ = self.answers.send(Err(Status::with_error_details(Code::InvalidArgument, "no", details)));
@@ -216,7 +216,7 @@ impl ExecutorService for Node {
         };
         let (answers, stream) = mpsc::unbounded_channel();
         let session = Session { node: self.name.clone(), hello, lease_seconds: 10, requests, answers, counter: 0 };
-        // A test that is over does not care.
+        // The test may have ended.
         let _ = self.sessions.send(session);
         Ok(Response::new(UnboundedReceiverStream::new(stream).boxed()))
     }

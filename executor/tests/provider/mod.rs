@@ -1,4 +1,4 @@
-//! A shop that uses the adapter, with a provider of its own.
+//! The fixture of the payment tests: the adapter, connected to a fake Toss Payments.
 
 use std::io::Write;
 use std::net::SocketAddr;
@@ -24,9 +24,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_rustls::TlsAcceptor;
 
-/// What everything costs here.
+/// The price of every order.
 pub const WON: u64 = 10_000;
-/// For the provider to answer; a test that waits for it to pass waits this long.
+/// The adapter's timeout. Tests of timeouts wait this long.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The adapter, and the provider it talks to.
@@ -48,12 +48,12 @@ impl Shop {
         self.fakes.shutdown().await;
     }
 
-    /// Settings for this provider, with this key in a file.
+    /// Returns settings for this provider, with the file that holds the key.
     pub fn config(&self, secret_key: &str) -> (NamedTempFile, toss::Config) {
         config(self.fakes.url_of(NAME), secret_key)
     }
 
-    /// An order the customer has agreed to pay.
+    /// Returns the confirmation of an order that the customer has authorized.
     pub fn order(&self, order_id: &str) -> Confirm {
         self.order_of(NewPayment::new(order_id, WON))
     }
@@ -84,24 +84,24 @@ impl Shop {
         self.fakes.switches().set(switch).await.expect("a switch");
     }
 
-    /// Captures, and won.
+    /// Returns the number of captures and their total.
     pub fn captured(&self) -> (u64, u64) {
         let ledger = self.fakes.toss().ledger(0);
         (ledger.captures, ledger.captured_won)
     }
 
-    /// Refunds, and won.
+    /// Returns the number of refunds and their total.
     pub fn refunded(&self) -> (u64, u64) {
         let ledger = self.fakes.toss().ledger(0);
         (ledger.refunds, ledger.refunded_won)
     }
 
-    /// Time enough for the provider to take another refund of the same payment.
+    /// Advances the provider's clock, so that it accepts another refund of the same payment.
     pub fn a_second_passes(&self) {
         self.fakes.toss().clock().advance(SignedDuration::from_secs(1));
     }
 
-    /// Waits for what a caller did not wait for.
+    /// Waits for a capture whose caller has timed out.
     pub async fn until_captured(&self, won: u64) {
         let captured = async {
             while self.captured().1 != won {
@@ -145,13 +145,13 @@ fn config(base_url: String, secret_key: &str) -> (NamedTempFile, toss::Config) {
     (key, config)
 }
 
-/// An adapter whose provider answers every request with these bytes and hangs up.
+/// Returns an adapter whose provider responds to every request with these bytes and then closes the connection.
 pub async fn says(answer: String) -> (Toss, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
     let serving = tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            // The adapter may hang up first.
+            // The adapter may close the connection first.
             let _ = say(stream, &answer).await;
         }
     });
@@ -170,7 +170,8 @@ async fn say(mut stream: TcpStream, answer: &str) -> std::io::Result<()> {
     stream.shutdown().await
 }
 
-/// Whether head and body have arrived: what is closed with something unread is reset, and the answer lost.
+/// Returns whether the whole request has arrived. Closing a socket with unread data resets it, which would lose the
+/// response.
 fn is_whole(request: &[u8]) -> bool {
     let text = String::from_utf8_lossy(request);
     let Some((head, body)) = text.split_once("\r\n\r\n") else { return false };
@@ -178,7 +179,7 @@ fn is_whole(request: &[u8]) -> bool {
     length.is_none_or(|length| length.parse() == Ok(body.len()))
 }
 
-/// TLS in front of a provider, with a certificate nobody knows.
+/// A TLS proxy in front of a provider, with a self-signed certificate.
 pub struct TlsFront {
     address: SocketAddr,
     certificate: NamedTempFile,
@@ -205,7 +206,7 @@ impl TlsFront {
             while let Ok((stream, _)) = listener.accept().await {
                 let acceptor = acceptor.clone();
                 tokio::spawn(async move {
-                    // Whoever does not trust us hangs up.
+                    // A client that does not trust the certificate closes the connection.
                     let Ok(mut inside) = acceptor.accept(stream).await else { return };
                     let Ok(mut outside) = TcpStream::connect(provider).await else { return };
                     let _ = tokio::io::copy_bidirectional(&mut inside, &mut outside).await;
