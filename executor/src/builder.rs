@@ -8,8 +8,8 @@ use client::Client;
 
 use crate::engine::{Settings, Settled};
 use crate::handler::Handler;
+use crate::monitor::Trouble;
 use crate::runtime::Executor;
-use crate::trouble::Trouble;
 
 type OnSettled = dyn Fn(&Settled) + Send + Sync;
 type OnTrouble = dyn Fn(Option<&Trouble>) + Send + Sync;

@@ -26,30 +26,30 @@
 
 #![warn(missing_docs)]
 
+mod batching;
 mod builder;
 pub mod business;
 mod delivery;
 pub mod engine;
-mod gathered;
 mod handler;
 pub mod handlers;
 pub mod metrics;
+mod monitor;
 pub mod options;
 mod outbound;
 mod outcome;
 mod pace;
 pub mod providers;
-mod refused;
+mod rejected_outcomes;
 mod reload;
 mod runtime;
 mod shutdown;
-mod trouble;
 
 pub use builder::{Builder, Error};
 pub use delivery::Delivery;
 pub use engine::Settled;
 pub use handler::Handler;
+pub use monitor::Trouble;
 pub use outcome::Outcome;
 pub use reload::Reloader;
 pub use runtime::{Executor, Summary};
-pub use trouble::Trouble;

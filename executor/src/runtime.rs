@@ -22,10 +22,10 @@ use crate::builder::{Builder, Observers};
 use crate::delivery::Delivery;
 use crate::engine::{Action, Engine, Event, Settings, Settled, StreamId, WorkId};
 use crate::handler::Handler;
+use crate::monitor::{Watch, Word};
 use crate::outcome::{Outcome, RETRY_AFTER_MAX};
-use crate::refused::refused_outcomes;
+use crate::rejected_outcomes::refused_outcomes;
 use crate::shutdown::Deadline;
-use crate::trouble::{Watch, Word};
 
 /// The number of messages that are read ahead of the engine. Beyond it, the flow control of the streams applies.
 const EVENTS_MAX: usize = 1_024;

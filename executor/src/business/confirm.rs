@@ -12,7 +12,7 @@ use crate::outcome::Outcome;
 use crate::providers::payment::{Captured, Confirm, ConfirmOutcome, PaymentProvider};
 
 use super::payments::{self, Payments};
-use super::result::{self, Report};
+use super::report::{self, Report};
 
 /// The handler of `payment.confirm`. It asks the provider to capture a payment, and reports a [`PaymentOutcome`].
 ///
@@ -36,7 +36,7 @@ impl ConfirmPayment {
     }
 
     async fn confirm(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: PayWork = result::work(&delivery)?;
+        let work: PayWork = report::work(&delivery)?;
         let provider = self.payments.named(&work.provider).await?;
         let request = Confirm {
             payment_key: work.payment_key,

@@ -12,8 +12,8 @@ use crate::outcome::Outcome;
 use crate::providers::message::FindOutcome;
 
 use super::messengers::Messengers;
-use super::result::{self, Report};
-use super::{person, turns};
+use super::report::{self, Report};
+use super::{recipient, turns};
 
 /// The attempts in which a provider may fail to respond before the gift goes to manual review. With the trigger's
 /// backoff, they take about two hours.
@@ -68,13 +68,13 @@ impl FindGift {
     }
 
     async fn find(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: SendWork = result::work(&delivery)?;
+        let work: SendWork = report::work(&delivery)?;
         if !work.provider_id.is_empty() {
             return Ok(self.result(&delivery, &work).await);
         }
         let (namespace, gift_id) = (delivery.namespace().to_owned(), work.gift.clone());
         let request = GetLinkRequest { namespace, gift_id, holder: 0 };
-        let about = self.client.get_link(request).await.map_err(|error| result::refused(&error))?;
+        let about = self.client.get_link(request).await.map_err(|error| report::refused(&error))?;
         let found =
             |kind: Kind, provider_id| SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id }.report();
         if about.channel() == Channel::Unspecified {
@@ -84,7 +84,7 @@ impl FindGift {
         }
         let recipient = about.recipient.clone().unwrap_or_default();
         let provider = self.messengers.on(about.channel());
-        let (Some(provider), Some(to)) = (provider, person::address(&recipient, about.channel())) else {
+        let (Some(provider), Some(to)) = (provider, recipient::address(&recipient, about.channel())) else {
             let error = format!("no provider or no address for {:?} here", about.channel());
             return give_up_or(delivery.attempt(), error, || found(Kind::Unspecified, String::new()));
         };

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use proto::gift::v1::{BeginSendResponse, Channel, LostSends};
 
 use super::messengers::Messengers;
-use super::person;
+use super::recipient;
 use crate::providers::message::FindOutcome;
 
 /// Searches every channel that can be queried, with the keys of every round. Returns the channel and the provider's id
@@ -23,7 +23,7 @@ pub(super) async fn find(
     for keys in &lost.keys {
         let channel = keys.channel();
         let provider = messengers.on(channel).filter(|provider| provider.can_be_asked());
-        let to = turn.recipient.as_ref().and_then(|recipient| person::address(recipient, channel));
+        let to = turn.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
         let (Some(provider), Some(to)) = (provider, to) else { continue };
         let keys: Vec<String> = (1..=lost.last_round).map(|round| format!("{}{round}", keys.prefix)).collect();
         match provider.query_any(&keys, &to, time(turn.begun)).await {

@@ -14,8 +14,8 @@ use crate::providers::address::Address;
 use crate::providers::message::{FindOutcome, Language, Link, Message, SendOutcome};
 
 use super::messengers::{Messenger, Messengers};
-use super::person;
-use super::result::{self, Report};
+use super::recipient;
+use super::report::{self, Report};
 use super::texts::{self, Facts, Subject, Templates};
 
 /// The handler of the `notify.*` topics. It tries the channels of a notification in order, until one accepts it.
@@ -72,7 +72,7 @@ impl Notify {
     }
 
     async fn notify(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let notice: Notice = result::work(&delivery)?;
+        let notice: Notice = report::work(&delivery)?;
         let Some(subject) = Subject::of(notice.news()) else {
             // An executor of a newer version may know this kind of notification.
             return Err(Outcome::retry(format!("news: one of those there are expected, not {}", notice.news)));
@@ -106,7 +106,7 @@ impl Notify {
     async fn link(&self, delivery: &Delivery, notice: &Notice) -> Result<String, Outcome> {
         let (namespace, gift_id) = (delivery.namespace().to_owned(), notice.gift.clone());
         let request = GetLinkRequest { namespace, gift_id, holder: notice.holder };
-        Ok(self.client.get_link(request).await.map_err(|error| result::refused(&error))?.link)
+        Ok(self.client.get_link(request).await.map_err(|error| report::refused(&error))?.link)
     }
 
     async fn on_channel(
@@ -119,8 +119,8 @@ impl Notify {
     ) -> Step {
         let Some(provider) = self.messengers.on(channel) else { return Step::Next("NOT_CONFIGURED".to_owned()) };
         let reader = notice.to.clone().unwrap_or_default();
-        let Some(to) = person::address(&reader, channel) else { return Step::Next("NO_ADDRESS".to_owned()) };
-        let language = if channel == Channel::Operator { self.operators } else { person::language(&reader) };
+        let Some(to) = recipient::address(&reader, channel) else { return Step::Next("NO_ADDRESS".to_owned()) };
+        let language = if channel == Channel::Operator { self.operators } else { recipient::language(&reader) };
         let facts = Facts::of_notice(notice, language);
         let template = match channel {
             Channel::Kakao => match self.templates.fill(subject, language, &facts) {

@@ -12,7 +12,7 @@ use crate::providers::payment::{Cancel, Captured, PaymentProvider, PaymentRef, Q
 
 use super::confirm::captured;
 use super::payments::{self, Payments};
-use super::result::{self, Report};
+use super::report::{self, Report};
 
 /// The attempt from which the provider's "not found" is taken as final.
 const NOT_FOUND_ATTEMPTS: u32 = 4;
@@ -50,7 +50,7 @@ impl QueryPayment {
     }
 
     async fn query(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: PayWork = result::work(&delivery)?;
+        let work: PayWork = report::work(&delivery)?;
         let provider = self.payments.named(&work.provider).await?;
         let payment = PaymentRef::Key(work.payment_key.clone());
         let said = provider.query(payment.clone()).await;

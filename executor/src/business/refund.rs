@@ -11,7 +11,7 @@ use crate::outcome::Outcome;
 use crate::providers::payment::{Cancel, CancelOutcome, PaymentProvider, PaymentRef, QueryOutcome};
 
 use super::payments::{self, Payments};
-use super::result::{self, Report};
+use super::report::{self, Report};
 
 /// The length limit of a refund's reason at providers.
 const REASON_CHARS_MAX: usize = 200;
@@ -38,7 +38,7 @@ impl RefundPayment {
     }
 
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: RefundWork = result::work(&delivery)?;
+        let work: RefundWork = report::work(&delivery)?;
         let provider = self.payments.named(&work.provider).await?;
         let found = provider.query_balance(work.payment_key.clone()).await;
         let balance_won = balance(&work, found.outcome)?;

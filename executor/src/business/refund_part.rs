@@ -5,7 +5,7 @@ use proto::payment::v1::RefundWork;
 
 use super::payments::{self, Payments};
 use super::refund::{done, held, reason, refuse};
-use super::result;
+use super::report;
 use crate::delivery::Delivery;
 use crate::handler::Handler;
 use crate::outcome::Outcome;
@@ -37,7 +37,7 @@ impl RefundPart {
     }
 
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: RefundWork = result::work(&delivery)?;
+        let work: RefundWork = report::work(&delivery)?;
         let provider = self.payments.named(&work.provider).await?;
         let found = provider.query_balance(work.payment_key.clone()).await;
         still_owed(&work, found.outcome, "")?;

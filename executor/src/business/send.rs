@@ -61,10 +61,10 @@ use crate::providers::message::{FindOutcome, Language, Link, Message, SendOutcom
 
 use super::messengers::{Messenger, Messengers};
 use super::payments::cut;
-use super::result::{self, Report};
+use super::report::{self, Report};
 use super::texts::{self, Facts, Subject, Templates};
 use super::turns::{self, Turns};
-use super::{lost, person};
+use super::{lost, recipient};
 
 /// The maximum number of turns in one delivery: two per channel, the renewals of expired ones, and one that reports the
 /// end.
@@ -123,7 +123,7 @@ impl SendGift {
     }
 
     async fn send(self, delivery: Delivery) -> Result<Outcome, Outcome> {
-        let work: SendWork = result::work(&delivery)?;
+        let work: SendWork = report::work(&delivery)?;
         let mut rejected: Vec<Rejection> = Vec::new();
         let (mut turn, mut expiries, mut has_searched_lost) = (0, 0, false);
         let mut renewing: Option<Channel> = None;
@@ -137,7 +137,7 @@ impl SendGift {
                 can_wait: true,
             };
             let (mut facts, requested) =
-                self.turns.begin_send(request).await.map_err(|error| result::refused(&error))?;
+                self.turns.begin_send(request).await.map_err(|error| report::refused(&error))?;
             if facts.over {
                 return Ok(Outcome::Success);
             }
@@ -207,7 +207,7 @@ impl SendGift {
             }
             return Step::Next(rejection(channel, "NOT_CONFIGURED"));
         };
-        let Some(to) = facts.recipient.as_ref().and_then(|recipient| person::address(recipient, channel)) else {
+        let Some(to) = facts.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel)) else {
             return Step::Next(rejection(channel, "NO_ADDRESS"));
         };
         let begun = facts.begun.and_then(|at| at.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH);
@@ -240,7 +240,7 @@ impl SendGift {
 
     /// Builds the gift message. Returns `None` if the channel is KakaoTalk and has no template for it.
     fn message(&self, work: &SendWork, facts: &BeginSendResponse, to: &Address) -> Option<Message> {
-        let language = facts.recipient.as_ref().map_or(Language::Korean, person::language);
+        let language = facts.recipient.as_ref().map_or(Language::Korean, recipient::language);
         let known = Facts::of_turn(&work.gift, facts, language);
         let words = texts::words(Subject::Gift, &known, language, facts.channel());
         let template = match facts.channel() {

@@ -8,7 +8,7 @@ use client::{Client, Error};
 use proto::gift::v1::{BeginSendRequest, BeginSendResponse};
 use tokio::time::Instant;
 
-use crate::gathered::{Gathered, Waiting};
+use crate::batching::{Gathered, Waiting};
 
 type Answer = Result<BeginSendResponse, Error>;
 

@@ -1,9 +1,9 @@
 //! The handler that posts each trigger to a URL.
 
-mod answer;
 mod headers;
 #[cfg(test)]
 mod receivers;
+mod response;
 mod signature;
 
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::delivery::Delivery;
 use crate::handler::Handler;
 use crate::outbound::{self, Roots};
 use crate::outcome::Outcome;
-use answer::Redirect;
 pub use headers::HeaderError;
+use response::Redirect;
 use signature::Signer;
 pub(crate) use signature::signing_keys;
 
@@ -125,8 +125,8 @@ impl Http {
                 Err(error) if error.is_timeout() => return Outcome::retry("no answer within the lease"),
                 Err(error) => return Outcome::retry(outbound::cause_of(&error)),
             };
-            match answer::redirect(&url, response.status(), response.headers()) {
-                Redirect::None => return answer::outcome(&delivery, response).await,
+            match response::redirect(&url, response.status(), response.headers()) {
+                Redirect::None => return response::outcome(&delivery, response).await,
                 Redirect::Follow(next) => url = next,
                 Redirect::Refuse(why) => return Outcome::retry(why),
             }

@@ -36,8 +36,8 @@
 //!   ([example](https://github.com/solapi/solapi-nodejs/blob/master/examples/javascript/common/src/sms/send_overseas_sms.js)),
 //!   and no AlimTalk.
 
+mod batch;
 mod body;
-mod gathered;
 mod limits;
 mod number;
 mod results;
@@ -62,8 +62,8 @@ use super::message::{
 use super::{Error, Secret};
 use crate::handlers::rfc3339;
 use crate::pace::Pace;
+use batch::{BATCH_MAX, Queue, Ready};
 use body::{Body, Button, KakaoOptions};
-use gathered::{BATCH_MAX, Queue, Ready};
 use limits::Backoff;
 use number::Number;
 use results::Questions;

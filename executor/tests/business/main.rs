@@ -8,7 +8,7 @@ mod crashes;
 mod finds;
 mod foreign;
 mod gifts;
-mod news;
+mod notifications;
 mod payments;
 mod races;
 mod refunds;

@@ -10,7 +10,7 @@ use proto::product::v1::Product;
 use crate::providers::charset;
 use crate::providers::message::Language;
 
-use super::super::person;
+use super::super::recipient;
 
 /// The length limit of a person's name in a text message, which has 90 bytes in all.
 const SHORT_NAME_CHARS: usize = 6;
@@ -55,7 +55,7 @@ pub(crate) struct Facts {
 impl Facts {
     /// Returns the values of a notification.
     pub(crate) fn of_notice(notice: &Notice, language: Language) -> Self {
-        let zone = person::zone(notice.to.as_ref().unwrap_or(&Default::default()));
+        let zone = recipient::zone(notice.to.as_ref().unwrap_or(&Default::default()));
         let send_at = moment(notice.send_at_ms, &zone);
         let expires_at = moment(notice.expires_at_ms, &zone);
         Facts {
@@ -84,7 +84,7 @@ impl Facts {
         let recipient = turn.recipient.as_ref().unwrap_or(&nobody);
         let expires_at = turn.expires_at.and_then(|at| {
             let at = Timestamp::new(at.seconds, at.nanos).ok()?;
-            Some(at.to_zoned(person::zone(recipient)))
+            Some(at.to_zoned(recipient::zone(recipient)))
         });
         Facts {
             gift: line(gift, 64),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use super::{LISTED_AHEAD, PAGE, Solapi, TAG_FIELD, wire};
-use crate::gathered::{Gathered, Waiting};
+use crate::batching::{Gathered, Waiting};
 use crate::handlers::rfc3339;
 use crate::providers::address::Address;
 use crate::providers::message::FindOutcome;

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::TAG_FIELD;
-use super::gathered::Ready;
+use super::batch::Ready;
 use crate::providers::address::Address;
 use crate::providers::endpoint::Answer;
 use crate::providers::message::{SendOutcome, first_of, said};

@@ -19,8 +19,8 @@
 //! A refund without `cancelAmount` returns the whole balance, and some payment methods support only that.
 //! `refundableAmount` is deprecated. It is still sent as a second safeguard, but nothing relies on it.
 
-mod answers;
 mod codes;
+mod responses;
 mod transactions;
 
 use std::fmt;
@@ -36,8 +36,8 @@ use reqwest::RequestBuilder;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use serde_json::{Value, json};
 
-use self::answers::Next;
 pub use self::codes::is_configuration;
+use self::responses::Next;
 pub use self::transactions::Transaction;
 use crate::providers::endpoint::{Answer, Endpoint, NoAnswer};
 use crate::providers::payment::{
@@ -93,11 +93,11 @@ impl Toss {
         }
         let body = json!({"paymentKey": asked.payment_key, "orderId": asked.order_id, "amount": asked.amount_won});
         let answer = self.post(&["v1", "payments", "confirm"], &asked.idempotency_key, &body).await;
-        match answers::confirm(&asked, answer) {
+        match responses::confirm(&asked, answer) {
             Next::Say(outcome) => outcome,
             Next::Query(said) => {
                 let found = self.query(PaymentRef::Key(asked.payment_key.clone())).await;
-                answers::confirm_found(&asked, said, found)
+                responses::confirm_found(&asked, said, found)
             }
         }
     }
@@ -114,8 +114,8 @@ impl Toss {
         match path {
             Ok(path) => {
                 let answer = self.send(self.endpoint.get(&path)).await;
-                let tax_free_won = answer.as_ref().map_or(0, answers::tax_free_won);
-                Balance::new(answers::query(&payment, answer), tax_free_won)
+                let tax_free_won = answer.as_ref().map_or(0, responses::tax_free_won);
+                Balance::new(responses::query(&payment, answer), tax_free_won)
             }
             Err(error) => Balance::new(QueryOutcome::Unknown { error }, 0),
         }
@@ -137,12 +137,12 @@ impl Toss {
         }
         let path = ["v1", "payments", &asked.payment_key, "cancel"];
         let answer = self.post(&path, &asked.idempotency_key, &body).await;
-        let is_stored = answer.as_ref().is_ok_and(answers::is_stored);
-        let outcome = match answers::cancel(&asked, answer) {
+        let is_stored = answer.as_ref().is_ok_and(responses::is_stored);
+        let outcome = match responses::cancel(&asked, answer) {
             Next::Say(outcome) => outcome,
             Next::Query(said) => {
                 let found = self.query(PaymentRef::Key(asked.payment_key)).await;
-                answers::cancel_found(said, found)
+                responses::cancel_found(said, found)
             }
         };
         RefundResponse::new(outcome, is_stored)

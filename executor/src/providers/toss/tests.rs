@@ -3,7 +3,7 @@ use std::time::{Duration, SystemTime};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::answers::{self, Next, Said};
+use super::responses::{self, Next, Said};
 use super::*;
 use crate::providers::payment::Captured;
 
@@ -103,7 +103,7 @@ fn confirm_kind(outcome: &ConfirmOutcome) -> &'static str {
 }
 
 fn confirm_word(answer: Result<Answer, NoAnswer>) -> &'static str {
-    match answers::confirm(&asked(), answer) {
+    match responses::confirm(&asked(), answer) {
         Next::Say(outcome) => confirm_kind(&outcome),
         Next::Query(said) if said.is_no => "no",
         Next::Query(_) => "query",
@@ -111,7 +111,7 @@ fn confirm_word(answer: Result<Answer, NoAnswer>) -> &'static str {
 }
 
 fn cancel_word(answer: Result<Answer, NoAnswer>) -> &'static str {
-    match answers::cancel(&asked_back(), answer) {
+    match responses::cancel(&asked_back(), answer) {
         Next::Say(CancelOutcome::Done { .. }) => "done",
         Next::Say(CancelOutcome::AlreadyDone) => "already",
         Next::Say(CancelOutcome::Refused { .. }) => "refused",
@@ -122,7 +122,7 @@ fn cancel_word(answer: Result<Answer, NoAnswer>) -> &'static str {
 }
 
 fn query_word(answer: Result<Answer, NoAnswer>) -> &'static str {
-    match answers::query(&PaymentRef::Key("key-1".into()), answer) {
+    match responses::query(&PaymentRef::Key("key-1".into()), answer) {
         QueryOutcome::Done(_) => "done",
         QueryOutcome::Cancelled { .. } => "cancelled",
         QueryOutcome::Open { .. } => "open",
@@ -189,11 +189,11 @@ fn a_confirm_is_judged_by_payment_and_code() {
 #[test]
 fn retry_after_is_handed_on() {
     let busy = Answer { status: 429, retry_after: Some(Duration::from_secs(7)), body: b"slow down".to_vec() };
-    let Next::Say(ConfirmOutcome::Later { after, .. }) = answers::confirm(&asked(), Ok(busy.clone())) else {
+    let Next::Say(ConfirmOutcome::Later { after, .. }) = responses::confirm(&asked(), Ok(busy.clone())) else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
-    let Next::Say(CancelOutcome::Later { after, .. }) = answers::cancel(&asked_back(), Ok(busy)) else {
+    let Next::Say(CancelOutcome::Later { after, .. }) = responses::cancel(&asked_back(), Ok(busy)) else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
@@ -205,7 +205,7 @@ fn said(code: &str, is_no: bool) -> Said {
 
 #[test]
 fn what_was_processed_before_is_done_only_when_it_is_ours() {
-    let settle = |found| answers::confirm_found(&asked(), said("ALREADY_PROCESSED_PAYMENT", false), found);
+    let settle = |found| responses::confirm_found(&asked(), said("ALREADY_PROCESSED_PAYMENT", false), found);
     assert_eq!(settle(QueryOutcome::Done(captured())), ConfirmOutcome::Done(captured()));
     let less = Captured { amount_won: 9_999, ..captured() };
     assert!(matches!(settle(QueryOutcome::Done(less)), ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours()));
@@ -233,7 +233,7 @@ fn what_was_processed_before_is_done_only_when_it_is_ours() {
 /// Fails if a rejection overrides the capture of an earlier attempt, or if nothing is ever declined.
 #[test]
 fn a_no_counts_when_nothing_was_captured() {
-    let settle = |code, is_no, found| match answers::confirm_found(&asked(), said(code, is_no), found) {
+    let settle = |code, is_no, found| match responses::confirm_found(&asked(), said(code, is_no), found) {
         ConfirmOutcome::Declined { code, .. } => code,
         other => confirm_kind(&other).to_owned(),
     };
@@ -288,8 +288,8 @@ fn a_query_is_judged_by_status_and_sums() {
         assert_eq!(query_word(error(status, code)), word, "{status} {code}");
     }
     let by_order = PaymentRef::Order("order-1".into());
-    assert_eq!(answers::query(&by_order, answer(200, &payment(json!({})))), QueryOutcome::Done(captured()));
-    let other = answers::query(&by_order, answer(200, &payment(json!({"orderId": "order-2"}))));
+    assert_eq!(responses::query(&by_order, answer(200, &payment(json!({})))), QueryOutcome::Done(captured()));
+    let other = responses::query(&by_order, answer(200, &payment(json!({"orderId": "order-2"}))));
     assert!(matches!(other, QueryOutcome::Unknown { .. }));
 }
 
@@ -340,7 +340,7 @@ fn a_cancel_is_judged_by_refund_and_code() {
 #[test]
 fn a_refund_is_done_only_with_the_expected_balance() {
     let judge = |balance_won| {
-        answers::cancel(&Cancel { balance_won: Some(balance_won), ..asked_back() }, answer(200, &refunded(json!({}))))
+        responses::cancel(&Cancel { balance_won: Some(balance_won), ..asked_back() }, answer(200, &refunded(json!({}))))
     };
     assert!(matches!(judge(WON), Next::Say(CancelOutcome::Done { .. })));
     let error = "4000 won were refunded, but 6000 are left instead of 10000".to_owned();
@@ -358,7 +358,7 @@ fn only_final_responses_of_the_provider_count_as_stored() {
         (504, "", false),
         (200, "", false),
     ] {
-        assert_eq!(answers::is_stored(&error(status, code).expect("a response")), expected, "{status} {code}");
+        assert_eq!(responses::is_stored(&error(status, code).expect("a response")), expected, "{status} {code}");
     }
 }
 
@@ -369,7 +369,7 @@ fn the_newest_refund_is_ours() {
     let newer = twice["cancels"][0].clone();
     for cancels in [json!([older, newer]), json!([newer, older])] {
         twice["cancels"] = cancels;
-        let Next::Say(outcome) = answers::cancel(&asked_back(), answer(200, &twice)) else { panic!("it says") };
+        let Next::Say(outcome) = responses::cancel(&asked_back(), answer(200, &twice)) else { panic!("it says") };
         assert_eq!(outcome, CancelOutcome::Done { refunded_won: 4_000, at: approved_at() });
     }
     // Without a transaction key, the last refund in the list is used.
@@ -379,7 +379,7 @@ fn the_newest_refund_is_ours() {
 
 #[test]
 fn a_refund_that_is_refused_is_told_from_one_that_is_made() {
-    let settle = |found| answers::cancel_found(said("NOT_CANCELABLE_AMOUNT", true), found);
+    let settle = |found| responses::cancel_found(said("NOT_CANCELABLE_AMOUNT", true), found);
     let cancelled = |remaining_won| QueryOutcome::Cancelled {
         captured: captured(),
         refunded_won: WON - remaining_won,
@@ -392,7 +392,7 @@ fn a_refund_that_is_refused_is_told_from_one_that_is_made() {
         assert!(matches!(settle(found), CancelOutcome::Unknown { .. }));
     }
     // The code claims a full refund, and the query must confirm it.
-    let settle = |found| answers::cancel_found(said("ALREADY_CANCELED_PAYMENT", false), found);
+    let settle = |found| responses::cancel_found(said("ALREADY_CANCELED_PAYMENT", false), found);
     assert_eq!(settle(cancelled(0)), CancelOutcome::AlreadyDone);
     assert!(matches!(settle(cancelled(1)), CancelOutcome::Unknown { .. }));
 }
@@ -487,7 +487,7 @@ proptest! {
             && read["paymentKey"] == "key-1"
             && read["orderId"] == "order-1"
             && read["totalAmount"] == WON;
-        match answers::confirm(&asked(), Ok(given.clone())) {
+        match responses::confirm(&asked(), Ok(given.clone())) {
             Next::Say(ConfirmOutcome::Done(captured)) => {
                 prop_assert!(is_asked, "{read}");
                 prop_assert_eq!(captured.amount_won, WON);
@@ -495,13 +495,13 @@ proptest! {
             Next::Say(ConfirmOutcome::Declined { .. }) => prop_assert_ne!(status, 200),
             _ => {}
         }
-        match answers::cancel(&asked_back(), Ok(given.clone())) {
+        match responses::cancel(&asked_back(), Ok(given.clone())) {
             Next::Say(CancelOutcome::Done { refunded_won, .. }) => prop_assert_eq!(refunded_won, 4_000),
             Next::Say(CancelOutcome::AlreadyDone | CancelOutcome::Refused { .. }) => prop_assert_ne!(status, 200),
             _ => {}
         }
         if let QueryOutcome::Cancelled { captured, refunded_won, remaining_won } =
-            answers::query(&PaymentRef::Key("key-1".into()), Ok(given))
+            responses::query(&PaymentRef::Key("key-1".into()), Ok(given))
         {
             prop_assert_eq!(captured.amount_won, refunded_won + remaining_won);
         }

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use jiff::tz::{Offset, TimeZone};
 use serde::Deserialize;
 
-use super::{Toss, answers};
+use super::{Toss, responses};
 use crate::providers::cut;
 use crate::providers::endpoint::NoAnswer;
 
@@ -51,7 +51,7 @@ impl Toss {
         match self.send(self.endpoint.get(&["v1", "transactions"]).query(&query)).await {
             Ok(answer) if answer.status == 200 => serde_json::from_slice(&answer.body)
                 .map_err(|error| cut(&format!("HTTP 200 without a list of transactions: {error}"))),
-            Ok(answer) => Err(answers::error_text(&answer)),
+            Ok(answer) => Err(responses::error_text(&answer)),
             Err(NoAnswer::NotReached(error) | NoAnswer::Unknown(error)) => Err(error),
         }
     }

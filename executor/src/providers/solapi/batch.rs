@@ -9,7 +9,7 @@ use super::body::Body;
 use super::limits::Backoff;
 use super::wire::{self, Fallback};
 use super::{Answer, NoAnswer, SendOutcome, Solapi};
-use crate::gathered::{Gathered, Waiting};
+use crate::batching::{Gathered, Waiting};
 use crate::providers::address::Address;
 
 /// The maximum number of messages in one call. SOLAPI accepts 10,000, but a lost response costs one search for each.
