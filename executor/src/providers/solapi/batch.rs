@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use super::body::Body;
 use super::limits::Backoff;
-use super::wire::{self, Fallback};
+use super::responses::{self, Fallback};
 use super::{Answer, NoAnswer, SendOutcome, Solapi};
 use crate::batching::{Gathered, Waiting};
 use crate::providers::address::Address;
@@ -73,7 +73,7 @@ impl Solapi {
                     parts.push(part);
                     continue;
                 }
-                Ok(answer) => wire::judge_many(&answer, &messages),
+                Ok(answer) => responses::judge_many(&answer, &messages),
                 Err(outcome) => Some(vec![outcome; part.len()]),
             };
             let Some(outcomes) = outcomes else {

@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use super::{LISTED_AHEAD, PAGE, Solapi, TAG_FIELD, wire};
+use super::status::Progress;
+use super::{LISTED_AHEAD, PAGE, Solapi, TAG_FIELD, list, responses};
 use crate::batching::{Gathered, Waiting};
 use crate::handlers::rfc3339;
 use crate::providers::address::Address;
@@ -27,19 +28,19 @@ impl Solapi {
         let ids: serde_json::Value = questions.iter().map(|question| question.item.as_str()).collect();
         let (ids, limit) = (ids.to_string(), questions.len().to_string());
         let answer = self.read_now(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
-        let page = answer.and_then(|answer| wire::read_page(&answer, &Address::operators()));
+        let page = answer.and_then(|answer| list::read_page(&answer, &Address::operators()));
         let (mut replaced, mut queued) = (Vec::new(), BTreeMap::<&str, Vec<_>>::new());
         for Waiting { item, answer } in questions {
             let outcome = match &page {
                 Ok(page) => match page.result_of(&item) {
-                    Some(wire::Taken::Is(progress)) => {
+                    Some(list::Taken::Is(progress)) => {
                         FindOutcome::Found { provider_id: item, delivered: progress.delivered() }
                     }
-                    Some(wire::Taken::Queued { group }) => {
+                    Some(list::Taken::Queued { group }) => {
                         queued.entry(group).or_default().push((item, answer));
                         continue;
                     }
-                    Some(wire::Taken::Replaced { to, tag, since }) => {
+                    Some(list::Taken::Replaced { to, tag, since }) => {
                         replaced.push((item, answer, (to, tag, since)));
                         continue;
                     }
@@ -66,7 +67,7 @@ impl Solapi {
 
     /// Returns whether SOLAPI reports that this group failed. Without such a report its messages are still pending.
     pub(super) async fn has_group_failed(&self, group: &str) -> bool {
-        self.read(&["groups", group], &[]).await.is_ok_and(|answer| wire::is_failed_group(&answer))
+        self.read(&["groups", group], &[]).await.is_ok_and(|answer| responses::is_failed_group(&answer))
     }
 
     /// Returns the status of the text message that SOLAPI sends instead of a failed AlimTalk.
@@ -76,15 +77,15 @@ impl Solapi {
         match self.page(&query).await {
             Ok(page) => {
                 let listed = page.with_tag(TAG_FIELD, tag, &["ATA", "SMS", "LMS"]).collect();
-                let progress = wire::fate(listed).map(|(_, progress)| progress);
-                FindOutcome::Found { provider_id, delivered: progress.and_then(wire::Progress::delivered) }
+                let progress = list::fate(listed).map(|(_, progress)| progress);
+                FindOutcome::Found { provider_id, delivered: progress.and_then(Progress::delivered) }
             }
             Err(reason) => FindOutcome::CannotTell { reason },
         }
     }
 
-    async fn page(&self, query: &[(&str, &str)]) -> Result<wire::Page, String> {
+    async fn page(&self, query: &[(&str, &str)]) -> Result<list::Page, String> {
         // There is no address to redact: the error text of a failed listing contains no phone number.
-        self.read(&["list"], query).await.and_then(|answer| wire::read_page(&answer, &Address::operators()))
+        self.read(&["list"], query).await.and_then(|answer| list::read_page(&answer, &Address::operators()))
     }
 }

@@ -1,0 +1,174 @@
+//! The provider of KakaoTalk notifications.
+
+use std::time::{Duration, SystemTime};
+
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+
+use super::body::{Body, Button, KakaoOptions};
+use super::responses::Fallback;
+use super::{Solapi, status};
+use crate::providers::address::Address;
+use crate::providers::message::{
+    Channel, FindOutcome, Idempotency, InvalidMessage, Link, Message, MessageProvider, SendOutcome,
+};
+
+/// A provider of KakaoTalk notifications (AlimTalk, type `ATA`) to Korean numbers.
+///
+/// It requires [`Message::template`], because Kakao accepts only approved texts. A link becomes a button, which the
+/// template must have; its label may have 14 characters and its URL 100 bytes. If the template's button has
+/// placeholders of its own, send the message without a link.
+///
+/// If KakaoTalk cannot deliver, SOLAPI sends `title`, `body` and the link as a text message, formatted as by [`Sms`](super::Sms).
+///
+/// # Only one fallback
+///
+/// Both the caller and SOLAPI can fall back to a text message. Only one of them does, depending on whether SOLAPI
+/// accepted the AlimTalk:
+///
+/// - If SOLAPI rejects it, with an HTTP error or a status of 1xxx, the outcome is `Rejected`. SOLAPI has no message to
+///   replace, so the caller tries the next channel.
+/// - If it is accepted and then fails, SOLAPI sends the text message. A status of 2xxx or 3xxx that reports a failure
+///   in the response itself therefore gives `Unknown`, never `Rejected` or `Later`. A query finds the rest.
+/// - A query reports a failed AlimTalk as pending (`delivered: None`) until its text message is listed, and from then
+///   on reports the status of that message. The caller may try another channel only when both have failed.
+#[derive(Clone, Debug)]
+pub struct Kakao {
+    pub(super) account: Solapi,
+    pub(super) pf_id: String,
+}
+
+impl Kakao {
+    fn prepare(&self, message: &Message) -> Result<Body, InvalidMessage> {
+        message.validate()?;
+        let to = message.to.as_korean_phone().ok_or_else(|| {
+            InvalidMessage::new("to", format!("a Korean phone number is expected, not {}", message.to.kind()))
+        })?;
+        let missing = || InvalidMessage::new("template", "an approved template is expected for KakaoTalk");
+        let template = message.template.as_ref().ok_or_else(missing)?;
+        let mut variables = Vec::with_capacity(template.variables.len());
+        for (name, value) in &template.variables {
+            if name.is_empty() || name.contains(['.', '#', '{', '}']) {
+                let expected = "names without `.`, `#`, `{` and `}` are expected";
+                return Err(InvalidMessage::new("template.variables", expected));
+            }
+            variables.push((format!("#{{{name}}}"), value.clone()));
+        }
+        let button = |link: &Link| {
+            if link.label.chars().count() > 14 {
+                return Err(InvalidMessage::new("link.label", "at most 14 characters are expected for KakaoTalk"));
+            }
+            if link.url.len() > 100 {
+                return Err(InvalidMessage::new("link.url", "at most 100 bytes are expected for KakaoTalk"));
+            }
+            let (button_name, url) = (link.label.clone(), &link.url);
+            Ok([Button { button_type: "WL", button_name, link_mo: url.clone(), link_pc: url.clone() }])
+        };
+        let options = KakaoOptions {
+            pf_id: self.pf_id.clone(),
+            template_id: template.id.clone(),
+            disable_sms: false,
+            variables,
+            buttons: message.link.as_ref().map(button).transpose()?,
+        };
+        Ok(Body {
+            to,
+            from: self.account.0.sender.clone(),
+            kind: "ATA",
+            kakao_options: Some(options),
+            // If the text is too long, there is no replacement, and SOLAPI uses the template's text.
+            replacements: self.account.sms().prepare(message).into_iter().collect(),
+            ..Body::default()
+        })
+    }
+}
+
+impl MessageProvider for Kakao {
+    fn name(&self) -> &'static str {
+        "solapi-kakao"
+    }
+
+    fn channel(&self) -> Channel {
+        Channel::Kakao
+    }
+
+    fn idempotency(&self) -> Idempotency {
+        Idempotency::None
+    }
+
+    fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome> {
+        let outcome = self.account.send(message, self.prepare(message), Fallback::Text, None);
+        Box::pin(async move { outcome.await.expect("a message without a deadline does not expire") })
+    }
+
+    fn send_before<'a>(&'a self, message: &'a Message, deadline: Instant) -> BoxFuture<'a, Option<SendOutcome>> {
+        Box::pin(self.account.send(message, self.prepare(message), Fallback::Text, Some(deadline)))
+    }
+
+    fn query<'a>(&'a self, key: &'a str, to: &'a Address, not_before: SystemTime) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(async move { self.query_any(&[key.to_owned()], to, not_before).await })
+    }
+
+    fn query_any<'a>(
+        &'a self,
+        keys: &'a [String],
+        to: &'a Address,
+        not_before: SystemTime,
+    ) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(self.account.find(keys, to, not_before, &["ATA", "SMS", "LMS"]))
+    }
+
+    fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(self.account.result(provider_id))
+    }
+
+    fn is_about_account(&self, code: &str) -> bool {
+        status::is_about_account(code)
+    }
+
+    fn account_retry_after(&self, code: &str) -> Duration {
+        status::account_retry_after(code)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::super::fixtures::{account, message, sent};
+    use super::*;
+
+    #[test]
+    fn a_notification_is_a_template_and_the_text_that_replaces_it() {
+        let kakao = account().kakao("KA01PF").expect("a channel");
+        let body = sent(kakao.prepare(&message()).expect("valid"));
+        assert_eq!(body["to"], "01012345678");
+        assert_eq!(body["from"], "021234567");
+        assert_eq!(body["type"], "ATA");
+        assert_eq!(body["text"], Value::Null);
+        assert_eq!(body["kakaoOptions"]["disableSms"], false);
+        let text = "보신각님의 선물\nhttps://gift.example/g/abc";
+        let replacement = json!({
+            "to": "01012345678", "from": "021234567", "type": "SMS", "text": text, "autoTypeDetect": false
+        });
+        assert_eq!(body["replacements"], json!([replacement]));
+        assert_eq!(body["kakaoOptions"]["variables"]["#{name}"], "보신각");
+        assert_eq!(body["kakaoOptions"]["buttons"][0]["linkMo"], "https://gift.example/g/abc");
+
+        type Spoil = fn(&mut Message);
+        let cases: [(&str, Spoil); 5] = [
+            ("to", |m| m.to = Address::phone("+1 415 555 0100").expect("a number")),
+            ("template", |m| m.template = None),
+            ("template.variables", |m| {
+                m.template.as_mut().expect("there").variables = [("a.b".into(), "".into())].into()
+            }),
+            ("link.label", |m| m.link.as_mut().expect("there").label = "가".repeat(15)),
+            ("link.url", |m| m.link.as_mut().expect("there").url = format!("https://{}", "a".repeat(93))),
+        ];
+        for (field, spoil) in cases {
+            let mut message = message();
+            spoil(&mut message);
+            assert_eq!(kakao.prepare(&message).expect_err(field).field, field);
+        }
+    }
+}

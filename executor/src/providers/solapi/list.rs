@@ -1,0 +1,211 @@
+//! Parses the account's message list, and derives the status of a message from it. No input causes a panic.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::TAG_FIELD;
+use super::status::{Progress, QUEUED, is_about_account, progress_of, was_taken};
+use crate::providers::address::Address;
+use crate::providers::endpoint::Answer;
+use crate::providers::message::said;
+
+/// A message in the list or in a delivery report.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(super) struct StoredMessage {
+    pub(super) message_id: Option<String>,
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    pub(super) status_code: Option<String>,
+    pub(super) custom_fields: Option<BTreeMap<String, Value>>,
+    kakao_options: Option<Value>,
+    to: Option<String>,
+    date_created: Option<String>,
+    group_id: Option<String>,
+}
+
+impl StoredMessage {
+    pub(super) fn progress(&self) -> Progress {
+        self.status_code.as_deref().map_or(Progress::Open, progress_of)
+    }
+
+    /// Returns its group while it has not left SOLAPI. Only the group shows whether it ever will.
+    fn queued_in(&self) -> Option<&str> {
+        self.group_id.as_deref().filter(|_| self.status_code.as_deref() == Some(QUEUED))
+    }
+
+    /// Returns whether this is a failed AlimTalk, for which SOLAPI sends a text message.
+    pub(super) fn is_replaced(&self) -> bool {
+        let options = self.kakao_options.as_ref();
+        let is_off = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
+        let has_failed = self.progress() == Progress::Failed && self.status_code.as_deref().is_some_and(was_taken);
+        self.kind.as_deref() == Some("ATA") && has_failed && is_off != Some(true)
+    }
+}
+
+/// One page of the message list.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Page {
+    message_list: BTreeMap<String, StoredMessage>,
+    #[serde(default)]
+    pub(super) next_key: Option<String>,
+}
+
+/// The status of a message that was looked up by its id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Taken<'a> {
+    /// The message has this status.
+    Is(Progress),
+    /// It has not left SOLAPI, and never will if this group has failed.
+    Queued { group: &'a str },
+    /// It failed, and SOLAPI sends a text message instead, with this number and tag and no earlier than `since`.
+    Replaced { to: &'a str, tag: &'a str, since: &'a str },
+}
+
+/// A message that a search by tag has found. Messages are ordered by their progress.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Found {
+    pub(super) progress: Progress,
+    pub(super) message_id: String,
+    is_replaced: bool,
+    is_text: bool,
+    /// Its group, while it has not left SOLAPI.
+    pub(super) queued_in: Option<String>,
+    /// It failed because of the account, and nothing replaces it.
+    pub(super) is_account_failure: bool,
+}
+
+impl Page {
+    /// Returns the status of the message with this id, or `None` if it is not listed.
+    pub(super) fn result_of(&self, id: &str) -> Option<Taken<'_>> {
+        let message = self.message_list.get(id)?;
+        let tag = message.custom_fields.as_ref().and_then(|fields| fields.get(TAG_FIELD)?.as_str());
+        Some(match (&message.to, tag, &message.date_created) {
+            (Some(to), Some(tag), Some(since)) if message.is_replaced() => Taken::Replaced { to, tag, since },
+            _ => message.queued_in().map_or(Taken::Is(message.progress()), |group| Taken::Queued { group }),
+        })
+    }
+
+    /// Returns the messages that have this tag and one of these types.
+    pub(super) fn with_tag(&self, tag_field: &str, tag: &str, types: &[&str]) -> impl Iterator<Item = Found> {
+        let ours = move |message: &&StoredMessage| {
+            let fields = message.custom_fields.as_ref();
+            let value = fields.and_then(|fields| fields.get(tag_field)).and_then(|value| value.as_str());
+            // A message that was just accepted may be listed without a type.
+            value == Some(tag) && message.kind.as_deref().is_none_or(|kind| types.contains(&kind))
+        };
+        self.message_list.iter().filter(move |(_, message)| ours(message)).map(|(id, message)| Found {
+            progress: message.progress(),
+            message_id: message.message_id.clone().unwrap_or_else(|| id.clone()),
+            is_replaced: message.is_replaced(),
+            is_text: matches!(message.kind.as_deref(), Some("SMS" | "LMS")),
+            queued_in: message.queued_in().map(str::to_owned),
+            is_account_failure: !message.is_replaced() && message.status_code.as_deref().is_some_and(is_about_account),
+        })
+    }
+}
+
+/// Combines all messages that are listed with one tag into a provider id and a status. Returns `None` if there are
+/// none.
+///
+/// If a message was sent twice, the copy with the best status counts. A failed AlimTalk counts as pending until the
+/// text message that replaces it is listed too. SOLAPI does not publish how long that takes, and a caller that saw a
+/// failure meanwhile would send a second text message.
+pub(super) fn fate(listed: Vec<Found>) -> Option<(String, Progress)> {
+    let replaced = listed.iter().filter(|found| found.is_replaced).count();
+    let replacements = listed.iter().filter(|found| found.is_text).count();
+    let best = listed.into_iter().max()?;
+    let progress = if replaced > replacements { best.progress.max(Progress::Open) } else { best.progress };
+    Some((best.message_id, progress))
+}
+
+pub(super) fn read_page(answer: &Answer, to: &Address) -> Result<Page, String> {
+    if answer.status != 200 {
+        return Err(format!("HTTP {}: {}", answer.status, said(&String::from_utf8_lossy(&answer.body), to)));
+    }
+    let mut page: Page =
+        serde_json::from_slice(&answer.body).map_err(|error| format!("a list that is none: {error}"))?;
+    page.next_key = page.next_key.filter(|key| !key.is_empty());
+    Ok(page)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixtures::{answer, to};
+    use super::*;
+
+    fn listed(messages: &[String], tag: &str, types: &[&str]) -> Option<(String, Option<bool>)> {
+        let entries: Vec<_> = messages.iter().enumerate().map(|(i, message)| format!("\"M{i}\":{message}")).collect();
+        let body = format!(r#"{{"startKey":null,"limit":20,"messageList":{{{}}}}}"#, entries.join(","));
+        let page = read_page(&answer(200, None, &body), &to()).expect("a page");
+        fate(page.with_tag("t", tag, types).collect()).map(|(id, progress)| (id, progress.delivered()))
+    }
+
+    fn message(kind: &str, code: &str, tag: &str) -> String {
+        format!(
+            r#"{{"messageId":"{kind}{code}","type":{kind:?},"statusCode":"{code}","customFields":{{"t":"{tag}"}}}}"#
+        )
+    }
+
+    #[test]
+    fn what_is_found_is_ours_and_the_one_that_got_furthest() {
+        let messages = [message("SMS", "3104", "a"), message("SMS", "4000", "a"), message("SMS", "2000", "a")];
+        assert_eq!(listed(&messages, "a", &["SMS"]), Some(("SMS4000".into(), Some(true))));
+        assert_eq!(listed(&messages, "b", &["SMS"]), None);
+        assert_eq!(listed(&messages, "a", &["ATA"]), None);
+        assert_eq!(listed(&[], "a", &["SMS"]), None);
+        let untyped = r#"{"type":null,"statusCode":null,"customFields":{"t":"a"}}"#.to_owned();
+        assert_eq!(listed(&[untyped], "a", &["SMS"]), Some(("M0".into(), None)));
+        assert!(
+            read_page(&answer(500, None, "to 010-1234-5678"), &to())
+                .is_err_and(|error| error == "HTTP 500: to (address)")
+        );
+        assert!(read_page(&answer(200, None, "[]"), &to()).is_err());
+    }
+
+    /// Fails if an AlimTalk counts as failed while a text message replaces it.
+    #[test]
+    fn an_alimtalk_that_failed_is_where_its_replacement_is() {
+        let fate = |codes: &[(&str, &str)]| {
+            let messages: Vec<_> = codes.iter().map(|(kind, code)| message(kind, code, "a")).collect();
+            listed(&messages, "a", &["ATA", "SMS", "LMS"]).expect("found").1
+        };
+        assert_eq!(fate(&[("ATA", "3104")]), None);
+        assert_eq!(fate(&[("ATA", "3104"), ("LMS", "3000")]), None);
+        assert_eq!(fate(&[("ATA", "3104"), ("LMS", "4000")]), Some(true));
+        assert_eq!(fate(&[("ATA", "3104"), ("SMS", "3047")]), Some(false));
+        // The text message is listed instead of the AlimTalk.
+        assert_eq!(fate(&[("SMS", "3047")]), Some(false));
+        // A rejected AlimTalk is not replaced.
+        assert_eq!(fate(&[("ATA", "1062")]), Some(false));
+        // It was sent twice, and the second replacement is not listed yet.
+        assert_eq!(fate(&[("ATA", "3104"), ("SMS", "3047"), ("ATA", "3104")]), None);
+        let alone = r#"{"type":"ATA","statusCode":"3104","customFields":{"t":"a"},"kakaoOptions":{"disableSms":true}}"#;
+        assert_eq!(listed(&[alone.to_owned()], "a", &["ATA"]), Some(("M0".into(), Some(false))));
+    }
+
+    /// Fails if a number counts as unreachable while a text message to it is pending.
+    #[test]
+    fn an_alimtalk_that_failed_is_looked_for_by_its_replacement() {
+        let rest = r#""to":"01012345678","dateCreated":"2027-02-13T15:00:00.000Z","customFields":{"bosingakTag":"a"}"#;
+        let body = format!(
+            r#"{{"messageList":{{
+                "M1":{{"type":"ATA","statusCode":"3104",{rest}}}, "M2":{{"type":"SMS","statusCode":"3104",{rest}}},
+                "M3":{{"type":"ATA","statusCode":"4000",{rest}}}, "M4":{{"type":"SMS","statusCode":"3000",{rest}}}}}}}"#
+        );
+        let page = read_page(&answer(200, None, &body), &to()).expect("a page");
+        let replaced = Taken::Replaced { to: "01012345678", tag: "a", since: "2027-02-13T15:00:00.000Z" };
+        for (id, expected) in [
+            ("M1", Some(replaced)),
+            ("M2", Some(Taken::Is(Progress::Failed))),
+            ("M3", Some(Taken::Is(Progress::Delivered))),
+            ("M4", Some(Taken::Is(Progress::Open))),
+            ("M5", None),
+        ] {
+            assert_eq!(page.result_of(id), expected, "{id}");
+        }
+    }
+}

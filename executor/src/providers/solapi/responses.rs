@@ -1,0 +1,304 @@
+//! Maps the response to a send request to an outcome for each of its messages. No input causes a panic.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::TAG_FIELD;
+use super::batch::Ready;
+use super::status::{GROUP_FAILED, Progress, QUEUED, is_about_account, progress_of, server_error, was_taken};
+use crate::providers::address::Address;
+use crate::providers::endpoint::Answer;
+use crate::providers::message::{SendOutcome, first_of, said};
+
+/// The body of an error response.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct ErrorAnswer {
+    error_code: Option<String>,
+    error_message: Option<String>,
+}
+
+/// SOLAPI's own reaction to a message that fails after it was accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fallback {
+    None,
+    /// It sends a text message.
+    Text,
+}
+
+fn judge_error(answer: &Answer, to: &Address) -> SendOutcome {
+    let (status, after, body) = (answer.status, answer.retry_after, String::from_utf8_lossy(&answer.body));
+    // If the body cannot be parsed, the HTTP status decides alone.
+    let answer: ErrorAnswer = serde_json::from_str(&body).unwrap_or_default();
+    let text = first_of(&[answer.error_message.as_deref(), Some(&body)], "no text");
+    let text = said(&text, to);
+    let error = format!("HTTP {status}: {text}");
+    let code = || match answer.error_code.clone() {
+        // The status shows that it is about the account, even if the code is unknown.
+        Some(code) if (401..=403).contains(&status) && !is_about_account(&code) => format!("HTTP {status} {code}"),
+        Some(code) => code,
+        None => format!("HTTP {status}"),
+    };
+    match status {
+        // The request was not processed. A retry gets a new signature.
+        408 | 425 | 429 => SendOutcome::Later { after, error },
+        403 if matches!(answer.error_code.as_deref(), Some("RequestTimeTooSkewed" | "DuplicatedSignature")) => {
+            SendOutcome::Later { after, error }
+        }
+        400..=499 => SendOutcome::Rejected { code: code(), message: text },
+        // A proxy responded, or the server failed while it processed the request.
+        _ => SendOutcome::Unknown { error },
+    }
+}
+
+/// Returns the last line of a group's log if the group has failed.
+fn group_failure(group: &Value) -> Option<&str> {
+    let last_line = group["log"].as_array().and_then(|log| log.last()?["message"].as_str());
+    (group["status"] == "FAILED").then(|| last_line.unwrap_or("no text"))
+}
+
+/// Returns whether the response to a read of a group reports that it failed.
+pub(super) fn is_failed_group(answer: &Answer) -> bool {
+    answer.status == 200 && serde_json::from_slice::<Value>(&answer.body).is_ok_and(|it| group_failure(&it).is_some())
+}
+
+/// Returns the outcome for the status that a message has in the response to its send request.
+fn judge_status(code: &str, id: &str, text: String, after: Option<Duration>, fallback: Fallback) -> SendOutcome {
+    match progress_of(code) {
+        // SOLAPI sends a text message instead, and a query will find it.
+        Progress::Failed if fallback == Fallback::Text && was_taken(code) => {
+            SendOutcome::Unknown { error: format!("{code}: {text}") }
+        }
+        Progress::Failed if server_error(code) => SendOutcome::Later { after, error: format!("{code}: {text}") },
+        Progress::Failed => SendOutcome::Rejected { code: code.to_owned(), message: text },
+        Progress::Open | Progress::Delivered => SendOutcome::Accepted { provider_id: id.to_owned() },
+    }
+}
+
+/// The response to a send request.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ManyAnswer {
+    /// The messages that were not accepted.
+    failed_message_list: Vec<OneOfMany>,
+    #[serde(default)]
+    message_list: Vec<OneOfMany>,
+    #[serde(default)]
+    group_info: Value,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct OneOfMany {
+    message_id: Option<String>,
+    status_code: Option<String>,
+    status_message: Option<String>,
+    custom_fields: Option<BTreeMap<String, Value>>,
+    to: Option<String>,
+}
+
+impl OneOfMany {
+    fn tag(&self) -> Option<&str> {
+        self.custom_fields.as_ref()?.get(TAG_FIELD)?.as_str()
+    }
+
+    fn judge(&self, message: &Ready, after: Option<Duration>) -> SendOutcome {
+        let text = said(self.status_message.as_deref().unwrap_or("no text"), &message.to);
+        match (self.message_id.as_deref(), self.status_code.as_deref()) {
+            (Some(id), Some(code)) if !id.is_empty() => judge_status(code, id, text, after, message.fallback),
+            // A rejected message needs no id.
+            (_, Some(code)) if progress_of(code) == Progress::Failed => {
+                judge_status(code, "", text, after, message.fallback)
+            }
+            _ => SendOutcome::Unknown { error: format!("an answer that is none: {text}") },
+        }
+    }
+}
+
+/// Returns the outcome of each message of a call, in order. Returns `None` if SOLAPI rejected a call of several
+/// messages for what may be the fault of one.
+pub(super) fn judge_many(answer: &Answer, messages: &[&Ready]) -> Option<Vec<SendOutcome>> {
+    let unknown = |error: String| Some(vec![SendOutcome::Unknown { error }; messages.len()]);
+    if !(200..=299).contains(&answer.status) {
+        let outcomes: Vec<_> = messages.iter().map(|message| judge_error(answer, &message.to)).collect();
+        let is_about_one =
+            matches!(&outcomes[..], [SendOutcome::Rejected { code, .. }, _, ..] if !is_about_account(code));
+        return (!is_about_one).then_some(outcomes);
+    }
+    let many: ManyAnswer = match serde_json::from_slice(&answer.body) {
+        Ok(many) => many,
+        Err(error) => return unknown(format!("an answer that is none: {error}")),
+    };
+    let (taken, refused) = (by_tag(&many.message_list), by_tag(&many.failed_message_list));
+    let outcome = |message: &Ready| {
+        let tag = message.tag.as_str();
+        let told = refused.get(tag).or_else(|| taken.get(tag)).copied();
+        let told = told.or_else(|| many.refused_without_tag(message, messages));
+        let is_queued = told.is_none_or(|one| one.status_code.as_deref() == Some(QUEUED));
+        match (group_failure(&many.group_info), told) {
+            (Some(reason), _) if is_queued => {
+                SendOutcome::Rejected { code: GROUP_FAILED.to_owned(), message: said(reason, &message.to) }
+            }
+            (_, Some(one)) => one.judge(message, answer.retry_after),
+            (_, None) => SendOutcome::Unknown { error: "the answer does not speak of it".to_owned() },
+        }
+    };
+    Some(messages.iter().copied().map(outcome).collect())
+}
+
+fn by_tag(told: &[OneOfMany]) -> BTreeMap<&str, &OneOfMany> {
+    told.iter().filter_map(|one| Some((one.tag()?, one))).collect()
+}
+
+impl ManyAnswer {
+    /// Finds a rejected message that is listed without its `customFields`. It is identified by its number, if no other
+    /// message of the call has that number.
+    fn refused_without_tag(&self, message: &Ready, messages: &[&Ready]) -> Option<&OneOfMany> {
+        let to = message.body.to.as_str();
+        let told = self.failed_message_list.iter().find(|one| one.tag().is_none() && one.to.as_deref() == Some(to))?;
+        (messages.iter().filter(|other| other.body.to == to).count() == 1).then_some(told)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::body::Body;
+    use super::super::fixtures::{answer, to};
+    use super::super::list::read_page;
+    use super::super::parse_reports;
+    use super::*;
+    use proptest::prelude::*;
+
+    fn ready(tag: &str, number: &str, fallback: Fallback) -> Ready {
+        let body = Body { to: number.to_owned(), ..Body::default() };
+        Ready { body, tag: tag.to_owned(), to: to(), fallback, deadline: None }
+    }
+
+    /// Judges the response to a call with one message, whose tag is "a".
+    fn judge_one(answer: &Answer, fallback: Fallback) -> SendOutcome {
+        judge_many(answer, &[&ready("a", "1", fallback)]).expect("an outcome").remove(0)
+    }
+
+    /// Returns a response in which the message with the tag "a" has these fields.
+    fn response(fields: &str, group_status: &str) -> String {
+        format!(
+            r#"{{"failedMessageList":[],"groupInfo":{{"status":"{group_status}","log":[{{"message":"한도"}}]}},
+                "messageList":[{{{fields},"customFields":{{"bosingakTag":"a"}}}}]}}"#
+        )
+    }
+
+    fn word(outcome: &SendOutcome) -> String {
+        match outcome {
+            SendOutcome::Accepted { provider_id } => format!("accepted {provider_id}"),
+            SendOutcome::Rejected { code, .. } => format!("rejected {code}"),
+            SendOutcome::Unregistered => "unregistered".into(),
+            SendOutcome::Later { after, .. } => format!("later {}", after.map_or(0, |after| after.as_secs())),
+            SendOutcome::Unknown { .. } => "unknown".into(),
+        }
+    }
+
+    #[test]
+    fn answers_are_told_apart() {
+        let status = |code: &str| format!(r#""messageId":"M1","statusCode":"{code}","statusMessage":"말""#);
+        let taken = |code: &str| response(&status(code), "SENDING");
+        let error = |code: &str| format!(r#"{{"errorCode":"{code}","errorMessage":"말"}}"#);
+        let seven = Some(Duration::from_secs(7));
+        for (status, after, body, expected) in [
+            (200, None, taken("2000"), "accepted M1"),
+            (200, None, taken("3000"), "accepted M1"),
+            (200, None, taken("4000"), "accepted M1"),
+            (200, None, taken("1062"), "rejected 1062"),
+            (200, None, taken("2230"), "rejected 2230"),
+            (200, None, taken("3104"), "rejected 3104"),
+            (200, None, taken("1024"), "later 0"),
+            (200, None, response(&status("2000"), "FAILED"), "rejected group_failed"),
+            (200, None, response(&status("1061"), "FAILED"), "rejected 1061"),
+            (200, None, response(&status("3000"), "FAILED"), "accepted M1"),
+            (200, None, response(r#""messageId":"M1""#, "SENDING"), "unknown"),
+            (200, None, response(r#""statusCode":"2000""#, "SENDING"), "unknown"),
+            (200, None, "<html>".into(), "unknown"),
+            (200, None, String::new(), "unknown"),
+            (302, None, String::new(), "unknown"),
+            (400, None, error("ValidationError"), "rejected ValidationError"),
+            (400, None, "<html>".into(), "rejected HTTP 400"),
+            (402, None, error("NotEnoughBalance"), "rejected NotEnoughBalance"),
+            (403, None, error("SignatureDoesNotMatch"), "rejected SignatureDoesNotMatch"),
+            (403, None, error("RequestTimeTooSkewed"), "later 0"),
+            (403, None, error("DuplicatedSignature"), "later 0"),
+            (403, None, error("BrandNew"), "rejected HTTP 403 BrandNew"),
+            (401, None, String::new(), "rejected HTTP 401"),
+            (404, None, error("ResourceNotFound"), "rejected ResourceNotFound"),
+            (429, seven, error("TooManyRequests"), "later 7"),
+            (408, None, String::new(), "later 0"),
+            (500, None, error("InternalServerError"), "unknown"),
+            (502, None, "<html>".into(), "unknown"),
+            (503, seven, String::new(), "unknown"),
+        ] {
+            let outcome = judge_one(&answer(status, after, &body), Fallback::None);
+            assert_eq!(word(&outcome), expected, "{status} {body}");
+        }
+        // The caller must not retry or try the next channel when SOLAPI sends a text message itself.
+        for (code, expected) in [
+            ("2000", "accepted M1"),
+            ("1062", "rejected 1062"),
+            ("1024", "later 0"),
+            ("2024", "unknown"),
+            ("2230", "unknown"),
+            ("3104", "unknown"),
+        ] {
+            let outcome = judge_one(&answer(200, None, &taken(code)), Fallback::Text);
+            assert_eq!(word(&outcome), expected, "{code}");
+        }
+    }
+
+    /// Fails if a message gets the outcome of another, or if the rejection of a whole call is blamed on each of its
+    /// messages.
+    #[test]
+    fn each_of_many_is_told_its_own() {
+        let none = Fallback::None;
+        let messages = [
+            ready("a", "1", none),
+            ready("b", "2", none),
+            ready("c", "3", none),
+            ready("d", "4", none),
+            ready("e", "5", none),
+            ready("f", "5", none),
+            ready("g", "6", Fallback::Text),
+        ];
+        let body = r#"{
+            "failedMessageList": [
+                {"to":"2","statusCode":"1062","statusMessage":"발신번호 미등록","customFields":{"bosingakTag":"b"}},
+                {"to":"3","statusCode":"1024"}, {"to":"5","statusCode":"1061"}],
+            "messageList": [
+                {"messageId":"M7","statusCode":"3104","customFields":{"bosingakTag":"g"}},
+                {"messageId":"M1","statusCode":"2000","customFields":{"bosingakTag":"a"}}],
+            "groupInfo": {"count": {"total": 7}}}"#;
+        let words = |status, after, body: &str| {
+            let outcomes = judge_many(&answer(status, after, body), &messages.each_ref())?;
+            Some(outcomes.iter().map(word).collect::<Vec<_>>())
+        };
+        let expected = ["accepted M1", "rejected 1062", "later 0", "unknown", "unknown", "unknown", "unknown"];
+        assert_eq!(words(200, None, body), Some(expected.map(str::to_owned).to_vec()));
+        let all = |word: &str| Some(vec![word.to_owned(); messages.len()]);
+        assert_eq!(words(200, None, "<html>"), all("unknown"));
+        assert_eq!(words(502, None, "<html>"), all("unknown"));
+        assert_eq!(words(429, Some(Duration::from_secs(7)), ""), all("later 7"));
+        assert_eq!(words(400, None, r#"{"errorCode":"ValidationError"}"#), None);
+        assert_eq!(words(402, None, r#"{"errorCode":"NotEnoughBalance"}"#), all("rejected NotEnoughBalance"));
+        let key = r#"{"errorCode":"InvalidAPIKey"}"#;
+        assert_eq!(words(403, None, key), all("rejected InvalidAPIKey"));
+    }
+
+    proptest! {
+        #[test]
+        fn no_answer_panics_or_is_taken_without_an_id(status in 0u16..1_000, body in "\\PC{0,80}") {
+            let outcome = judge_one(&answer(status, None, &body), Fallback::Text);
+            prop_assert!(!matches!(outcome, SendOutcome::Accepted { .. }), "{:?}", outcome);
+            let _ = parse_reports(body.as_bytes());
+            let _ = read_page(&answer(status, None, &body), &to());
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! The provider of text messages.
+
+use std::time::{Duration, SystemTime};
+
+use futures::future::BoxFuture;
+use tokio::time::Instant;
+
+use super::body::Body;
+use super::number::Number;
+use super::responses::Fallback;
+use super::{Solapi, status, text};
+use crate::providers::address::Address;
+use crate::providers::charset;
+use crate::providers::message::{
+    Channel, FindOutcome, Idempotency, InvalidMessage, Language, Link, Message, MessageProvider, SendOutcome,
+};
+
+/// A provider of text messages. It sends `body`, with the link on a new line. Characters that carriers do not support
+/// are replaced by similar ones or removed.
+///
+/// A text of up to 90 bytes in EUC-KR is a short message (SMS), which has no title. A text of up to 2,000 bytes is a
+/// long message (LMS), with the first 40 bytes of the title.
+///
+/// Numbers outside Korea can get only short messages. A longer text is shortened so that its link fits. It is rejected
+/// if it has no link, or if the link has more than 87 bytes.
+#[derive(Clone, Debug)]
+pub struct Sms {
+    pub(super) account: Solapi,
+}
+
+impl Sms {
+    pub(super) fn prepare(&self, message: &Message) -> Result<Body, InvalidMessage> {
+        message.validate()?;
+        let number = Number::of(&message.to).ok_or_else(|| {
+            InvalidMessage::new("to", format!("a phone number is expected, not {}", message.to.kind()))
+        })?;
+        let (title, body) = (charset::carried(&message.title), body_of(message));
+        let text = match &message.link {
+            Some(link) => format!("{body}\n{}", link.url),
+            None => body.clone(),
+        };
+        let from = self.account.0.sender.clone();
+        let short = Body { to: number.to, country: number.country, from, kind: "SMS", ..Body::default() };
+        let bytes = text::euc_kr_length(&text);
+        if bytes <= text::SMS_BYTES_MAX {
+            return Ok(Body { text: Some(text), ..short });
+        }
+        if short.country.is_some() {
+            return Ok(Body { text: Some(abroad(&body, message.link.as_ref())?), ..short });
+        }
+        if bytes <= text::LMS_BYTES_MAX {
+            let subject = Some(text::beginning(&title, text::SUBJECT_BYTES_MAX).to_owned());
+            let subject = subject.filter(|subject| !subject.trim().is_empty());
+            return Ok(Body { kind: "LMS", subject, text: Some(text), ..short });
+        }
+        let max = text::LMS_BYTES_MAX;
+        let expected = format!("at most {max} bytes of EUC-KR with the link are expected, not {bytes}");
+        Err(InvalidMessage::new("body", expected))
+    }
+}
+
+/// Returns the body in supported characters. If nothing is left of it, returns the title or else a default text.
+fn body_of(message: &Message) -> String {
+    let words = [charset::carried(&message.body), charset::carried(&message.title)];
+    words.into_iter().find(|text| !text.trim().is_empty()).unwrap_or_else(|| {
+        match message.language {
+            Language::Korean => "새 메시지가 있어요",
+            Language::English => "You have a message",
+        }
+        .to_owned()
+    })
+}
+
+/// Shortens a text to one short message. The link is kept whole, because the message is useless without it.
+fn abroad(body: &str, link: Option<&Link>) -> Result<String, InvalidMessage> {
+    let max = text::SMS_BYTES_MAX;
+    let Some(link) = link else {
+        return Err(InvalidMessage::new("body", format!("at most {max} bytes are expected outside Korea")));
+    };
+    // The link needs a line feed before it, and at least one character of up to two bytes.
+    let room = max.checked_sub(link.url.len() + 1).filter(|room| *room >= 2).ok_or_else(|| {
+        InvalidMessage::new("link.url", format!("at most {} bytes are expected outside Korea", max - 3))
+    })?;
+    Ok(format!("{}\n{}", text::opening(body, room), link.url))
+}
+
+impl MessageProvider for Sms {
+    fn name(&self) -> &'static str {
+        "solapi-sms"
+    }
+
+    fn channel(&self) -> Channel {
+        Channel::Sms
+    }
+
+    fn idempotency(&self) -> Idempotency {
+        Idempotency::None
+    }
+
+    fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome> {
+        let outcome = self.account.send(message, self.prepare(message), Fallback::None, None);
+        Box::pin(async move { outcome.await.expect("a message without a deadline does not expire") })
+    }
+
+    fn send_before<'a>(&'a self, message: &'a Message, deadline: Instant) -> BoxFuture<'a, Option<SendOutcome>> {
+        Box::pin(self.account.send(message, self.prepare(message), Fallback::None, Some(deadline)))
+    }
+
+    fn query<'a>(&'a self, key: &'a str, to: &'a Address, not_before: SystemTime) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(async move { self.query_any(&[key.to_owned()], to, not_before).await })
+    }
+
+    fn query_any<'a>(
+        &'a self,
+        keys: &'a [String],
+        to: &'a Address,
+        not_before: SystemTime,
+    ) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(self.account.find(keys, to, not_before, &["SMS", "LMS"]))
+    }
+
+    fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {
+        Box::pin(self.account.result(provider_id))
+    }
+
+    fn is_about_account(&self, code: &str) -> bool {
+        status::is_about_account(code)
+    }
+
+    fn account_retry_after(&self, code: &str) -> Duration {
+        status::account_retry_after(code)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::super::fixtures::{account, message, sent};
+    use super::*;
+
+    #[test]
+    fn texts_are_short_or_long_by_their_bytes() {
+        let sms = account().sms();
+        let of = |body: &str| {
+            let message = Message { body: body.into(), link: None, ..message() };
+            sms.prepare(&message).map(sent)
+        };
+        let short = of(&"가".repeat(45)).expect("fits");
+        assert_eq!((&short["type"], &short["subject"]), (&json!("SMS"), &Value::Null));
+        let long = of(&"가".repeat(46)).expect("fits");
+        assert_eq!((&long["type"], &long["subject"]), (&json!("LMS"), &json!("선물이 도착했어요")));
+        assert!(of(&"가".repeat(1_000)).is_ok());
+        assert_eq!(of(&"가".repeat(1_001)).expect_err("too long").field, "body");
+        // The length counts after transliteration, and the text is never empty.
+        let hearts = of(&"💕가".repeat(45)).expect("fits");
+        assert_eq!((&hearts["type"], &hearts["text"]), (&json!("SMS"), &json!("가".repeat(45))));
+        assert_eq!(of("💕").expect("fits")["text"], "선물이 도착했어요");
+        let wordless = Message { title: "🎁".into(), body: "💕".repeat(60), ..message() };
+        let text = "새 메시지가 있어요\nhttps://gift.example/g/abc";
+        assert_eq!(sent(sms.prepare(&wordless).expect("fits"))["text"], text);
+        let linked = sent(sms.prepare(&message()).expect("fits"));
+        assert_eq!(linked["text"], "보신각님의 선물\nhttps://gift.example/g/abc");
+    }
+
+    #[test]
+    fn outside_korea_a_text_is_short_and_keeps_its_link() {
+        let sms = account().sms();
+        let to = Address::phone("+1 415 555 0100").expect("a number");
+        let of = |body: &str, url: Option<&str>| {
+            let link = url.map(|url| Link { label: "Open".into(), url: url.into() });
+            sms.prepare(&Message { to: to.clone(), body: body.into(), link, ..message() }).map(sent)
+        };
+        let url = "https://gift.example/g/AbCdEfGhIjKlMnOpQrStUv";
+        let short = of("A gift", Some(url)).expect("fits");
+        assert_eq!(
+            short,
+            json!({
+                "to": "4155550100", "country": "1", "from": "021234567", "type": "SMS", "text": format!("A gift\n{url}"),
+                "autoTypeDetect": false
+            })
+        );
+        let long = of("[Bosingak] Kim sent you an Americano. Use before 16 Mar 00:00", Some(url)).expect("cut");
+        assert_eq!(
+            (&long["type"], &long["text"]),
+            (&json!("SMS"), &json!(format!("[Bosingak] Kim sent you an Americano.\n{url}")))
+        );
+        assert_eq!(of(&"a".repeat(91), None).expect_err("too long").field, "body");
+        let longest = |bytes: usize| format!("https://{}", "a".repeat(bytes - 8));
+        assert_eq!(of("선물", Some(&longest(87))).expect("fits")["text"], format!("선\n{}", longest(87)));
+        assert_eq!(of("선물", Some(&longest(88))).expect_err("no room").field, "link.url");
+    }
+}

@@ -1,0 +1,94 @@
+//! Classifies the status and error codes of SOLAPI.
+
+use std::time::Duration;
+
+/// The status of a message that SOLAPI has accepted and not yet passed to a carrier.
+pub(super) const QUEUED: &str = "2000";
+/// Our code for a message whose group failed, as every group does over the daily quota.
+pub(super) const GROUP_FAILED: &str = "group_failed";
+/// The wait after a failed group. A quota does not return soon, and each attempt leaves a group in SOLAPI's console.
+const GROUP_RETRY_AFTER: Duration = Duration::from_secs(300);
+
+/// The delivery status of a message, ordered from worst to best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Progress {
+    Failed,
+    Open,
+    Delivered,
+}
+
+impl Progress {
+    pub(super) fn delivered(self) -> Option<bool> {
+        match self {
+            Progress::Failed => Some(false),
+            Progress::Open => None,
+            Progress::Delivered => Some(true),
+        }
+    }
+}
+
+/// Classifies a status code. 2000 and 3000 are pending, 4000 is delivered, and all other codes from 1xxx to 3xxx are
+/// failures. An unknown kind of code counts as pending.
+pub(super) fn progress_of(status_code: &str) -> Progress {
+    match status_code {
+        "2000" | "3000" => Progress::Open,
+        "4000" => Progress::Delivered,
+        code if code.len() == 4 && code.starts_with(['1', '2', '3']) => Progress::Failed,
+        _ => Progress::Open,
+    }
+}
+
+/// Returns whether SOLAPI had accepted the message. Only the failures 1xxx occur before that.
+pub(super) fn was_taken(status_code: &str) -> bool {
+    !status_code.starts_with('1')
+}
+
+/// Returns whether a code is an internal error of SOLAPI, which is not caused by the message.
+pub(super) fn server_error(status_code: &str) -> bool {
+    matches!(status_code, "1024" | "2024")
+}
+
+/// Returns whether a code is about the account, not the message: its balance, keys, permissions, or registered numbers
+/// and channels.
+pub(super) fn is_about_account(code: &str) -> bool {
+    const CODES: [&str; 15] = [
+        GROUP_FAILED,
+        "NotEnoughBalance",
+        "InvalidAPIKey",
+        "SignatureDoesNotMatch",
+        // Unknown account; no balance; unknown KakaoTalk channel; the sender is not registered, or is blocked by the
+        // authorities.
+        "1020",
+        "1030",
+        "1041",
+        "1062",
+        "1064",
+        // The same problems when they are detected after acceptance, and 2063: the account is blocked.
+        "2062",
+        "2063",
+        "2064",
+        "2230",
+        "3101",
+        "3106",
+    ];
+    CODES.contains(&code) || ["HTTP 401", "HTTP 402", "HTTP 403"].iter().any(|status| code.starts_with(status))
+}
+
+pub(super) fn account_retry_after(code: &str) -> Duration {
+    if code == GROUP_FAILED { GROUP_RETRY_AFTER } else { Duration::ZERO }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_refuses_everybody_is_told_from_what_refuses_one() {
+        for code in ["NotEnoughBalance", "InvalidAPIKey", "HTTP 403 BrandNew", "HTTP 401", "1030", "1062", "2230"] {
+            assert!(is_about_account(code), "{code}");
+        }
+        for code in ["ValidationError", "HTTP 400", "1029", "1060", "1061", "3104", "invalid_message"] {
+            assert!(!is_about_account(code), "{code}");
+        }
+    }
+}
