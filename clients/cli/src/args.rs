@@ -1,6 +1,6 @@
-//! What can be said on the command line, except for the verbs, which are with their nouns.
+//! The top-level commands. Each command defines its subcommands and options in its own module.
 
-use clap::{Parser, Subcommand};
+use clap::{ArgMatches, Parser, Subcommand};
 
 use crate::commerce::{gift, notification, payment, product, sale, shop, user, wallet};
 use crate::common::global::Global;
@@ -8,12 +8,13 @@ use crate::import;
 use crate::operations::{alert, api_key, audit, clock, cluster, setup, top};
 use crate::scheduling::{bulk, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
-/// Schedules triggers and looks after the cluster that fires them.
+/// The command line of Bosingak, a distributed job scheduler.
 ///
-/// Exit codes: 0 done, 1 error, 2 wrong usage or a field the server refused, 3 not found, 4 conflict or wrong state,
-/// 5 done in part or unhealthy, 6 unavailable or too late, 7 denied.
+/// Exit codes: 0 success, 1 error, 2 invalid arguments, 3 not found, 4 conflict or wrong state, 5 partial success or
+/// unhealthy, 6 unavailable or timed out, 7 access denied.
 ///
-/// Text shows times in UTC, or in the zone that BOSINGAK_TIME_ZONE names, such as Asia/Seoul. JSON is always in UTC.
+/// Durations have units, as in 250ms, 90s, 1h30m or 30d. Text output shows times in UTC, or in the zone that
+/// BOSINGAK_TIME_ZONE names, such as Asia/Seoul. JSON output is always in UTC.
 #[derive(Parser)]
 #[command(name = "bosingak", version, arg_required_else_help = true)]
 pub struct Args {
@@ -23,89 +24,93 @@ pub struct Args {
     pub command: Command,
 }
 
-/// Nouns.
 #[derive(Subcommand)]
 pub enum Command {
-    /// Pieces of work with a due time.
+    /// Schedules, inspects and controls triggers: jobs with a due time.
     #[command(subcommand, visible_alias = "triggers")]
     Trigger(trigger::Verb),
-    /// Work that recurs: by a cron rule, an interval or an rrule.
+    /// Manages recurring jobs, defined by a cron rule, an interval or an rrule.
     #[command(subcommand)]
     Series(series::Verb),
-    /// Triggers that were given up.
+    /// Lists, requeues and drops triggers that failed permanently.
     #[command(subcommand, visible_alias = "dead-letters")]
     DeadLetter(dead_letter::Verb),
-    /// Handlers that triggers are for, and their limits.
+    /// Configures, pauses and resumes topics: the named queues of triggers.
     #[command(subcommand, visible_alias = "topics")]
     Topic(topic::Verb),
-    /// Tenants: pauses all their work.
+    /// Manages the quotas, payload encryption and pauses of namespaces (tenants).
     #[command(subcommand, visible_alias = "namespaces")]
     Namespace(namespace::Verb),
     /// Changes all triggers or dead letters that match a filter, after a preview.
     #[command(subcommand)]
     Bulk(bulk::Verb),
-    /// Schedules triggers or reserves gifts from a spreadsheet, one for each row.
+    /// Schedules triggers or reserves gifts from a spreadsheet, one per row.
     Import(Box<import::Options>),
-    /// What the cluster tells its operators.
+    /// Tests the delivery of operator alerts.
     #[command(subcommand)]
     Alert(alert::Verb),
-    /// How many triggers are due when.
+    /// Shows a chart of the number of triggers that are due over time.
     Forecast(forecast::Options),
-    /// Nodes, partitions, leaders.
+    /// Shows the health of the cluster, manages its nodes and leaders, and takes backups.
     #[command(subcommand)]
     Cluster(cluster::Verb),
-    /// The cluster as it goes: leaders, lateness, rates, executors, forecast; live on a terminal.
+    /// Shows the cluster live: leaders, lateness, rates, executors and forecast.
+    ///
+    /// Keys: q quits, p pauses, s sorts, r reverses, f switches the forecast, the arrows scroll, and ? shows help.
+    ///
+    /// With -o json, or if standard output is not a terminal, it prints one snapshot after one interval. With -o jsonl
+    /// it prints one per interval until it is interrupted.
     Top(top::Options),
-    /// Processes that do the work.
+    /// Runs and lists executors: the worker processes that handle triggers.
     #[command(subcommand, visible_alias = "executors")]
     Executor(Box<executor::Verb>),
-    /// What can be given as a gift.
+    /// Manages the products that can be sent as gifts.
     #[command(subcommand, visible_alias = "products")]
     Product(product::Verb),
-    /// Gifts, from the wish to the shop.
+    /// Reserves, changes, cancels and redeems gifts.
     #[command(subcommand, visible_alias = "gifts")]
     Gift(Box<gift::Verb>),
-    /// What was paid for gifts, and where the money is.
+    /// Shows, reconciles and resolves the payments of gifts and orders.
     #[command(subcommand, visible_alias = "payments")]
     Payment(payment::Verb),
-    /// Who was told what about gifts, and what became of it.
+    /// Shows and retries the notifications about gifts.
     #[command(subcommand, visible_alias = "notifications")]
     Notification(notification::Verb),
-    /// Where gifts are used, and the terminals that take their codes.
+    /// Manages the shops and terminals that redeem gifts.
     #[command(subcommand, visible_alias = "shops")]
     Shop(shop::Verb),
-    /// A limited number of coupons for many users, first come, first served.
+    /// Manages sales of limited stock: coupons, gift cards and tickets.
     #[command(subcommand, visible_alias = "sales")]
     Sale(sale::Verb),
-    /// What users got of a sale.
+    /// Places, pays, cancels and refunds the orders of a sale.
     #[command(subcommand, visible_alias = "orders")]
     Order(sale::order::Verb),
-    /// What users show in shops to get what they ordered.
+    /// Checks, uses, returns and extends vouchers: the codes that an order issues.
     #[command(subcommand, visible_alias = "vouchers")]
     Voucher(sale::voucher::Verb),
-    /// The waiting line of a sale.
+    /// Manages a user's position in the line (waiting room) of a sale.
     #[command(subcommand)]
     Line(sale::line::Verb),
-    /// Prepaid money of users.
+    /// Manages the prepaid balances of users.
     #[command(subcommand, visible_alias = "wallets")]
     Wallet(wallet::Verb),
-    /// Users and their sessions.
+    /// Manages users and their sessions.
     #[command(subcommand, visible_alias = "users")]
     User(user::Verb),
-    /// The audit log: who did what.
+    /// Reads the audit log.
     #[command(subcommand)]
     Audit(audit::Verb),
-    /// The virtual clock of a development server.
+    /// Advances the virtual clock of a development server.
     #[command(subcommand)]
     Clock(clock::Verb),
-    /// What callers show to a cluster that asks them.
+    /// Creates API keys and node secrets. Works offline.
     #[command(subcommand)]
     ApiKey(api_key::Verb),
-    /// Writes certificates, keys and configuration for the nodes of a cluster. Calls nobody.
+    /// Writes the certificates, keys and configuration of a cluster. Works offline.
     Setup(setup::Options),
     /// Prints a completion script for a shell.
     Completion {
-        /// Which shell.
+        /// The shell to print the script for.
         shell: clap_complete::Shell,
     },
     /// Prints the version of this program.
@@ -113,7 +118,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// What finds the things a command is about, and what shows one of them: for hints. `None`: triggers and topics.
+    /// Returns two hints for error messages: how to list the objects of this command, and how to show one of them.
+    /// `None` keeps the default hints, which are about triggers and topics.
     pub fn finders(&self) -> Option<(&'static str, &'static str)> {
         let shows = "`bosingak gift get ID`";
         match self {
@@ -135,7 +141,7 @@ impl Command {
                 Some(("`bosingak order list --user ID`", "`bosingak order get SALE ID`"))
             }
             Command::Voucher(_) => Some(("the code as it was printed", "`bosingak voucher get`")),
-            // The gift is new: what is not there is the product.
+            // The gift is new, so the missing object is the product.
             Command::Gift(verb) if matches!(**verb, gift::Verb::Reserve(_)) => Some(("`bosingak product list`", shows)),
             Command::Gift(verb) if verb.is_of_shop() => Some(("the code as the recipient's page shows it now", shows)),
             Command::Payment(_) => Some(("`bosingak payment list`", "`bosingak payment get ID`")),
@@ -145,13 +151,30 @@ impl Command {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use clap::CommandFactory;
-
-    #[test]
-    fn the_definitions_are_consistent() {
-        Args::command().debug_assert();
+/// Describes the objects that a command line names, as in `sale "noon", order "o-1"`, for "not found" errors.
+///
+/// Returns `None` for commands that do not work in a namespace. Codes, links and tokens are secret, and are never
+/// included.
+pub fn subject(matches: &ArgMatches) -> Option<String> {
+    let (noun, mut leaf) = matches.subcommand()?;
+    if matches!(noun, "cluster" | "namespace" | "clock" | "alert" | "audit") {
+        return None;
     }
+    while let Some((_, child)) = leaf.subcommand() {
+        leaf = child;
+    }
+    let own_id = if noun == "topic" { "name" } else { "id" };
+    let given = |id: &str| leaf.try_get_one::<String>(id).ok().flatten().filter(|value| !value.is_empty());
+    let mut named = Vec::new();
+    for id in ["sale", "order", "gift", own_id, "product", "item", "user", "shop", "terminal"] {
+        let kind = match (id == own_id, noun) {
+            (false, _) => id,
+            // The `--id` of these commands identifies the request, not an object that must exist.
+            (true, "voucher" | "wallet") => continue,
+            (true, _) => noun,
+        };
+        named.extend(given(id).map(|value| format!("{kind} {value:?}")));
+    }
+    let namespace = format!("namespace {:?}", given("namespace")?);
+    Some(if named.is_empty() { namespace } else { format!("{} in {namespace}", named.join(", ")) })
 }

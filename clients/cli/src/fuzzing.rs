@@ -14,7 +14,7 @@ fn text(input: &[u8]) -> Option<&str> {
     std::str::from_utf8(input).ok()
 }
 
-fn a_length(input: &[u8]) -> bool {
+fn check_duration(input: &[u8]) -> bool {
     let Some(Ok(length)) = text(input).map(duration::parse) else { return false };
     assert_eq!(duration::of_proto(Some(duration::proto(length))), Some(length), "the protocol says the same");
     let shown = duration::parse(&duration::show(length)).expect("a formatted duration can be parsed");
@@ -22,7 +22,7 @@ fn a_length(input: &[u8]) -> bool {
     true
 }
 
-fn a_moment(input: &[u8]) -> bool {
+fn check_time(input: &[u8]) -> bool {
     // The parser for gifts, where the zone is optional, must accept every time that the parser for triggers accepts.
     let gift = text(input).is_some_and(|text| due::moment_or_local("--at", text).is_ok());
     assert!(gift || text(input).is_none_or(|text| due::at(text).is_err()), "what is a time is one for gifts too");
@@ -38,7 +38,7 @@ fn a_moment(input: &[u8]) -> bool {
     true
 }
 
-fn a_message(input: &[u8]) -> bool {
+fn check_message(input: &[u8]) -> bool {
     let Ok(value) = serde_json::from_slice::<serde_json::Value>(input) else { return false };
     if let Ok(trigger) = json::message::<Trigger>(value.clone()) {
         let _ = json::value(&trigger).expect("a message can be shown");
@@ -53,13 +53,13 @@ fn a_message(input: &[u8]) -> bool {
 }
 
 #[test]
-fn any_length_is_read_or_refused() {
+fn any_duration_is_parsed_or_rejected() {
     let valid = ["250ms", "90s", "1h30m", "30d", "1d 2h", "5w"].map(|text| text.as_bytes().to_vec());
-    fuzz::sweep(&Target::new("cli-length", a_length), &valid);
+    fuzz::sweep(&Target::new("cli-length", check_duration), &valid);
 }
 
 #[test]
-fn any_moment_is_read_or_refused() {
+fn any_time_is_parsed_or_rejected() {
     let valid = [
         "2027-02-14T00:00 Asia/Seoul",
         "2027-02-14 00:00 Asia/Seoul",
@@ -68,17 +68,17 @@ fn any_moment_is_read_or_refused() {
         "2027-02-13T15:00:00Z",
         "2027-02-14T00:00:00.250+09:00",
     ];
-    fuzz::sweep(&Target::new("cli-moment", a_moment), &valid.map(|text| text.as_bytes().to_vec()));
+    fuzz::sweep(&Target::new("cli-moment", check_time), &valid.map(|text| text.as_bytes().to_vec()));
 }
 
 #[test]
-fn any_json_is_read_or_refused() {
+fn any_json_is_parsed_or_rejected() {
     let valid = [
         r#"{"id": "x", "topic": "mail", "when": {"after": "5s"}, "payload": "67O07Iug6rCB", "labels": {"kind": "gift"}}"#,
         r#"{"namespace": "shop", "when": {"local": {"dateTime": "2027-02-14T00:00", "timeZone": "Asia/Seoul"}}, "priority": "PRIORITY_HIGH"}"#,
     ];
     // The protocol's descriptors are built on first use. Do that now, so that no input is charged for the allocation.
     let _ = json::message::<Trigger>(serde_json::json!({}));
-    let target = Target::new("cli-json", a_message).rounds(4_000).allocates(4 << 20);
+    let target = Target::new("cli-json", check_message).rounds(4_000).allocates(4 << 20);
     fuzz::sweep(&target, &valid.map(|text| text.as_bytes().to_vec()));
 }

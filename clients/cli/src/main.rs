@@ -1,10 +1,28 @@
-//! `bosingak`: the command line. Speaks the public protocol and links no storage.
+//! `bosingak`, the command line for developers and operators.
+//!
+//! Invariants:
+//!
+//! - It uses only the public protocol, and links no storage engine.
+//! - Results go to stdout and everything else to stderr, so that scripts can parse the output.
+//! - Commands, options, JSON output and exit codes are released interfaces.
+//!
+//! Modules, in reading order:
+//!
+//! - [`args`]: the top-level commands. [`run`] passes each to its module.
+//! - [`common`]: global options, the connection, output, failures and argument parsers.
+//! - [`scheduling`]: `trigger`, `series`, `executor`, `dead-letter`, `topic`, `namespace`, `bulk` and `forecast`.
+//! - [`commerce`]: `product`, `gift`, `notification`, `shop`, `payment`, `wallet`, `user` and `sale`, whose folder also
+//!   holds `order`, `voucher` and `line`.
+//! - [`operations`]: `cluster`, `top`, `alert`, `audit`, `setup`, `api-key` and `clock`.
+//! - [`import`]: `import`, which creates triggers or gifts from a spreadsheet.
+//! - [`help`]: the groups and examples of the help, and the generator of docs/reference/cli.md.
 
 mod args;
 mod commerce;
 mod common;
 #[cfg(test)]
 mod fuzzing;
+mod help;
 mod import;
 mod operations;
 mod scheduling;
@@ -12,7 +30,7 @@ mod scheduling;
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::FromArgMatches;
 
 use args::{Args, Command};
 use commerce::{gift, notification, payment, product, sale, shop, user, wallet};
@@ -24,17 +42,18 @@ use operations::{alert, api_key, audit, clock, cluster, setup, top};
 use scheduling::{bulk, dead_letter, executor, forecast, namespace, series, topic, trigger};
 
 fn main() -> ExitCode {
-    let args = match Args::try_parse() {
-        Ok(args) => args,
+    let parsed = help::command().try_get_matches();
+    let (args, subject) = match parsed.and_then(|found| Ok((Args::from_arg_matches(&found)?, args::subject(&found)))) {
+        Ok(parsed) => parsed,
         Err(error) => {
-            // Help and version go to stdout; a pipe that is closed is nobody's error.
+            // Help and version go to stdout. A closed pipe is not an error.
             let _ = error.print();
             return ExitCode::from(if error.use_stderr() { failure::USAGE } else { 0 });
         }
     };
     let live = matches!(args.command, Command::Top(_)) && output::is_live(args.global.output);
-    // A line of a log in the middle of the live view would only be in the way.
-    log(if live { "off" } else { args.global.quiet_logs() });
+    // Log lines would corrupt the live view.
+    log(if live { "off" } else { args.global.log_filter() });
     let format = args.global.output;
     let outcome = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -42,13 +61,17 @@ fn main() -> ExitCode {
         .map_err(|error| Failure::error(format!("cannot start: {error}")))
         .and_then(|runtime| {
             let outcome = runtime.block_on(run(args));
-            // A read of stdin that is still blocked must not keep the process.
+            // A blocked read of stdin must not keep the process alive.
             runtime.shutdown_background();
             outcome
         });
     match outcome {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
+            let failure = match subject {
+                Some(subject) if failure.code() == failure::NOT_FOUND => failure.about(&subject),
+                _ => failure,
+            };
             failure.print(format, &mut std::io::stderr());
             ExitCode::from(failure.code())
         }
@@ -61,7 +84,7 @@ async fn run(args: Args) -> Result<u8, Failure> {
     match args.command {
         Command::Completion { shell } => {
             let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Args::command(), "bosingak", &mut script);
+            clap_complete::generate(shell, &mut help::command(), "bosingak", &mut script);
             out.bytes(&script)?;
         }
         Command::ApiKey(verb) => api_key::run(&mut out, verb)?,
@@ -93,7 +116,7 @@ async fn run(args: Args) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Commands that call a server.
+/// Runs a command that calls a server.
 async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
     match command {
         Command::Trigger(verb) => trigger::run(context, verb).await,
@@ -126,7 +149,7 @@ async fn call(context: &mut Context, command: Command) -> Result<u8, Failure> {
     }
 }
 
-/// Warnings of the client and the executor, on stderr. `BOSINGAK_LOG` says more or less.
+/// Sends the logs of the client and the executor to stderr. `BOSINGAK_LOG` overrides the default filter.
 fn log(default: &str) {
     let filter = tracing_subscriber::EnvFilter::try_from_env("BOSINGAK_LOG");
     let colour = output::wants_colour() && std::io::stderr().is_terminal();

@@ -1,4 +1,5 @@
-//! Commands about gifts, sales and their money. Each module is one command; `order`, `voucher` and `line` are in `sale`.
+//! Commands about gifts, sales and their money. Each module is one command; `order`, `voucher` and `line` are in
+//! `sale`.
 
 pub mod gift;
 pub mod notification;

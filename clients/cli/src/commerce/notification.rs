@@ -60,7 +60,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 context.out.message(&one)?;
             } else {
                 // It may already have been delivered.
-                context.out.line(&format!("{} is tried again, it is {}", clean(&one.id), state(&one)))?;
+                context.out.line(&format!("{} is being retried; its state is {}", clean(&one.id), state(&one)))?;
             }
         }
     }
@@ -122,7 +122,7 @@ mod tests {
     use proto::notification::v1::{News, NotificationState};
 
     #[test]
-    fn what_could_not_be_told_says_why_and_to_whom() {
+    fn a_dead_notification_shows_its_error_and_recipient() {
         let way = |channel: Channel, address: &str| Way { channel: channel.into(), address: address.into() };
         let one = Notification {
             id: "bosingak.gift.{g}.notify.7".into(),

@@ -39,21 +39,21 @@ pub enum Verb {
         limit: usize,
     },
     /// Registers a terminal and prints its secret. The secret is not stored and cannot be shown again.
-    AddTerminal(At),
+    AddTerminal(TerminalKey),
     /// Revokes a terminal. Its secret stays invalid even if the terminal is registered again.
     RevokeTerminal {
         #[command(flatten)]
-        at: At,
+        at: TerminalKey,
         #[command(flatten)]
         confirm: Confirm,
     },
     /// Unlocks a terminal that was locked after ten wrong codes or secrets.
-    UnlockTerminal(At),
+    UnlockTerminal(TerminalKey),
 }
 
 /// The key of a terminal.
 #[derive(Args)]
-pub struct At {
+pub struct TerminalKey {
     /// The id of the shop.
     shop: String,
     /// The id of the terminal, unique in the shop: 1 to 64 characters of `[A-Za-z0-9._-]`.
@@ -92,7 +92,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 context.out.message(&answer)?;
             } else {
                 let terminal = answer.terminal.unwrap_or_default();
-                said(context, &at, &format!("is revoked since {}", timestamp::show(terminal.revoked)))?;
+                print_terminal(context, &at, &format!("is revoked since {}", timestamp::show(terminal.revoked)))?;
             }
         }
         Verb::UnlockTerminal(at) => {
@@ -102,7 +102,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             if context.out.is_json() {
                 context.out.message(&answer)?;
             } else {
-                said(context, &at, if answer.replayed { "was not locked" } else { "may try again" })?;
+                print_terminal(context, &at, if answer.replayed { "was not locked" } else { "is unlocked" })?;
             }
         }
     }
@@ -110,7 +110,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
 }
 
 /// Registers a terminal. Only the secret goes to stdout, so that it can be redirected to a file.
-async fn add(context: &mut Context, at: At) -> Result<(), Failure> {
+async fn add(context: &mut Context, at: TerminalKey) -> Result<(), Failure> {
     let (shop_id, terminal_id) = (at.shop.clone(), at.terminal.clone());
     let request = AddTerminalRequest { shop_id, terminal_id, ..Default::default() };
     let answer = context.client.add_terminal(request).await?;
@@ -120,14 +120,12 @@ async fn add(context: &mut Context, at: At) -> Result<(), Failure> {
     let (shop, terminal) = (clean(&at.shop), clean(&at.terminal));
     remark(
         context.out.format,
-        &format!(
-            "{terminal} of {shop} is registered. Its secret, for a file that nobody else can read; it is not shown again:"
-        ),
+        &format!("{terminal} of {shop} is registered. Keep its secret in a private file; it is not shown again:"),
     );
     context.out.line(&clean(&answer.secret))
 }
 
-fn said(context: &mut Context, at: &At, what: &str) -> Result<(), Failure> {
+fn print_terminal(context: &mut Context, at: &TerminalKey, what: &str) -> Result<(), Failure> {
     context.out.line(&format!("{} of {} {what}", clean(&at.terminal), clean(&at.shop)))
 }
 
@@ -191,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_says_what_keeps_it_from_taking_codes() {
+    fn locked_and_revoked_terminals_are_marked() {
         let at = |seconds| Some(prost_types::Timestamp { seconds, nanos: 0 });
         let till = |id: &str| Terminal { id: id.into(), added: at(1_802_487_600), ..Terminal::default() };
         let all = [

@@ -1,4 +1,5 @@
-//! `bosingak user`: users and their sessions. Passwords and tokens come from files, because arguments are visible to other programs.
+//! `bosingak user`: users and their sessions. Passwords and tokens come from files, because arguments are visible to
+//! other programs.
 
 use std::path::{Path, PathBuf};
 
@@ -105,7 +106,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             print(
                 context,
                 &erased,
-                &format!("erased {}; gifts that are under way are overwritten when they end", erased.user_id),
+                &format!("erased {}; gifts that have not ended are erased when they end", erased.user_id),
             )
         }
     }

@@ -21,10 +21,10 @@ impl Confirm {
         }
         let refuse = |message: &str| Err(Failure::usage("--yes", message, "the same with --yes"));
         if !std::io::stdin().is_terminal() {
-            return refuse(&format!("{what} cannot be taken back, and there is nobody to ask"));
+            return refuse(&format!("{what} cannot be undone, and there is no terminal to confirm it"));
         }
         let mut stderr = std::io::stderr();
-        write!(stderr, "{what} cannot be taken back. Go on? [y/N] ")?;
+        write!(stderr, "{what} cannot be undone. Continue? [y/N] ")?;
         stderr.flush()?;
         let mut answer = String::new();
         std::io::stdin().lock().read_line(&mut answer)?;

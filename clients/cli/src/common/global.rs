@@ -7,6 +7,7 @@ use crate::common::duration;
 use crate::common::format::Format;
 
 #[derive(clap::Args)]
+#[command(next_help_heading = "Global options")]
 pub struct Global {
     /// The nodes of the cluster, separated by commas (default: those of --access, or `http://127.0.0.1:7300`).
     #[arg(long, global = true, env = "BOSINGAK_ADDRESS")]
@@ -21,10 +22,10 @@ pub struct Global {
     #[arg(long, global = true, env = "BOSINGAK_API_KEY_FILE", value_name = "FILE")]
     pub api_key_file: Option<PathBuf>,
     /// The output format.
-    #[arg(short, long, global = true, value_enum, default_value_t = Format::Table)]
+    #[arg(short, long, global = true, value_enum, value_name = "FORMAT", default_value_t = Format::Table)]
     pub output: Format,
     /// The time limit of a call, including its retries, as in 10s or 1m.
-    #[arg(long, global = true, value_parser = duration::parse, default_value = "10s")]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = duration::parse, default_value = "10s")]
     pub timeout: Duration,
     /// Logs more details to standard error.
     #[arg(short, long, global = true)]
@@ -33,7 +34,7 @@ pub struct Global {
 
 impl Global {
     /// Returns the log filter that applies if `BOSINGAK_LOG` is not set.
-    pub fn quiet_logs(&self) -> &'static str {
+    pub fn log_filter(&self) -> &'static str {
         // An executor logs its recovery at the level info. The TLS verifier would repeat the command's error on every
         // attempt.
         if self.verbose {

@@ -82,12 +82,12 @@ mod tests {
     }
 
     #[test]
-    fn a_terminal_is_not_played_tricks_on() {
+    fn control_characters_are_escaped() {
         assert_eq!(clean("a\x1b[2Jb\nc"), "a\\u{1b}[2Jb\\nc");
     }
 
     #[test]
-    fn what_is_cut_is_marked() {
+    fn truncation_is_marked() {
         assert_eq!(cut("abcdef", 4), "abc…");
         assert_eq!(cut("보신각 종", 5), "보신…");
         assert_eq!(cut("abc", 3), "abc");

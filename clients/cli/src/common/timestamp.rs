@@ -18,11 +18,7 @@ pub fn read_zone(is_json: bool) -> Result<(), Failure> {
     let name = input::text::plain(&std::env::var(ZONE_VARIABLE).unwrap_or_default());
     if !name.is_empty() && !is_json {
         let unknown = || {
-            Failure::usage(
-                ZONE_VARIABLE,
-                format!("no time zone is called {name:?}"),
-                format!("{ZONE_VARIABLE}=Asia/Seoul"),
-            )
+            Failure::usage(ZONE_VARIABLE, format!("unknown time zone {name:?}"), format!("{ZONE_VARIABLE}=Asia/Seoul"))
         };
         let zone = input::time::zone(&name).ok_or_else(unknown)?;
         ZONE.get_or_init(|| zone);
@@ -91,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_rfc_3339() {
+    fn timestamps_are_rfc_3339() {
         let moment = Timestamp { seconds: 1_802_530_800, nanos: 0 };
         assert_eq!(show(Some(moment)), "2027-02-13T15:00:00Z");
         let moment = Timestamp { seconds: 1_802_530_800, nanos: 7_000_000 };

@@ -18,7 +18,7 @@ pub struct WhenOptions {
     #[arg(long, value_name = "TIME", group = "when")]
     pub at: Option<String>,
     /// The delay until the due time, as in 5m, 1h30m or 250ms.
-    #[arg(long = "in", value_name = "LENGTH", value_parser = duration::parse, group = "when")]
+    #[arg(long = "in", value_name = "DURATION", value_parser = duration::parse, group = "when")]
     pub after: Option<Duration>,
     /// The policy for a local time that a clock change skips or repeats.
     #[arg(long, value_enum, value_name = "POLICY", requires = "at")]
@@ -52,7 +52,7 @@ impl WhenOptions {
     /// Returns the due time, and fails if none was given.
     pub fn required(&self) -> Result<When, Failure> {
         let missing =
-            || Failure::usage("--at", "say when it is due", "--in 5m or --at \"2027-02-14T00:00 Asia/Seoul\"");
+            || Failure::usage("--at", "a due time is required", "--in 5m or --at \"2027-02-14T00:00 Asia/Seoul\"");
         self.when()?.ok_or_else(missing)
     }
 
@@ -70,7 +70,11 @@ impl WhenOptions {
                 };
                 Ok(when::When::Local(LocalTime { policy: policy.into(), ..local }))
             }
-            _ => Err(Failure::usage("--local-policy", "is for local times", "--at \"2027-02-14T00:00 Asia/Seoul\"")),
+            _ => Err(Failure::usage(
+                "--local-policy",
+                "applies only to local times",
+                "--at \"2027-02-14T00:00 Asia/Seoul\"",
+            )),
         }
     }
 }
@@ -109,11 +113,11 @@ pub fn resolved(argument: &str, text: &str) -> Result<Timestamp, Failure> {
     }
     let (date_time, name) = local(argument, text)?;
     let zone = input::time::zone(if name.is_empty() { input::time::HOME } else { &name });
-    let zone = zone.ok_or_else(|| Failure::usage(argument, format!("no time zone is called {name:?}"), EXAMPLES))?;
+    let zone = zone.ok_or_else(|| Failure::usage(argument, format!("unknown time zone {name:?}"), EXAMPLES))?;
     let found = input::time::date_time(&date_time).and_then(|time| zone.to_timestamp(time).ok());
     found
         .and_then(whole_millisecond)
-        .ok_or_else(|| Failure::usage(argument, format!("{text:?} is too far away"), EXAMPLES))
+        .ok_or_else(|| Failure::usage(argument, format!("{text:?} is out of range"), EXAMPLES))
 }
 
 fn local(argument: &str, text: &str) -> Result<(String, String), Failure> {
@@ -144,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn local_times_keep_their_words() {
+    fn local_times_are_not_resolved() {
         let seoul = ("2027-02-14T00:00".to_owned(), "Asia/Seoul".to_owned());
         for text in [
             "2027-02-14T00:00 Asia/Seoul",
@@ -158,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_moments() {
+    fn times_with_an_offset_become_timestamps() {
         for text in [
             "2027-02-13T15:00:00Z",
             "2027-02-14T00:00:00+09:00",
@@ -179,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named() {
+    fn errors_name_the_missing_part() {
         let error = at("2027-02-14T00:00").expect_err("no zone").to_json();
         assert!(error["message"].as_str().is_some_and(|text| text.contains("names no time zone")));
         assert!(error["try"].as_str().is_some_and(|text| text.contains("2027-02-14T00:00 Asia/Seoul")));

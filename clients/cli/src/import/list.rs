@@ -41,7 +41,7 @@ impl List {
             return Err(list.missing(&format!("a column {chosen:?}")));
         }
         if list.columns.of(Field::Id).is_none() {
-            return Err(list.missing("a column id, which makes a repeat harmless"));
+            return Err(list.missing("a column id, which makes it safe to import again"));
         }
         if list.rows.is_empty() {
             return Err(format!("expected rows below the header in row {}, got none", list.header.number));
@@ -90,7 +90,7 @@ impl List {
         let is_wider =
             row.cells.len() > self.header.cells.len() && !row.cells.iter().skip(width).all(|cell| is_blank(cell));
         if row.has_open_quote {
-            Some("a quotation mark is not closed, so a cell holds the lines behind it")
+            Some("a quotation mark is not closed, so a cell holds the lines after it")
         } else if self.is_csv && is_wider {
             Some("it has more cells than the header: a text with a separator in it needs quotation marks")
         } else {

@@ -134,7 +134,7 @@ async fn import<K: Kind>(context: &mut Context, options: &Options, list: &List, 
         return Err(failure.about("the import stopped, and can be repeated"));
     }
     if is_held && !options.dry_run {
-        remark(format, "nothing was imported: correct the wrong rows, or pass them over with --skip-wrong");
+        remark(format, "nothing was imported: correct the wrong rows, or skip them with --skip-wrong");
     }
     Ok(match entries.iter().all(|entry| entry.outcome.is_good()) {
         true => 0,

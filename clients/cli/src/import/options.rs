@@ -10,7 +10,7 @@ use super::due;
 use crate::common::failure::Failure;
 use crate::scheduling::trigger::list::label;
 
-const FILLING: &str = "For rows that do not say";
+const FILLING: &str = "Defaults for empty or missing cells";
 
 #[derive(clap::Args)]
 pub struct Options {

@@ -72,7 +72,8 @@ pub fn run(out: &mut Output, verb: Verb) -> Result<(), Failure> {
         Verb::New { id, role, namespaces, topics, shop, folder } => {
             let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-' || c == '_';
             if id.is_empty() || id.len() > 64 || !id.chars().all(plain) || id == "node" {
-                let message = format!("{id:?} is no name: expected 1 to 64 of a-z, 0-9, - and _, and not \"node\"");
+                let message =
+                    format!("{id:?} is not a valid name: expected 1 to 64 of a-z, 0-9, - and _, and not \"node\"");
                 return Err(Failure::usage("ID", message, "bosingak api-key new orders --role service"));
             }
             let [namespaces, topics] =

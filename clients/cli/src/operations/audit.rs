@@ -43,7 +43,7 @@ pub async fn run(context: &mut Context, Verb::List { since, key, method }: Verb)
     if context.out.is_json() {
         context.out.list("entries", entries.iter().map(json::value).collect::<Result<_, _>>()?, None)?;
     } else if entries.is_empty() {
-        context.out.line(&format!("no such entries with --since {since}"))?;
+        context.out.line(&format!("no entries match with --since {since}"))?;
     } else {
         context.out.table(&table(entries))?;
     }
@@ -52,7 +52,7 @@ pub async fn run(context: &mut Context, Verb::List { since, key, method }: Verb)
 
 fn start(since: &str) -> Result<Timestamp, Failure> {
     let Ok(length) = duration::parse(since) else {
-        let wrong = format!("expected a length of time, a day or a moment, got {since:?}");
+        let wrong = format!("expected a duration, a date or a timestamp, got {since:?}");
         return when::resolved("--since", since)
             .map_err(|_| Failure::usage("--since", wrong, "--since 1h, --since 2027-02-14"));
     };

@@ -14,7 +14,7 @@ pub enum Verb {
     /// Advances the virtual clock. At each due time, it waits until no delivery is in flight.
     Advance {
         /// The duration to advance by, as in 30d.
-        #[arg(value_parser = duration::parse, required_unless_present = "to", value_name = "LENGTH")]
+        #[arg(value_parser = duration::parse, required_unless_present = "to", value_name = "DURATION")]
         by: Option<Duration>,
         /// Advances to this date or time instead. The default time zone is Asia/Seoul.
         #[arg(long, value_name = "TIME", conflicts_with = "by")]

@@ -225,7 +225,8 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     Ok(code)
 }
 
-/// What is wrong, in numbers; empty when all is well. A node of an older build may have no alarm for what its figures say.
+/// What is wrong, in numbers; empty when all is well. A node of an older build may have no alarm for what its figures
+/// say.
 fn troubles(status: &StatusResponse) -> String {
     let without_leader = status.partitions.iter().filter(|partition| partition.leader == 0).count();
     let unreachable = status.nodes.iter().filter(|node| !node.reachable).count();

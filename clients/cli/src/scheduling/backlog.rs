@@ -71,36 +71,36 @@ pub async fn of_cluster(client: &Client) -> Vec<Finding> {
 fn of_topic(backlog: &TopicBacklog) -> Vec<Finding> {
     let TopicBacklog { namespace, topic, waiting, retrying, refused, dead_lettered, .. } = backlog;
     let mut findings = Vec::new();
-    let mut tell =
+    let mut add =
         |text: String, command| findings.push(Finding { text: format!("{namespace}/{topic}: {text}"), command });
     let error = cut(&backlog.last_error, 120);
     match (&backlog.pause, duration::of_proto(backlog.past_target)) {
         (Some(pause), _) if pause.namespace.is_empty() => {
-            tell(format!("{waiting} due, {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic))
+            add(format!("{waiting} due, {}", pause::describe(pause)), pause::resume_command(pause, namespace, topic))
         }
         (None, _) if *waiting > 0 && backlog.executors == 0 => {
-            tell(format!("{waiting} due, and no executor is connected"), executor_command(namespace, topic))
+            add(format!("{waiting} due, and no executor is connected"), executor_command(namespace, topic))
         }
-        (None, Some(by)) => tell(
+        (None, Some(by)) => add(
             format!("{waiting} due, the oldest is {} past its target", duration::show(by)),
             "bosingak cluster late".to_owned(),
         ),
         _ => {}
     }
     if *refused > 0 {
-        tell(
+        add(
             format!("providers refuse at least {refused} gifts: {error}"),
             format!("bosingak -n {namespace} gift summary --due today"),
         );
     }
     if *retrying > 0 {
-        tell(
+        add(
             format!("{retrying} failed and will be tried again: {error}"),
             format!("bosingak -n {namespace} trigger list --topic {topic} --state fired"),
         );
     }
     if *dead_lettered > 0 {
-        tell(
+        add(
             format!("{dead_lettered} dead letters"),
             format!("bosingak -n {namespace} dead-letter list --topic {topic}"),
         );

@@ -28,10 +28,8 @@ pub enum Verb {
     /// Dead-letters the due triggers of paused topics. Gifts among them fail and are refunded.
     Skip(Options),
     /// Requeues dead letters, and resets their attempt counts.
-    #[command(after_help = "Example: bosingak bulk requeue --topic mail --due-from \"2027-02-14 00:00\"")]
     Requeue(Options),
     /// Drops dead letters. They cannot be requeued afterwards.
-    #[command(after_help = "Example: bosingak bulk drop --label campaign=spring")]
     Drop(Options),
 }
 
@@ -94,7 +92,10 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             }
             if count > 0 {
                 confirm.ask(&format!("{doing} {}", counted(action, count)))?;
-                remark(context.out.format, &format!("if this breaks off, repeat it with --token {}", preview.token));
+                remark(
+                    context.out.format,
+                    &format!("if this is interrupted, repeat it with --token {}", preview.token),
+                );
             }
             (preview.token, Some(count))
         }

@@ -84,13 +84,13 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             }
         }
     }
-    results.print(&mut context.out)
+    results.print(context)
 }
 
 fn single(ids: &[String], expected: u64) -> Result<(), Failure> {
     match (expected, ids.len()) {
         (0, _) | (_, 1) => Ok(()),
-        _ => Err(Failure::usage("--expected", "is about a single trigger", "one id")),
+        _ => Err(Failure::usage("--expected", "applies only to a single trigger", "one id")),
     }
 }
 

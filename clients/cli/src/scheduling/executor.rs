@@ -24,9 +24,9 @@ pub enum Verb {
     List,
     /// Works on the triggers of a topic until interrupted.
     ///
-    /// What keeps it from its work is said on standard error, at once and then every minute, and it goes on trying. Exit codes:
-    /// 0 ended as asked; 5 work in hand was left to others; 6 (nobody answered), 7 (denied) or the code of what else was wrong,
-    /// when it was ended without ever having got to work.
+    /// What keeps it from its work is said on standard error, at once and then every minute, and it goes on trying.
+    /// Exit codes: 0 ended as asked; 5 work in hand was left to others; 6 (nobody answered), 7 (denied) or the code of
+    /// what else was wrong, when it was ended without ever having got to work.
     ///
     /// SIGHUP reloads the files of --gift, --header and --sign-key-file.
     Run {

@@ -18,10 +18,10 @@ pub struct Options {
     #[arg(long)]
     topic: Option<String>,
     /// The time that one bar covers. The finest step is 1s for the next hour, 1m for the next day, and 1h after that.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     step: Option<Duration>,
     /// How far to look ahead (default: 60 steps).
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     span: Option<Duration>,
 }
 
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_forecast_says_so() {
+    fn an_empty_forecast_has_a_message() {
         assert_eq!(chart(&ForecastResponse::default())[0], "nothing is due in this time");
     }
 }

@@ -70,7 +70,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             if !context.out.is_json() {
                 show(context, &namespace)?;
             }
-            return stopped.tell(context, &namespace);
+            return stopped.print(context, &namespace);
         }
         Verb::Resume { name } => {
             let answer = context.client.send(ResumeNamespaceRequest { namespace: name }).await?;

@@ -47,14 +47,14 @@ impl Stopped {
                 backlog.topics.iter().filter(|one| one.stopped).map(|one| one.outstanding).reduce(|a, b| a + b);
             if backlog.unconfirmed.is_empty() {
                 self.outstanding =
-                    Some(paused.ok_or_else(|| Failure::error("somebody has resumed the work meanwhile"))?);
+                    Some(paused.ok_or_else(|| Failure::error("another caller resumed the work during the wait"))?);
             }
         }
         Ok(())
     }
 
     /// Prints `paused` with the progress as JSON, or only the progress as text. Returns the exit code.
-    pub fn tell(self, context: &mut Context, paused: &impl prost::Name) -> Result<u8, Failure> {
+    pub fn print(self, context: &mut Context, paused: &impl prost::Name) -> Result<u8, Failure> {
         if context.out.is_json() {
             let mut value = json::value(paused)?;
             value["outstanding"] = self.outstanding.map(|count| count.to_string()).into();

@@ -26,7 +26,6 @@ pub enum Verb {
         name: String,
     },
     /// Creates a topic or changes its limits. Omitted settings keep their values.
-    #[command(after_help = "Example: bosingak topic update reports --lease 1m --max-run-time 30m")]
     Update(Box<Update>),
     /// Stops dispatching a topic's triggers, including those that have fired.
     ///
@@ -49,19 +48,19 @@ pub struct Update {
     /// The name of the topic.
     name: String,
     /// How long an executor may work on a delivery: 1s to 12h.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     lease: Option<Duration>,
     /// How long one attempt may take, including lease extensions: 1s to 7d; 0s means no limit.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_run_time: Option<Duration>,
     /// The number of attempts before a trigger is dead-lettered; 1 means no retry.
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
     /// The delay before the second attempt.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     initial_backoff: Option<Duration>,
     /// The maximum delay between attempts.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
     /// The growth of the delay per attempt, in percent: 200 doubles it.
     #[arg(long, value_name = "PERCENT")]
@@ -76,10 +75,10 @@ pub struct Update {
     #[arg(long, value_name = "N")]
     max_concurrency: Option<u32>,
     /// How long a trigger can be read after it has ended: 1s to 400d.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     retention: Option<Duration>,
     /// The lateness target: alerts count deliveries that are later than this. 0s restores the default.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     target: Option<Duration>,
     /// Fails if the topic has another version; 0 skips the check.
     #[arg(long, default_value_t = 0, value_name = "VERSION")]
@@ -143,7 +142,7 @@ async fn stop(context: &mut Context, name: String, options: pause::Options) -> R
     if !context.out.is_json() {
         show(context, &topic)?;
     }
-    stopped.tell(context, &topic)
+    stopped.print(context, &topic)
 }
 
 impl Update {

@@ -54,7 +54,7 @@ fn resolving_a_payment_too_early_names_the_time_to_wait() {
 
 /// Fails if a script would continue after a declined payment, or after a ledger that does not add up.
 #[test]
-fn what_went_wrong_with_money_is_no_success() {
+fn payment_problems_have_a_failing_exit_code() {
     let declined: Vec<&str> = ["gift", "reserve", "declined"].into_iter().chain(RESERVE[1..].iter().copied()).collect();
     let output = run(&declined);
     assert_eq!(output.status.code(), Some(4), "{}", text(&output.stderr));
@@ -68,7 +68,7 @@ fn what_went_wrong_with_money_is_no_success() {
 
 /// Fails if an operator's decision reaches the server changed, or is reported incorrectly.
 #[test]
-fn decisions_about_money_are_told_as_they_are() {
+fn payment_decisions_are_reported_correctly() {
     let by = ["--operator", "lee", "--yes"];
     for (args, said) in [
         (&["resolve", "gift-1", "--captured", "key"][..], "the payment of gift-1 is DONE\n"),
@@ -93,7 +93,7 @@ fn a_sale_update_starts_again_after_a_conflict() {
 
 /// Fails if a terminal's secret is printed together with other text, or is not read from its file or variable.
 #[test]
-fn a_terminal_proves_who_it_is_with_what_was_printed() {
+fn a_terminal_authenticates_with_its_printed_secret() {
     let added = run(&["shop", "add-terminal", "jongno", "till-1"]);
     assert_eq!(text(&added.stdout), format!("{}\n", fake::shops::SECRET));
     assert!(text(&added.stderr).contains("not shown again"), "{}", text(&added.stderr));

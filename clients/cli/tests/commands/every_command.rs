@@ -174,7 +174,7 @@ const COMMANDS: &[(&str, &[&str], i32, &str)] = &[
 
 /// Fails if a command prints a table although JSON was requested.
 #[test]
-fn every_command_speaks_json() {
+fn every_command_prints_json() {
     for (command, args, code, pointer) in COMMANDS {
         for form in ["json", "jsonl"] {
             let mut words: Vec<&str> = command.split(' ').collect();
@@ -197,7 +197,7 @@ fn every_command_speaks_json() {
 }
 
 #[test]
-fn every_command_speaks_to_people() {
+fn every_command_prints_text() {
     for (command, args, code, _) in COMMANDS {
         let mut words: Vec<&str> = command.split(' ').collect();
         words.extend(*args);
@@ -217,7 +217,11 @@ fn no_command_is_left_out() {
         args.push("--help");
         let output = run(&args);
         let help = text(&output.stdout);
-        let commands = help.split("\nCommands:\n").nth(1).and_then(|rest| rest.split("\n\n").next());
+        let commands = match path.is_empty() {
+            // The top level lists its commands in groups.
+            true => help.split("\nUsage: ").nth(1).and_then(|rest| rest.split("\nGlobal options:\n").next()),
+            false => help.split("\nCommands:\n").nth(1).and_then(|rest| rest.split("\n\n").next()),
+        };
         let Some(commands) = commands else {
             found.insert(path.join(" "));
             return;

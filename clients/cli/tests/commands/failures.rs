@@ -7,13 +7,13 @@ use serde_json::Value;
 use crate::{bosingak, run, text};
 
 #[test]
-fn exit_codes_tell_what_kind_of_failure_it_was() {
+fn exit_codes_distinguish_the_kinds_of_failure() {
     for (args, code, said) in [
         (&["trigger", "get", "missing"][..], 3, "try: `bosingak trigger list`"),
         (&["trigger", "reschedule", "fired", "--in", "1s"], 4, "FIRED at log index 20 of partition 1"),
         (&["trigger", "run-now", "moved"], 4, "VERSION_MISMATCH"),
         (&["trigger", "cancel", "fired"], 4, "try: `bosingak trigger abort ID`"),
-        (&["trigger", "abort", "x", "missing"], 5, "missing: refused"),
+        (&["trigger", "abort", "x", "missing"], 5, r#""missing" in namespace "default": refused"#),
         (&["trigger", "retry-now", "fresh"], 4, "`bosingak trigger run-now ID`"),
         (&["bulk", "drop", "--topic", "gift"], 2, "dropping 2 dead letters"),
         (&["trigger", "get", "denied"], 7, "refused"),
@@ -25,12 +25,12 @@ fn exit_codes_tell_what_kind_of_failure_it_was() {
             "try: is a server there?",
         ),
         (&["trigger", "get", "x", "--address", "nowhere"], 2, "has no port"),
-        (&["trigger", "schedule", "--topic", "t"], 2, "--at: say when it is due"),
+        (&["trigger", "schedule", "--topic", "t"], 2, "--at: a due time is required"),
         (&["trigger", "schedule", "--topic", "t", "--at", "2027-02-14T00:00"], 2, "names no time zone"),
         (&["trigger", "schedule", "--topic", "t", "--in", "5"], 2, "is not a duration"),
         (&["dead-letter", "drop", "x"], 2, "try: the same with --yes"),
         (&["gift", "cancel", "moved"], 4, "VERSION_MISMATCH"),
-        (&["gift", "edit", "gift-1"], 2, "say what to change"),
+        (&["gift", "edit", "gift-1"], 2, "no change is given"),
         (&["gift", "edit", "gift-1", "--at", "tomorrow"], 2, "--at: "),
         (&["gift", "open", "/"], 2, "LINK: expected a link"),
         (&["gift", "resolve", "gift-1", "--operator", "lee", "--yes"], 2, "--sent"),
@@ -79,8 +79,8 @@ fn exit_codes_tell_what_kind_of_failure_it_was() {
             "expected HOST:PORT",
         ),
         (&["nonsense"], 2, "unrecognized subcommand"),
-        (&["trigger", "cancel", "x", "missing"], 5, "missing: refused"),
-        (&["trigger", "cancel", "missing"], 3, "missing: refused"),
+        (&["trigger", "cancel", "x", "missing"], 5, r#""missing" in namespace "default": refused"#),
+        (&["trigger", "cancel", "missing"], 3, r#""missing" in namespace "default": refused"#),
     ] {
         let output = run(args);
         let stderr = text(&output.stderr);
@@ -110,4 +110,21 @@ fn a_pipe_that_closes_is_no_error() {
     drop(child.stdout.take());
     let output = child.wait_with_output().expect("it ends");
     assert_eq!((output.status.code(), text(&output.stderr)), (Some(0), ""));
+}
+
+#[test]
+fn a_missing_object_is_named_with_its_namespace() {
+    for (command, subject) in [
+        ("trigger get missing", r#"trigger "missing" in namespace "default""#),
+        ("-n shop trigger run-now missing", r#"trigger "missing" in namespace "shop""#),
+        ("dead-letter requeue missing -n shop", r#"trigger "missing" in namespace "shop""#),
+        ("gifts get missing", r#"gift "missing" in namespace "default""#),
+        ("notification get missing", r#"notification "missing" in namespace "default""#),
+        // A gift's code is a secret.
+        ("gift redeem missing --shop jongno", r#"shop "jongno" in namespace "default""#),
+    ] {
+        let output = run(&command.split(' ').collect::<Vec<_>>());
+        let stderr = text(&output.stderr);
+        assert!(stderr.starts_with(&format!("error: {subject}: ")), "{command}: {stderr}");
+    }
 }

@@ -67,7 +67,7 @@ fn operations_are_read_as_lines_as_a_list_and_as_a_body() {
 
 /// Fails if an executor that cannot connect logs nothing, or exits with success.
 #[test]
-fn an_executor_that_never_got_to_work_says_so() {
+fn an_executor_that_never_connected_reports_it() {
     let args = ["executor", "run", "--topic", "t", "--print", "--address", "http://127.0.0.1:1"];
     let mut child = bosingak(&args).stderr(Stdio::piped()).spawn().expect("it starts");
     let mut said = std::io::BufReader::new(child.stderr.take().expect("a pipe")).lines().map_while(Result::ok);
@@ -79,7 +79,7 @@ fn an_executor_that_never_got_to_work_says_so() {
 }
 
 #[test]
-fn local_times_reach_the_server_as_they_were_said() {
+fn local_times_reach_the_server_unchanged() {
     let args =
         ["trigger", "schedule", "--topic", "t", "--at", "2027-02-14T00:00 Asia/Seoul", "--local-policy", "reject"];
     let output = bosingak(&args).args(["-o", "json"]).output().expect("it starts");
@@ -138,7 +138,7 @@ fn a_receiver_on_this_machine_is_called_without_the_proxy() {
 }
 
 #[test]
-fn lists_end_at_their_limit_and_say_how_to_go_on() {
+fn lists_stop_at_their_limit_and_print_a_page_token() {
     let output = run(&["trigger", "list", "--limit", "2", "-o", "json"]);
     let page: Value = serde_json::from_slice(&output.stdout).expect("it is JSON");
     assert_eq!(page["triggers"].as_array().map(Vec::len), Some(2));

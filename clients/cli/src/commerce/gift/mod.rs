@@ -197,9 +197,9 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             let (id, decided) = (clean(&gift.id), decided(answer.receipt));
             let line = match gift.state() {
                 GiftState::PendingPayment => {
-                    format!("{id} is cancelled; if its payment turns out to be captured, {price} go back{decided}")
+                    format!("{id} is cancelled; if its payment was captured, {price} will be refunded{decided}")
                 }
-                _ => format!("{id} is cancelled in time, {price} go back{decided}"),
+                _ => format!("{id} is cancelled in time, {price} will be refunded{decided}"),
             };
             context.out.line(&line)?;
             Ok(0)
@@ -215,8 +215,8 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             list(context, client.list_all_attention(request), limit, show::attention).await
         }
         Verb::Resolve { id, found, operator, confirm } => {
-            let what = if found.sent { "was sent" } else { "was not sent, and gives the money back" };
-            confirm.ask(&format!("saying that {} {what}", clean(&id)))?;
+            let what = if found.sent { "was sent" } else { "was not sent, which refunds it," };
+            confirm.ask(&format!("recording that {} {what}", clean(&id)))?;
             let request = ResolveGiftRequest { gift_id: id, was_sent: found.sent, operator, ..Default::default() };
             let gift = context.client.resolve_gift(request).await?;
             if context.out.is_json() {
@@ -279,7 +279,7 @@ async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure
     let send = options.at.as_deref().map(people::send_time).transpose()?;
     if recipient.is_none() && options.message.is_none() && send.is_none() {
         let hint = "--at 2027-02-14, --message TEXT or --to-phone NUMBER";
-        return Err(Failure::usage("--at", "say what to change", hint));
+        return Err(Failure::usage("--at", "no change is given", hint));
     }
     let request = EditGiftRequest {
         gift_id: options.id,
@@ -297,7 +297,7 @@ async fn edit(context: &mut Context, options: EditOptions) -> Result<u8, Failure
     }
     let gift = answer.gift.unwrap_or_default();
     let line =
-        format!("{} is sent {}, version {}", clean(&gift.id), timestamp::with_korean(gift.send_at), gift.version);
+        format!("{} will be sent {}, version {}", clean(&gift.id), timestamp::with_korean(gift.send_at), gift.version);
     context.out.line(&line)?;
     Ok(0)
 }
@@ -335,7 +335,7 @@ async fn open(context: &mut Context, link: &str) -> Result<u8, Failure> {
         return Ok(0);
     }
     if page.passed_on {
-        context.out.line("this link was passed on: the gift is somebody else's")?;
+        context.out.line("this gift was passed on to another person, so this link is no longer valid")?;
         return Ok(0);
     }
     let gift = page.gift.unwrap_or_default();

@@ -33,8 +33,8 @@ pub struct Recipient {
 impl Recipient {
     /// Returns the protocol message, or `None` if no option was given.
     pub fn party(self) -> Option<Party> {
-        let said = [&self.to_name, &self.to_phone, &self.to_kakao, &self.to_email, &self.to_zone, &self.to_language];
-        if said.iter().all(|one| one.is_none()) {
+        let given = [&self.to_name, &self.to_phone, &self.to_kakao, &self.to_email, &self.to_zone, &self.to_language];
+        if given.iter().all(|one| one.is_none()) {
             return None;
         }
         Some(Party {
@@ -55,7 +55,7 @@ pub fn send_time(text: &str) -> Result<SendTime, Failure> {
         when::When::At(at) => send_time::When::At(at),
         when::When::Local(local) => send_time::When::Local(local),
         when::When::After(_) => {
-            return Err(Failure::usage("--at", "expected a moment or a local time", "--at 2027-02-14"));
+            return Err(Failure::usage("--at", "expected a timestamp or a local time", "--at 2027-02-14"));
         }
     };
     Ok(SendTime { when: Some(when) })
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_nobody() {
+    fn a_recipient_needs_at_least_one_option() {
         assert_eq!(Recipient::default().party(), None);
         let one = Recipient { to_phone: Some("010-1234-5678".into()), ..Recipient::default() };
         assert_eq!(one.party().map(|party| party.phone).as_deref(), Some("010-1234-5678"));

@@ -105,7 +105,10 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     }
     if gift.state() == GiftState::PendingPayment {
         let id = clean(&gift.id);
-        remark(context.out.format, &format!("the payment is asked about until it is known: gift watch {id}"));
+        remark(
+            context.out.format,
+            &format!("the payment has no result yet; follow it with `bosingak gift watch {id}`"),
+        );
     }
     // The call succeeds even if the payment is declined, but a script must not continue.
     Ok(if gift.state() == GiftState::Failed { crate::common::failure::CONFLICT } else { 0 })

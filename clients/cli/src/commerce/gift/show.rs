@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn what_somebody_wrote_plays_no_tricks() {
+    fn control_characters_in_a_message_are_escaped() {
         let rows = detail(&gift());
         assert!(rows.contains(&("MESSAGE", "축하해\\u{1b}[2J".to_owned())), "{rows:?}");
         assert!(rows.contains(&("CHANNEL", String::new())));

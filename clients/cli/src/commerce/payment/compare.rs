@@ -119,7 +119,7 @@ fn print(context: &mut Context, found: &[Finding<'_>], all: usize) -> Result<(),
         count => format!(", {count} of them with a foreign order id"),
     };
     let (differ, namespace) = (found.len(), &context.namespace);
-    context.out.line(&format!("{differ} of {all} payments differ from the books of namespace {namespace}{foreign}"))
+    context.out.line(&format!("{differ} of {all} payments differ from the ledger of namespace {namespace}{foreign}"))
 }
 
 async fn load(options: &Options) -> Result<Statement, Failure> {
@@ -233,7 +233,8 @@ fn compare(theirs: Listed, ours: &Payment, if_missing: Difference) -> Option<(Am
     difference(theirs, ours).map(|found| (theirs, if found == CAPTURE_MISSING { if_missing } else { found }))
 }
 
-/// A capture or refund that the cluster is still working on is no difference: executors learn its result from the provider.
+/// A capture or refund that the cluster is still working on is no difference: executors learn its result from the
+/// provider.
 fn difference(theirs: Amounts, ours: &Payment) -> Option<Difference> {
     if matches!(ours.state(), PaymentState::InProgress | PaymentState::Unknown) {
         (theirs.refunded > 0).then_some(REFUND_MISSING)

@@ -117,7 +117,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Resolve { id, found, captured_won, operator, confirm } => {
             let what =
                 if found.not_captured { "was not captured, which ends its gift or order," } else { "was captured" };
-            confirm.ask(&format!("saying that the payment of {} {what}", clean(&id)))?;
+            confirm.ask(&format!("recording that the payment of {} {what}", clean(&id)))?;
             let request = ResolvePaymentRequest {
                 id,
                 was_captured: !found.not_captured,
@@ -134,7 +134,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
             decided(context, &payment)
         }
         Verb::ResolveRefund { id, note, operator, confirm } => {
-            confirm.ask(&format!("saying that the money for {} was given back", clean(&id)))?;
+            confirm.ask(&format!("recording that {} was refunded", clean(&id)))?;
             let request = ResolveRefundRequest { id, note, operator, ..Default::default() };
             let payment = context.client.resolve_refund(request).await?;
             decided(context, &payment)

@@ -15,22 +15,22 @@ pub enum Verb {
     /// Adds a user to the line, and prints the token for the user's browser. Joining again keeps the position.
     Join {
         #[command(flatten)]
-        whose: Whose,
+        key: EntryKey,
         /// Joins the priority queue, which is admitted first.
         #[arg(long)]
         priority: bool,
     },
     /// Shows a user's position in the line.
-    Get(Whose),
+    Get(EntryKey),
     /// Admits a user who has reached the front of the line.
-    Enter(Whose),
+    Enter(EntryKey),
     /// Removes a user from the line.
-    Leave(Whose),
+    Leave(EntryKey),
 }
 
 /// The key of an entry in a line.
 #[derive(Args)]
-pub struct Whose {
+pub struct EntryKey {
     /// The id of the sale.
     sale: String,
     /// The id of the user.
@@ -41,23 +41,23 @@ pub struct Whose {
 pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     let Context { client, out, .. } = context;
     let place = match verb {
-        Verb::Join { whose: Whose { sale, user }, priority } => {
+        Verb::Join { key: EntryKey { sale, user }, priority } => {
             let joined =
                 client.send(JoinLineRequest { sale_id: sale, user_id: user, priority, ..Default::default() }).await?;
             if out.is_json() {
                 return out.message(&joined).map(|()| 0);
             }
             return out
-                .line(&format!("{}\ntoken: {}", said(&joined.place.unwrap_or_default()), clean(&joined.token)))
+                .line(&format!("{}\ntoken: {}", describe(&joined.place.unwrap_or_default()), clean(&joined.token)))
                 .map(|()| 0);
         }
-        Verb::Get(Whose { sale, user }) => {
+        Verb::Get(EntryKey { sale, user }) => {
             client.send(GetPlaceRequest { sale_id: sale, user_id: user, ..Default::default() }).await?.place
         }
-        Verb::Enter(Whose { sale, user }) => {
+        Verb::Enter(EntryKey { sale, user }) => {
             client.send(EnterLineRequest { sale_id: sale, user_id: user, ..Default::default() }).await?.place
         }
-        Verb::Leave(Whose { sale, user }) => {
+        Verb::Leave(EntryKey { sale, user }) => {
             client.send(LeaveLineRequest { sale_id: sale, user_id: user, ..Default::default() }).await?.place
         }
     };
@@ -65,12 +65,12 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
     if out.is_json() {
         out.message(&place)?
     } else {
-        out.line(&said(&place))?
+        out.line(&describe(&place))?
     }
     Ok(0)
 }
 
-fn said(place: &Place) -> String {
+fn describe(place: &Place) -> String {
     let what = match place.state() {
         PlaceState::Completed => "has bought, and is out of the line".to_owned(),
         PlaceState::Expired | PlaceState::Unspecified => "is out of the line".to_owned(),

@@ -63,7 +63,7 @@ pub struct ItemOptions {
     #[arg(long, value_name = "WON", value_parser = money::parse)]
     price: Option<u64>,
     /// How long an unpaid order holds its units, as in 90s or 5m. A new item has 5 minutes.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pay_within: Option<Duration>,
     /// Accepts only these payment providers: toss, wallet.
     #[arg(long, value_name = "NAMES", value_delimiter = ',')]
@@ -78,7 +78,7 @@ pub struct ItemOptions {
     #[arg(long, value_name = "TOPIC")]
     approval_topic: Option<String>,
     /// How long an order without a price waits for approval. A new item has 1 minute.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     approve_within: Option<Duration>,
     /// Makes the item a price class of this show. The items of a show share their seats and their user limit.
     #[arg(long, value_name = "ID")]

@@ -28,7 +28,7 @@ pub struct Options {
     /// The id of the sale.
     id: String,
     /// The time between updates, at least 100ms.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse, default_value = "2s")]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "2s")]
     interval: Duration,
 }
 

@@ -221,14 +221,14 @@ fn print(
     if context.out.is_json() {
         return context.out.message(answer);
     }
-    context.out.line(&said(item, voucher.unwrap_or(&Voucher::default())))
+    context.out.line(&describe(item, voucher.unwrap_or(&Voucher::default())))
 }
 
 fn named<'a>(name: &'a str, id: &'a str) -> &'a str {
     if name.is_empty() { id } else { name }
 }
 
-fn said(item: &str, voucher: &Voucher) -> String {
+fn describe(item: &str, voucher: &Voucher) -> String {
     let times = match voucher.used_at.filter(|_| voucher.state() == VoucherState::Used) {
         Some(at) => format!("at {}", timestamp::show(Some(at))),
         None => format!("valid until {}", timestamp::show(voucher.expires_at)),

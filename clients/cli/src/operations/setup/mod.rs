@@ -44,7 +44,7 @@ pub fn run(out: &mut Output, options: Options) -> Result<(), Failure> {
     let mut folder = Folder::open(&options.folder, SystemTime::now())?;
     let is_lost = |name: &&str| !ids.iter().any(|id| folder.node(*id).join(name).exists());
     if let Some(name) = [KEYS, GIFT_KEY].into_iter().find(is_lost).filter(|_| plan.has_secrets) {
-        let failure = Failure::error(format!("no node's folder has {name}, and a new one would not fit the cluster"));
+        let failure = Failure::error(format!("no node's folder has {name}, and a new one would not match the cluster"));
         return Err(failure.or_hint(format!("copy it from a node to {}", folder.node(ids[0]).display())));
     }
     for node in &plan.nodes {

@@ -120,7 +120,7 @@ impl Plan {
     /// Returns the content of the plan's file.
     pub fn text(&self) -> Result<String, Failure> {
         let text = toml::to_string(self).map_err(|error| Failure::error(error.to_string()))?;
-        Ok(format!("# What `bosingak setup` was told. Nodes do not read this file.\n{text}"))
+        Ok(format!("# The arguments of all runs of `bosingak setup`. Nodes do not read this file.\n{text}"))
     }
 
     /// Returns the content of a node's configuration file.

@@ -10,7 +10,7 @@ use ratatui::text::{Line, Span as Piece};
 use ratatui::widgets::{Block, Clear, Paragraph, Sparkline};
 use unicode_width::UnicodeWidthStr;
 
-use super::round::{Health, Partition, Picture, if_known};
+use super::round::{Health, Partition, Snapshot, if_known};
 use super::view::{Span, View};
 use crate::common::table::{clean, cut};
 use crate::common::{duration, fit};
@@ -46,28 +46,28 @@ const PARTITION_COLUMNS: [(&str, &str); 12] = [
 /// The columns that are dropped, in this order, on a terminal of fewer than 80 columns.
 const DISPENSABLE: [&str; 6] = ["APPLIED", "TERM", "LAG", "FIRED/S", "BUSY", "DONE/S"];
 
-const HELP: &str = " q, Esc      leave
- p, space    pause: nothing is asked until pressed again
+const HELP: &str = " q, Esc      quit
+ p, space    pause or resume updates
  s           sort partitions by the next column
- r           the other way round
+ r           reverse the order
  f           forecast of the next hour, or of the next day
  arrows, j k scroll partitions
  ?           this help
 
  pending     not due yet, or held back by a pause or a rate limit
- overdue     fired and not ended, handed out or not
- lateness    due until handed out, first attempts of the last
+ overdue     fired and not ended, whether dispatched or not
+ lateness    time from due to first dispatch, in the last
              interval; upper bounds
  NODE, BUSY  on a narrow terminal: the leader; in flight
- HEARSAY     the leader does not answer: figures of another node
- ? as figure unknown: there is no leader, or it does not answer";
+ HEARSAY     the leader does not answer: data from another node
+ ? as value  unknown: there is no leader, or it does not answer";
 
 pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     let style = Styles { colour };
     let area = frame.area();
     let width = usize::from(area.width);
     let notes = notes(view, width);
-    let Some(picture) = &view.picture else {
+    let Some(snapshot) = &view.snapshot else {
         let waiting = if view.silent.is_empty() { "asking the nodes" } else { "no node answers" };
         let mut lines = vec![Line::from(format!("bosingak top: {waiting}"))];
         lines.extend(notes.into_iter().map(|note| Line::styled(note, style.alarm())));
@@ -75,11 +75,11 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
         frame.render_widget(Paragraph::new(lines), area);
         return;
     };
-    let header = header(view, picture, &style, width);
+    let header = header(view, snapshot, &style, width);
     let height = |lines: usize| u16::try_from(lines).unwrap_or(u16::MAX);
-    let taken = header.len() + notes.len() + picture.partitions.len().min(PARTITIONS_MIN) + 2;
+    let taken = header.len() + notes.len() + snapshot.partitions.len().min(PARTITIONS_MIN) + 2;
     let room = area.height.saturating_sub(height(taken));
-    let executors = height(picture.executors.len() + 2).min(EXECUTORS_MAX).min(room);
+    let executors = height(snapshot.executors.len() + 2).min(EXECUTORS_MAX).min(room);
     let has_forecast = area.height >= FORECAST_FROM_HEIGHT && room - executors >= FORECAST_LINES;
     let forecast = if has_forecast { FORECAST_LINES } else { 0 };
     let [head, note, chart, partitions, workers, foot] = Layout::vertical([
@@ -95,11 +95,11 @@ pub fn draw(view: &View, colour: bool, frame: &mut Frame<'_>) {
     let notes: Vec<Line<'_>> = notes.into_iter().map(|note| Line::styled(note, style.alarm())).collect();
     frame.render_widget(Paragraph::new(notes), note);
     if forecast > 0 {
-        draw_forecast(view, picture, &style, frame, chart);
+        draw_forecast(view, snapshot, &style, frame, chart);
     }
     let (lines, place) = partition_lines(view, &style, partitions);
     frame.render_widget(Paragraph::new(lines), partitions);
-    frame.render_widget(Paragraph::new(executor_lines(picture, &style, workers)), workers);
+    frame.render_widget(Paragraph::new(executor_lines(snapshot, &style, workers)), workers);
     frame.render_widget(Paragraph::new(footer(view, &place, &style, width)), foot);
     if view.help {
         draw_help(frame, area);
@@ -131,8 +131,8 @@ impl Styles {
 }
 
 fn notes(view: &View, width: usize) -> Vec<String> {
-    let mut notes = match &view.picture {
-        Some(picture) if view.silent.is_empty() => picture.notes(),
+    let mut notes = match &view.snapshot {
+        Some(snapshot) if view.silent.is_empty() => snapshot.notes(),
         Some(_) => vec![format!("no node answers: {}", view.silent)],
         None => Vec::from_iter(Some(view.silent.clone()).filter(|why| !why.is_empty())),
     };
@@ -155,18 +155,18 @@ fn notes(view: &View, width: usize) -> Vec<String> {
     lines
 }
 
-fn header<'a>(view: &View, picture: &Picture, style: &Styles, width: usize) -> Vec<Line<'a>> {
+fn header<'a>(view: &View, snapshot: &Snapshot, style: &Styles, width: usize) -> Vec<Line<'a>> {
     let state = if view.paused { "PAUSED".to_owned() } else { format!("every {}", duration::show(view.interval)) };
-    let answering = if view.silent.is_empty() { picture.answering() } else { 0 };
-    let nodes = format!("{answering} of {} nodes answer", picture.nodes.len());
-    let details = format!("  version {}  {state}", clean(&picture.version));
+    let answering = if view.silent.is_empty() { snapshot.answering() } else { 0 };
+    let nodes = format!("{answering} of {} nodes answer", snapshot.nodes.len());
+    let details = format!("  version {}  {state}", clean(&snapshot.version));
     let room = width.saturating_sub(format!("bosingak top    {nodes}{details}").width());
-    let cluster = cut(&clean(&picture.cluster), room);
+    let cluster = cut(&clean(&snapshot.cluster), room);
 
-    let (current, led) = (picture.is_current(), picture.is_from_leaders());
-    let sum = |of: fn(&Partition) -> u64| if_known(current, grouped(picture.sum(of)));
-    let rate = |of: fn(&Partition) -> Option<f64>| if_known(current, per_second(picture.rate(of)));
-    let oldest = picture.oldest().filter(|_| led).map(|oldest| format!(", the oldest for {}", brief(oldest)));
+    let (current, led) = (snapshot.is_current(), snapshot.is_from_leaders());
+    let sum = |of: fn(&Partition) -> u64| if_known(current, grouped(snapshot.sum(of)));
+    let rate = |of: fn(&Partition) -> Option<f64>| if_known(current, per_second(snapshot.rate(of)));
+    let oldest = snapshot.oldest().filter(|_| led).map(|oldest| format!(", the oldest for {}", brief(oldest)));
     let counts = format!(
         "pending {}  overdue {}{}  dead {}  fired {}/s  completed {}/s",
         sum(|one| one.pending),
@@ -176,16 +176,16 @@ fn header<'a>(view: &View, picture: &Picture, style: &Styles, width: usize) -> V
         rate(|one| one.fired_per_s),
         rate(|one| one.completed_per_s),
     );
-    let lateness = match (picture.lateness.count, picture.lateness.p50, picture.lateness.p99) {
+    let lateness = match (snapshot.lateness.count, snapshot.lateness.p50, snapshot.lateness.p99) {
         (0, ..) => "-".to_owned(),
         (_, p50, p99) => format!("p50 {}  p99 {}", bound(p50), bound(p99)),
     };
     let delivery = format!(
         "lateness {}  executors {}  in flight {}  credit {}",
         if_known(led, lateness),
-        if_known(led, picture.executors.len().to_string()),
-        if_known(led, grouped(picture.executors.iter().map(|executor| executor.in_flight).sum::<u64>())),
-        if_known(led, grouped(picture.executors.iter().map(|executor| executor.credit).sum::<u64>())),
+        if_known(led, snapshot.executors.len().to_string()),
+        if_known(led, grouped(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())),
+        if_known(led, grouped(snapshot.executors.iter().map(|executor| executor.credit).sum::<u64>())),
     );
     let title = Line::from(vec![
         Piece::styled(format!("bosingak top  {cluster}  {nodes}"), style.bold()),
@@ -195,12 +195,12 @@ fn header<'a>(view: &View, picture: &Picture, style: &Styles, width: usize) -> V
     std::iter::once(title).chain(figures.map(Line::from)).collect()
 }
 
-fn draw_forecast(view: &View, picture: &Picture, style: &Styles, frame: &mut Frame<'_>, area: Rect) {
+fn draw_forecast(view: &View, snapshot: &Snapshot, style: &Styles, frame: &mut Frame<'_>, area: Rect) {
     let (name, cells) = match view.span {
-        Span::Hour => ("hour", &picture.hour),
-        Span::Day => ("day", &picture.day),
+        Span::Hour => ("hour", &snapshot.hour),
+        Span::Day => ("day", &snapshot.day),
     };
-    let cells: &[u64] = if picture.is_current() { cells } else { &[] };
+    let cells: &[u64] = if snapshot.is_current() { cells } else { &[] };
     let largest = cells.iter().max().copied().unwrap_or(0);
     let total: u64 = cells.iter().sum();
     let each = match view.span {
@@ -310,13 +310,13 @@ fn partition_cells(one: &Partition, is_narrow: bool) -> Vec<String> {
     ]
 }
 
-fn executor_lines<'a>(picture: &Picture, style: &Styles, area: Rect) -> Vec<Line<'a>> {
-    if picture.executors.is_empty() {
-        let text = if picture.is_from_leaders() { "no executor is connected" } else { "executors are unknown" };
+fn executor_lines<'a>(snapshot: &Snapshot, style: &Styles, area: Rect) -> Vec<Line<'a>> {
+    if snapshot.executors.is_empty() {
+        let text = if snapshot.is_from_leaders() { "no executor is connected" } else { "executors are unknown" };
         return vec![Line::from(""), Line::styled(text, style.faint())];
     }
     let width = usize::from(area.width);
-    let rows: Vec<Vec<String>> = picture
+    let rows: Vec<Vec<String>> = snapshot
         .executors
         .iter()
         .map(|one| {
@@ -335,7 +335,7 @@ fn executor_lines<'a>(picture: &Picture, style: &Styles, area: Rect) -> Vec<Line
     lines.extend(styled(table.iter().map(|line| cut(line, width)).collect(), style, |_| false));
     let room = usize::from(area.height);
     if lines.len() > room {
-        let more = (lines.len() - room + 1).min(picture.executors.len());
+        let more = (lines.len() - room + 1).min(snapshot.executors.len());
         lines.truncate(room.saturating_sub(1));
         lines.push(Line::styled(format!("and {more} more"), style.faint()));
     }
@@ -393,7 +393,7 @@ fn draw_help(frame: &mut Frame<'_>, area: Rect) {
     let height = u16::try_from(HELP.lines().count() + 2).unwrap_or(u16::MAX).min(area.height);
     let place = Rect::new((area.width - width) / 2, (area.height - height) / 2, width, height);
     frame.render_widget(Clear, place);
-    frame.render_widget(Paragraph::new(HELP).block(Block::bordered().title(" keys and words ")), place);
+    frame.render_widget(Paragraph::new(HELP).block(Block::bordered().title(" keys and terms ")), place);
 }
 
 /// Formats an upper bound of lateness.

@@ -83,7 +83,7 @@ fn a_node_is_down() {
 
 /// Fails if stale numbers are shown, or if the reason is missing.
 #[test]
-fn nobody_answers() {
+fn no_node_responds() {
     let silent = || Round {
         answers: vec![("http://10.0.0.1:7300".into(), Err("no answer within 2s".into()))],
         ..Round::default()
@@ -180,7 +180,7 @@ fn any_size_is_drawn() {
 }
 
 #[test]
-fn keys_do_what_they_say() {
+fn keys_work_as_the_help_describes() {
     for key in [Key::Char('q'), Key::Escape, Key::Interrupt] {
         assert!(after([Event::Key(key)]).is_over(), "{key:?}");
     }

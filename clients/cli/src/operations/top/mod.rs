@@ -20,7 +20,7 @@ use crate::common::failure::Failure;
 use crate::common::output::{self, Format};
 
 use poll::Poll;
-use round::Picture;
+use round::Snapshot;
 
 /// The bounds of `--interval`.
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -29,7 +29,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(3_600);
 #[derive(clap::Args)]
 pub struct Options {
     /// The time between updates, 100ms to 1h. Rates and lateness are measured over this time.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse, default_value = "2s")]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "2s")]
     interval: Duration,
     /// With -o jsonl, stops after this many snapshots; 0 means no limit.
     #[arg(long, default_value_t = 0, value_name = "N")]
@@ -70,14 +70,14 @@ async fn print(mut context: Context, mut poll: Poll, options: &Options) -> Resul
         if !round.is_answered() {
             return Err(poll.why_silent(&round));
         }
-        let picture = round.picture(Some((before.0, &before.1)));
+        let snapshot = round.snapshot(Some((before.0, &before.1)));
         match context.out.format {
-            Format::Table => report::text(&picture, &mut context.out)?,
-            Format::Json => context.out.json(&report::json(&picture, round.now_s))?,
-            Format::Jsonl => context.out.event(&report::json(&picture, round.now_s))?,
+            Format::Table => report::text(&snapshot, &mut context.out)?,
+            Format::Json => context.out.json(&report::json(&snapshot, round.now_s))?,
+            Format::Jsonl => context.out.event(&report::json(&snapshot, round.now_s))?,
         }
         context.out.flush()?;
-        before = (round.at, picture);
+        before = (round.at, snapshot);
         printed += 1;
         if context.out.format != Format::Jsonl || printed == options.count {
             return Ok(0);
@@ -89,10 +89,10 @@ async fn print(mut context: Context, mut poll: Poll, options: &Options) -> Resul
 const INTERRUPTED: u8 = 130;
 
 /// Polls the first round, which is the baseline for rates.
-async fn first(poll: &mut Poll) -> Result<(Duration, Picture), Failure> {
+async fn first(poll: &mut Poll) -> Result<(Duration, Snapshot), Failure> {
     let round = poll.round().await;
     if !round.is_answered() {
         return Err(poll.why_silent(&round));
     }
-    Ok((round.at, round.picture(None)))
+    Ok((round.at, round.snapshot(None)))
 }

@@ -6,7 +6,7 @@ use client::amount::grouped;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 
-use super::round::{Executor, Node, Partition, Picture, if_known};
+use super::round::{Executor, Node, Partition, Snapshot, if_known};
 use crate::common::failure::Failure;
 use crate::common::output::Output;
 use crate::common::table::{Table, clean};
@@ -15,33 +15,33 @@ use crate::common::{duration, timestamp};
 /// Returns a snapshot as JSON. Counts are numbers, durations are in milliseconds, and `null` means unknown.
 ///
 /// Counts remain numbers when they are stale or incomplete; `current` is then false.
-pub fn json(picture: &Picture, now_s: i64) -> Value {
+pub fn json(snapshot: &Snapshot, now_s: i64) -> Value {
     json!({
         "at": timestamp::show(Some(Timestamp { seconds: now_s, nanos: 0 })),
-        "cluster": picture.cluster,
-        "version": picture.version,
-        "intervalMs": ms(picture.interval),
-        "current": picture.is_current(),
-        "pending": picture.sum(|one| one.pending),
-        "overdue": picture.sum(|one| one.overdue),
-        "oldestOverdueMs": ms(picture.oldest()),
-        "inFlight": picture.sum(|one| one.in_flight),
-        "deadLettered": picture.sum(|one| one.dead),
-        "firedPerS": picture.rate(|one| one.fired_per_s),
-        "completedPerS": picture.rate(|one| one.completed_per_s),
+        "cluster": snapshot.cluster,
+        "version": snapshot.version,
+        "intervalMs": ms(snapshot.interval),
+        "current": snapshot.is_current(),
+        "pending": snapshot.sum(|one| one.pending),
+        "overdue": snapshot.sum(|one| one.overdue),
+        "oldestOverdueMs": ms(snapshot.oldest()),
+        "inFlight": snapshot.sum(|one| one.in_flight),
+        "deadLettered": snapshot.sum(|one| one.dead),
+        "firedPerS": snapshot.rate(|one| one.fired_per_s),
+        "completedPerS": snapshot.rate(|one| one.completed_per_s),
         "latenessMs": {
-            "count": picture.lateness.count,
-            "p50": ms(picture.lateness.p50),
-            "p99": ms(picture.lateness.p99),
+            "count": snapshot.lateness.count,
+            "p50": ms(snapshot.lateness.p50),
+            "p99": ms(snapshot.lateness.p99),
         },
-        "nodes": picture.nodes.iter().map(node).collect::<Vec<_>>(),
-        "partitions": picture.partitions.iter().map(partition).collect::<Vec<_>>(),
-        "executors": picture.executors.iter().map(executor).collect::<Vec<_>>(),
+        "nodes": snapshot.nodes.iter().map(node).collect::<Vec<_>>(),
+        "partitions": snapshot.partitions.iter().map(partition).collect::<Vec<_>>(),
+        "executors": snapshot.executors.iter().map(executor).collect::<Vec<_>>(),
         "forecast": {
-            "hour": { "cellMs": 60_000, "counts": picture.hour },
-            "day": { "cellMs": 900_000, "counts": picture.day },
+            "hour": { "cellMs": 60_000, "counts": snapshot.hour },
+            "day": { "cellMs": 900_000, "counts": snapshot.day },
         },
-        "notes": picture.notes(),
+        "notes": snapshot.notes(),
     })
 }
 
@@ -90,29 +90,29 @@ fn ms(length: Option<Duration>) -> Option<u64> {
 }
 
 /// Prints a snapshot as text, for output that is not a terminal.
-pub fn text(picture: &Picture, out: &mut Output) -> Result<(), Failure> {
-    let answering = format!("{} of {} nodes answer", picture.answering(), picture.nodes.len());
-    out.line(&format!("cluster {}, version {}: {answering}", clean(&picture.cluster), clean(&picture.version)))?;
-    for note in picture.notes() {
+pub fn text(snapshot: &Snapshot, out: &mut Output) -> Result<(), Failure> {
+    let answering = format!("{} of {} nodes answer", snapshot.answering(), snapshot.nodes.len());
+    out.line(&format!("cluster {}, version {}: {answering}", clean(&snapshot.cluster), clean(&snapshot.version)))?;
+    for note in snapshot.notes() {
         let line = out.alarming(&format!("! {}", clean(&note)));
         out.line(&line)?;
     }
     let length = |length: Option<Duration>| length.map_or_else(|| "-".to_owned(), duration::show);
     let rate = |rate: Option<f64>| rate.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.1}"));
     let mut sums = Table::new(&["PENDING", "OVERDUE", "OLDEST", "DEAD", "FIRED/S", "DONE/S", "LATE P50", "LATE P99"]);
-    let (current, led) = (picture.is_current(), picture.is_from_leaders());
+    let (current, led) = (snapshot.is_current(), snapshot.is_from_leaders());
     sums.row([
-        if_known(current, grouped(picture.sum(|one| one.pending))),
-        if_known(current, grouped(picture.sum(|one| one.overdue))),
-        if_known(led, length(picture.oldest())),
-        if_known(current, grouped(picture.sum(|one| one.dead))),
-        if_known(current, rate(picture.rate(|one| one.fired_per_s))),
-        if_known(current, rate(picture.rate(|one| one.completed_per_s))),
-        if_known(led, length(picture.lateness.p50)),
-        if_known(led, length(picture.lateness.p99)),
+        if_known(current, grouped(snapshot.sum(|one| one.pending))),
+        if_known(current, grouped(snapshot.sum(|one| one.overdue))),
+        if_known(led, length(snapshot.oldest())),
+        if_known(current, grouped(snapshot.sum(|one| one.dead))),
+        if_known(current, rate(snapshot.rate(|one| one.fired_per_s))),
+        if_known(current, rate(snapshot.rate(|one| one.completed_per_s))),
+        if_known(led, length(snapshot.lateness.p50)),
+        if_known(led, length(snapshot.lateness.p99)),
     ]);
     let mut partitions = Table::new(&["PARTITION", "LEADER", "TERM", "APPLIED", "LAG", "PENDING", "OVERDUE", "HEALTH"]);
-    for one in &picture.partitions {
+    for one in &snapshot.partitions {
         partitions.row([
             one.partition.to_string(),
             one.leader.to_string(),
@@ -125,7 +125,7 @@ pub fn text(picture: &Picture, out: &mut Output) -> Result<(), Failure> {
         ]);
     }
     let mut executors = Table::new(&["EXECUTOR", "PARTITIONS", "IN FLIGHT", "CREDIT", "TOPICS"]);
-    for one in &picture.executors {
+    for one in &snapshot.executors {
         executors.row([
             one.executor.clone(),
             one.partitions.to_string(),

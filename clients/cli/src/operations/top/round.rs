@@ -26,7 +26,7 @@ pub struct Round {
 
 /// The state of the cluster in one round.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Picture {
+pub struct Snapshot {
     pub cluster: String,
     /// The version of the nodes, or a list if they differ.
     pub version: String,
@@ -185,10 +185,10 @@ impl Round {
     }
 
     /// Merges the responses. `before` is the time and result of the previous round, for rates.
-    pub fn picture(&self, before: Option<(Duration, &Picture)>) -> Picture {
+    pub fn snapshot(&self, before: Option<(Duration, &Snapshot)>) -> Snapshot {
         let interval = before.map(|(at, _)| self.at.saturating_sub(at)).filter(|interval| !interval.is_zero());
         let versions: BTreeSet<&str> = self.statuses().map(|status| status.version.as_str()).collect();
-        let mut picture = Picture {
+        let mut snapshot = Snapshot {
             cluster: self.statuses().next().map_or_else(String::new, |status| status.cluster.clone()),
             version: versions.into_iter().collect::<Vec<_>>().join(", "),
             partitions: self.partitions(),
@@ -196,14 +196,14 @@ impl Round {
             hour: cells(self.hour.as_ref(), self.now_s, HOUR),
             day: cells(self.day.as_ref(), self.now_s, DAY),
             interval,
-            ..Picture::default()
+            ..Snapshot::default()
         };
-        (picture.nodes, picture.unknown) = self.nodes(&picture.partitions);
-        picture.executors = self.executors(&picture.partitions);
+        (snapshot.nodes, snapshot.unknown) = self.nodes(&snapshot.partitions);
+        snapshot.executors = self.executors(&snapshot.partitions);
         if let (Some((_, before)), Some(interval)) = (before, interval) {
-            picture.compare(before, interval);
+            snapshot.compare(before, interval);
         }
-        picture
+        snapshot
     }
 
     /// Returns one status per node, even if a node was queried under two names.
@@ -347,9 +347,9 @@ fn health(status: &PartitionStatus, node: u64, halted: bool) -> Health {
     }
 }
 
-impl Picture {
+impl Snapshot {
     /// Computes the rates and the lateness since the previous round.
-    fn compare(&mut self, before: &Picture, interval: Duration) {
+    fn compare(&mut self, before: &Snapshot, interval: Duration) {
         let mut lateness: BTreeMap<u32, u64> = BTreeMap::new();
         let mut beyond = 0;
         for partition in &mut self.partitions {

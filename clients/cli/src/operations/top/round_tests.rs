@@ -1,33 +1,33 @@
 use super::super::fixture::{lateness, next_round, partition, round, status};
 use super::*;
 
-fn two() -> Picture {
+fn two() -> Snapshot {
     let first = round();
-    let before = first.picture(None);
-    next_round().picture(Some((first.at, &before)))
+    let before = first.snapshot(None);
+    next_round().snapshot(Some((first.at, &before)))
 }
 
 /// Fails if a follower's numbers are shown although the leader responded, in any order of responses.
 #[test]
-fn of_each_partition_the_leader_is_believed() {
+fn the_leader_of_a_partition_is_preferred() {
     for turn in 0..3 {
         let mut round = round();
         round.answers.rotate_left(turn);
-        let picture = round.picture(None);
+        let snapshot = round.snapshot(None);
         let seen: Vec<_> =
-            picture.partitions.iter().map(|one| (one.partition, one.leader, one.applied, one.in_flight)).collect();
+            snapshot.partitions.iter().map(|one| (one.partition, one.leader, one.applied, one.in_flight)).collect();
         assert_eq!(seen, [(0, 1, 1_000, 40), (1, 1, 1_000, 40), (2, 2, 1_000, 40)]);
-        assert_eq!(picture.sum(|one| one.pending), 1_200_000);
-        assert_eq!(picture.oldest(), Some(Duration::from_millis(2_250)));
-        assert!(picture.partitions.iter().all(|one| one.health == Health::Good), "{picture:?}");
-        let leads: Vec<usize> = picture.nodes.iter().map(|node| node.leads).collect();
+        assert_eq!(snapshot.sum(|one| one.pending), 1_200_000);
+        assert_eq!(snapshot.oldest(), Some(Duration::from_millis(2_250)));
+        assert!(snapshot.partitions.iter().all(|one| one.health == Health::Good), "{snapshot:?}");
+        let leads: Vec<usize> = snapshot.nodes.iter().map(|node| node.leads).collect();
         assert_eq!(leads, [2, 1, 0]);
     }
 }
 
 /// Fails if the numbers or the executors of a deposed leader are used.
 #[test]
-fn a_leader_of_an_older_term_is_not_believed() {
+fn a_leader_of_an_older_term_is_ignored() {
     for turn in 0..3 {
         let mut round = round();
         // Node 3 leads partition 0 since term 5. Node 2 knows this, and node 1 does not.
@@ -40,9 +40,9 @@ fn a_leader_of_an_older_term_is_not_believed() {
         let new = partition(0, 3, 3);
         round.answers[2].1.as_mut().unwrap().partitions[0] = PartitionStatus { term: 5, applied_index: 900, ..new };
         round.answers.rotate_left(turn);
-        let picture = round.picture(None);
-        assert_eq!((picture.partitions[0].leader, picture.partitions[0].applied), (3, 900));
-        let gifts = picture.executors.iter().find(|one| one.executor == "gift-worker").unwrap();
+        let snapshot = round.snapshot(None);
+        assert_eq!((snapshot.partitions[0].leader, snapshot.partitions[0].applied), (3, 900));
+        let gifts = snapshot.executors.iter().find(|one| one.executor == "gift-worker").unwrap();
         // Only partitions 1 and 2 count, because node 1's view of partition 0 is stale.
         assert_eq!((gifts.partitions, gifts.in_flight, gifts.credit), (2, 80, 1_920));
     }
@@ -52,27 +52,27 @@ fn a_leader_of_an_older_term_is_not_believed() {
 #[test]
 fn rates_are_of_the_interval() {
     let first = round();
-    let before = first.picture(None);
+    let before = first.snapshot(None);
     assert_eq!((before.interval, before.rate(|one| one.fired_per_s)), (None, None));
-    let picture = two();
-    assert_eq!(picture.interval, Some(Duration::from_secs(2)));
-    assert_eq!(picture.rate(|one| one.completed_per_s), Some(1_500.0));
-    assert_eq!(picture.rate(|one| one.fired_per_s), Some(1_800.0));
+    let snapshot = two();
+    assert_eq!(snapshot.interval, Some(Duration::from_secs(2)));
+    assert_eq!(snapshot.rate(|one| one.completed_per_s), Some(1_500.0));
+    assert_eq!(snapshot.rate(|one| one.fired_per_s), Some(1_800.0));
     // Unchanged counters give a rate of zero, and so do counters that fall.
     let again = Round { at: Duration::from_secs(14), ..next_round() };
-    let still = again.picture(Some((Duration::from_secs(12), &picture)));
+    let still = again.snapshot(Some((Duration::from_secs(12), &snapshot)));
     assert_eq!(still.rate(|one| one.completed_per_s), Some(0.0));
     let back = Round { at: Duration::from_secs(16), ..round() };
-    assert_eq!(back.picture(Some((again.at, &still))).rate(|one| one.completed_per_s), Some(0.0));
+    assert_eq!(back.snapshot(Some((again.at, &still))).rate(|one| one.completed_per_s), Some(0.0));
 }
 
 /// Fails if lateness from before the interval counts, or if counts of another term are subtracted.
 #[test]
 fn lateness_is_of_the_interval() {
-    let picture = two();
-    assert_eq!(picture.lateness.count, 300);
-    assert_eq!(picture.lateness.p50, Some(Duration::from_millis(5)));
-    assert_eq!(picture.lateness.p99, Some(Duration::from_millis(100)));
+    let snapshot = two();
+    assert_eq!(snapshot.lateness.count, 300);
+    assert_eq!(snapshot.lateness.p50, Some(Duration::from_millis(5)));
+    assert_eq!(snapshot.lateness.p99, Some(Duration::from_millis(100)));
     // A new leader counts from zero.
     let mut later = Round { at: Duration::from_secs(14), ..next_round() };
     for (_, answer) in &mut later.answers {
@@ -80,62 +80,65 @@ fn lateness_is_of_the_interval() {
         partition.term = 5;
         partition.lateness = partition.lateness.is_some().then(|| lateness([0, 0, 0, 3]));
     }
-    let later = later.picture(Some((Duration::from_secs(12), &picture)));
+    let later = later.snapshot(Some((Duration::from_secs(12), &snapshot)));
     assert_eq!(later.lateness, Lateness { count: 3, p50: None, p99: None });
 }
 
 /// Fails if a follower that is cut off from its leader makes the partition look leaderless.
 #[test]
-fn who_hears_a_leader_is_believed() {
+fn a_follower_that_knows_the_leader_is_preferred() {
     for turn in 0..2 {
         let mut round = round();
         round.answers[0].1 = Err("timed out".into());
         let cut_off = &mut round.answers[1].1.as_mut().unwrap().partitions[0];
         (cut_off.leader, cut_off.applied_index) = (0, 999);
         round.answers.rotate_left(turn);
-        let picture = round.picture(None);
-        assert_eq!((picture.partitions[0].leader, &picture.partitions[0].health), (1, &Health::Hearsay));
+        let snapshot = round.snapshot(None);
+        assert_eq!((snapshot.partitions[0].leader, &snapshot.partitions[0].health), (1, &Health::Hearsay));
     }
 }
 
 #[test]
 fn a_node_asked_by_two_names_is_one() {
-    let plain = round().picture(None);
+    let plain = round().snapshot(None);
     let mut round = round();
     round.answers.push(("http://seoul-1.internal:7300".into(), Ok(status(1))));
-    let picture = round.picture(None);
-    assert_eq!((picture.answering(), picture.nodes.len()), (3, 3));
-    assert_eq!((&picture.executors, &picture.partitions), (&plain.executors, &plain.partitions));
-    assert_eq!(picture.notes(), Vec::<String>::new());
+    let snapshot = round.snapshot(None);
+    assert_eq!((snapshot.answering(), snapshot.nodes.len()), (3, 3));
+    assert_eq!((&snapshot.executors, &snapshot.partitions), (&plain.executors, &plain.partitions));
+    assert_eq!(snapshot.notes(), Vec::<String>::new());
 }
 
 /// Fails if the leader's whole term counts as new after a round in which it did not respond.
 #[test]
 fn lateness_outlasts_a_round_of_hearsay() {
     let first = round();
-    let before = first.picture(None);
+    let before = first.snapshot(None);
     let mut silent = Round { at: Duration::from_secs(11), ..round() };
     silent.answers[0].1 = Err("timed out".into());
-    let hearsay = silent.picture(Some((first.at, &before)));
+    let hearsay = silent.snapshot(Some((first.at, &before)));
     assert_eq!(hearsay.lateness, Lateness::default());
-    let after = next_round().picture(Some((silent.at, &hearsay)));
+    let after = next_round().snapshot(Some((silent.at, &hearsay)));
     assert_eq!(after.lateness, two().lateness);
 }
 
 /// Fails if an unresponsive node is not named, or if the other nodes' view of its partitions is not shown.
 #[test]
-fn a_silent_node_is_named_and_the_others_are_believed() {
+fn an_unresponsive_node_is_named_and_the_others_are_used() {
     let mut round = round();
     round.answers[0].1 = Err("connection refused".into());
-    let picture = round.picture(None);
-    assert_eq!((picture.answering(), picture.nodes.len()), (2, 3));
-    assert_eq!(picture.notes(), ["node 1 at 10.0.0.1:7300 does not answer: connection refused; the others were asked"]);
-    let health: Vec<&Health> = picture.partitions.iter().map(|one| &one.health).collect();
+    let snapshot = round.snapshot(None);
+    assert_eq!((snapshot.answering(), snapshot.nodes.len()), (2, 3));
+    assert_eq!(
+        snapshot.notes(),
+        ["node 1 at 10.0.0.1:7300 does not answer: connection refused; the others were asked"]
+    );
+    let health: Vec<&Health> = snapshot.partitions.iter().map(|one| &one.health).collect();
     assert_eq!(health, [&Health::Hearsay, &Health::Hearsay, &Health::Good]);
-    assert_eq!(picture.partitions[0].applied, 998);
+    assert_eq!(snapshot.partitions[0].applied, 998);
     // An endpoint that belongs to no known node is reported too.
     round.answers.push(("http://10.0.0.9:7300".into(), Err("no route".into())));
-    assert!(round.picture(None).notes()[1].starts_with("http://10.0.0.9:7300 does not answer"));
+    assert!(round.snapshot(None).notes()[1].starts_with("http://10.0.0.9:7300 does not answer"));
 }
 
 /// Fails if a node that appears in a response is not queried, or is queried twice.
@@ -144,17 +147,17 @@ fn nodes_that_are_named_are_asked() {
     let mut round = round();
     round.answers.truncate(1);
     assert_eq!(round.endpoints(), ["http://10.0.0.1:7300", "10.0.0.2:7300", "10.0.0.3:7300"]);
-    let picture = round.picture(None);
-    assert_eq!(picture.nodes[1].silent, "not asked yet");
+    let snapshot = round.snapshot(None);
+    assert_eq!(snapshot.nodes[1].silent, "not asked yet");
 }
 
 #[test]
-fn every_ill_has_its_name() {
+fn each_problem_has_its_own_health_state() {
     let ill = |change: fn(&mut PartitionStatus)| {
         let mut status = status(1);
         change(&mut status.partitions[0]);
         let round = Round { answers: vec![("http://10.0.0.1:7300".into(), Ok(status))], ..round() };
-        round.picture(None).partitions[0].health.clone()
+        round.snapshot(None).partitions[0].health.clone()
     };
     assert_eq!(ill(|_| {}), Health::Good);
     assert_eq!(ill(|one| one.leader = 0), Health::Leaderless);
@@ -168,12 +171,12 @@ fn every_ill_has_its_name() {
 /// Fails if cells are shifted, or if overdue or distant triggers land in the wrong cell.
 #[test]
 fn the_forecast_begins_now() {
-    let picture = round().picture(None);
-    assert_eq!((picture.hour.len(), picture.day.len()), (60, 96));
-    assert_eq!((picture.hour[0], picture.hour[1], picture.hour[30], picture.hour[59]), (100, 100_000, 20_000, 500));
-    assert_eq!(picture.hour.iter().sum::<u64>(), 120_600);
+    let snapshot = round().snapshot(None);
+    assert_eq!((snapshot.hour.len(), snapshot.day.len()), (60, 96));
+    assert_eq!((snapshot.hour[0], snapshot.hour[1], snapshot.hour[30], snapshot.hour[59]), (100, 100_000, 20_000, 500));
+    assert_eq!(snapshot.hour.iter().sum::<u64>(), 120_600);
     let late = Round { now_s: round().now_s + 120, ..round() };
-    assert_eq!(late.picture(None).hour[0], 100_100);
+    assert_eq!(late.snapshot(None).hour[0], 100_100);
     let unknown = Round { hour: None, ..round() };
-    assert!(unknown.picture(None).hour.is_empty());
+    assert!(unknown.snapshot(None).hour.is_empty());
 }

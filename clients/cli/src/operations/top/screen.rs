@@ -25,7 +25,7 @@ impl Screen {
     fn take() -> Result<Screen, Failure> {
         ratatui::try_init()
             .map(Screen)
-            .map_err(|error| Failure::error(format!("this terminal cannot be drawn on: {error}")).or_hint("-o json"))
+            .map_err(|error| Failure::error(format!("cannot draw on this terminal: {error}")).or_hint("-o json"))
     }
 }
 

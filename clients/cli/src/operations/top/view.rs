@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::round::{Partition, Picture, Round};
+use super::round::{Partition, Round, Snapshot};
 
 #[derive(Clone, Debug)]
 pub enum Event {
@@ -55,7 +55,7 @@ pub struct View {
     /// The time between two rounds.
     pub interval: Duration,
     /// The result of the last round in which any node responded.
-    pub picture: Option<Picture>,
+    pub snapshot: Option<Snapshot>,
     /// The error of the last round if no node responded; empty otherwise.
     pub silent: String,
     /// Whether polling is paused.
@@ -68,7 +68,7 @@ pub struct View {
     pub span: Span,
     /// The number of partition rows that are scrolled out at the top.
     pub scrolled: usize,
-    /// The time of `picture`, since the start of the command.
+    /// The time of `snapshot`, since the start of the command.
     taken: Duration,
     over: bool,
 }
@@ -98,7 +98,7 @@ impl View {
     pub fn new(interval: Duration) -> Self {
         View {
             interval,
-            picture: None,
+            snapshot: None,
             silent: String::new(),
             paused: false,
             help: false,
@@ -126,16 +126,16 @@ impl View {
 
     fn take(&mut self, round: &Round) {
         if !round.is_answered() {
-            if let Some(picture) = &mut self.picture {
-                picture.expire();
+            if let Some(snapshot) = &mut self.snapshot {
+                snapshot.expire();
             }
             let why = round.answers.iter().filter_map(|(_, answer)| answer.as_ref().err()).next();
-            self.silent = why.cloned().unwrap_or_else(|| "nobody was asked".into());
+            self.silent = why.cloned().unwrap_or_else(|| "no address to query".into());
             return;
         }
         self.silent.clear();
-        let before = self.picture.as_ref().map(|picture| (self.taken, picture));
-        self.picture = Some(round.picture(before));
+        let before = self.snapshot.as_ref().map(|snapshot| (self.taken, snapshot));
+        self.snapshot = Some(round.snapshot(before));
         self.taken = round.at;
         self.scroll(0);
     }
@@ -160,13 +160,13 @@ impl View {
     }
 
     fn scroll(&mut self, by: isize) {
-        let last = self.picture.as_ref().map_or(0, |picture| picture.partitions.len().saturating_sub(1));
+        let last = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.partitions.len().saturating_sub(1));
         self.scrolled = self.scrolled.saturating_add_signed(by).min(last);
     }
 
     /// Returns the partitions in the chosen order.
     pub fn partitions(&self) -> Vec<&Partition> {
-        let mut partitions: Vec<&Partition> = self.picture.iter().flat_map(|picture| &picture.partitions).collect();
+        let mut partitions: Vec<&Partition> = self.snapshot.iter().flat_map(|snapshot| &snapshot.partitions).collect();
         let fired = |partition: &Partition| partition.fired_per_s.unwrap_or(0.0);
         // The sort is stable, so ties stay in order of number.
         match self.sort {

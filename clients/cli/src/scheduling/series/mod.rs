@@ -74,7 +74,6 @@ pub enum Verb {
     /// Runs the work of a series once, now, even if it is paused. Its schedule does not change.
     ///
     /// The overlap policy applies. If it skips the run, the exit code is 4.
-    #[command(after_help = "Example: bosingak series run-now nightly-settlement")]
     RunNow {
         /// The id of the series.
         id: String,
@@ -83,7 +82,6 @@ pub enum Verb {
         request_id: Option<String>,
     },
     /// Deletes a series. Triggers that it has already scheduled still run, unless you abort them.
-    #[command(after_help = "Example: bosingak series delete nightly-settlement --abort-pending")]
     Delete {
         /// The id of the series.
         id: String,
@@ -99,7 +97,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Preview(options) => show::preview(&mut context.out, &client.send(options.request()).await?)?,
         Verb::Put(options) => {
             let answer = client.send(options.request()?).await?;
-            tell_state(context, answer.series, answer.replayed)?;
+            print_state(context, answer.series, answer.replayed)?;
         }
         Verb::Get { id } => {
             let answer = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
@@ -108,22 +106,22 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::List { limit } => list(context, if limit == 0 { usize::MAX } else { limit }).await?,
         Verb::Pause { id } => {
             let answer = client.send(PauseSeriesRequest { id, ..Default::default() }).await?;
-            tell_state(context, answer.series, answer.replayed)?;
+            print_state(context, answer.series, answer.replayed)?;
         }
         Verb::Resume { id, catch_up } => {
             let answer = client.send(ResumeSeriesRequest { id, catch_up, ..Default::default() }).await?;
-            tell_state(context, answer.series, answer.replayed)?;
+            print_state(context, answer.series, answer.replayed)?;
         }
         Verb::Exclude { id, local_time, undo } => {
             let request = ExcludeOccurrenceRequest { id: id.clone(), local_time, undo, ..Default::default() };
             let answer = client.send(request).await?;
             let what = if undo { "is no longer excluded" } else { "does not run" };
-            tell(context, &answer, &format!("{id} {what} at {}", answer.local_time))?;
+            print(context, &answer, &format!("{id} {what} at {}", answer.local_time))?;
         }
         Verb::Backfill { id, name, from: from_time, to: to_time } => {
             let answer = client.send(BackfillRequest { id, name, from_time, to_time, ..Default::default() }).await?;
             let noun = if answer.scheduled == 1 { "trigger" } else { "triggers" };
-            tell(context, &answer, &format!("{} {noun} scheduled, {} existed", answer.scheduled, answer.existed))?;
+            print(context, &answer, &format!("{} {noun} scheduled, {} existed", answer.scheduled, answer.existed))?;
         }
         Verb::RunNow { id, request_id } => return run_now(context, id, request_id.unwrap_or_default()).await,
         Verb::Delete { id, abort_pending } => delete(context, id, abort_pending).await?,
@@ -141,7 +139,7 @@ async fn run_now(context: &mut Context, id: String, request_id: String) -> Resul
         RunNowResult::Started | RunNowResult::Unspecified => (format!("{id} runs now as trigger {trigger}"), 0),
     };
     let again = if answer.replayed { " (requested before)" } else { "" };
-    tell(context, &answer, &format!("{text}{again}"))?;
+    print(context, &answer, &format!("{text}{again}"))?;
     Ok(code)
 }
 
@@ -160,16 +158,16 @@ async fn delete(context: &mut Context, id: String, abort_pending: bool) -> Resul
         };
         text += &format!(", {aborted} {} aborted", if aborted == 1 { "trigger" } else { "triggers" });
     }
-    tell(context, &answer, &text)
+    print(context, &answer, &text)
 }
 
-fn tell(context: &mut Context, message: &impl Name, text: &str) -> Result<(), Failure> {
+fn print(context: &mut Context, message: &impl Name, text: &str) -> Result<(), Failure> {
     if context.out.is_json() { context.out.message(message) } else { context.out.line(&clean(text)) }
 }
 
-fn tell_state(context: &mut Context, series: Option<Series>, replayed: bool) -> Result<(), Failure> {
+fn print_state(context: &mut Context, series: Option<Series>, replayed: bool) -> Result<(), Failure> {
     let (series, again) = (series.unwrap_or_default(), if replayed { " (unchanged)" } else { "" });
-    tell(context, &series, &format!("{}{again}", show::sentence(&series)))
+    print(context, &series, &format!("{}{again}", show::sentence(&series)))
 }
 
 async fn list(context: &mut Context, limit: usize) -> Result<(), Failure> {

@@ -19,7 +19,7 @@ struct Rule {
     #[arg(long, value_name = "RULE", requires = "zone")]
     cron: Option<String>,
     /// A fixed interval in whole seconds, as in 90s or 6h.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     every: Option<Duration>,
     /// An RFC 5545 recurrence rule, as in "FREQ=WEEKLY;INTERVAL=2;BYDAY=WE".
     #[arg(long, value_name = "RULE", requires_all = ["zone", "start"])]
@@ -120,10 +120,10 @@ pub struct Put {
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
     /// The delay before the second attempt.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     initial_backoff: Option<Duration>,
     /// The maximum delay between attempts.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
     /// A W3C trace context, which is passed to the executor.
     #[arg(long, value_name = "TEXT")]

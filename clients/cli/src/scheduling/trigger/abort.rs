@@ -28,7 +28,7 @@ pub async fn run(context: &mut Context, options: Ids) -> Result<u8, Failure> {
     if ids.len() != 1 {
         remark(context.out.format, &format!("{} stopped, {} refused", results.done, results.refused()));
     }
-    results.print(&mut context.out)
+    results.print(context)
 }
 
 fn sentence(id: &str, receipt: &Receipt) -> String {

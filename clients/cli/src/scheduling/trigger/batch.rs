@@ -7,9 +7,9 @@ use proto::v1::CancelRequest;
 use serde_json::{Value, json};
 
 use crate::common::context::Context;
-use crate::common::failure::{Failure, PARTIAL};
+use crate::common::failure::{Failure, NOT_FOUND, PARTIAL};
 use crate::common::json;
-use crate::common::output::{Format, Output, remark};
+use crate::common::output::{Format, remark};
 use crate::common::table::clean;
 
 /// The maximum number of items in one call.
@@ -34,7 +34,7 @@ impl Ids {
             ids => ids.to_vec(),
         };
         if self.expected != 0 && ids.len() != 1 {
-            return Err(Failure::usage("--expected", "is about a single trigger", "one id"));
+            return Err(Failure::usage("--expected", "applies only to a single trigger", "one id"));
         }
         Ok(ids)
     }
@@ -73,7 +73,7 @@ pub async fn cancel(context: &mut Context, options: Ids) -> Result<u8, Failure> 
     if ids.len() > 1 {
         remark(context.out.format, &format!("{} cancelled, {} refused", results.done, results.refused()));
     }
-    results.print(&mut context.out)
+    results.print(context)
 }
 
 fn lines() -> Result<Vec<String>, Failure> {
@@ -115,7 +115,8 @@ impl Results {
 
     /// Prints all results and returns the exit code: that of the first failure if nothing succeeded, and [`PARTIAL`] if
     /// only some did.
-    pub fn print(self, out: &mut Output) -> Result<u8, Failure> {
+    pub fn print(self, context: &mut Context) -> Result<u8, Failure> {
+        let Context { out, namespace, .. } = context;
         let first = self.rows.iter().find_map(|(_, result)| result.as_ref().err()).map(Failure::code);
         let code = match first {
             None => 0,
@@ -129,7 +130,11 @@ impl Results {
                     Err(failure) => {
                         // Flush first, so that stdout and stderr appear in the order of the results.
                         out.flush()?;
-                        failure.about(&clean(&id)).print(out.format, &mut std::io::stderr());
+                        let subject = match failure.code() {
+                            NOT_FOUND => format!("trigger {id:?} in namespace {namespace:?}"),
+                            _ => clean(&id),
+                        };
+                        failure.about(&subject).print(out.format, &mut std::io::stderr());
                     }
                 }
             }

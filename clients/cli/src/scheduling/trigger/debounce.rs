@@ -18,10 +18,10 @@ pub struct Options {
     #[arg(long)]
     topic: String,
     /// The trigger fires when there has been no further call for this long: 100ms to 1h.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     quiet: Duration,
     /// The trigger fires at most this long after the first call: up to 24h (default: 10 times --quiet).
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_wait: Option<Duration>,
     #[command(flatten)]
     content: Content,

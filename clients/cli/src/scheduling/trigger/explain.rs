@@ -41,13 +41,13 @@ fn state(trigger: &Trigger, is_due: bool) -> Finding {
         TriggerState::Aborted => format!("{id} was aborted at {decided}: {}", super::abort::execution(&receipt)),
         TriggerState::DeadLettered => {
             let command = command("dead-letter requeue");
-            return Finding { text: format!("{id} was given up at {decided}: {last_error}"), command };
+            return Finding { text: format!("{id} was dead-lettered at {decided}: {last_error}"), command };
         }
         _ if trigger.delivered => format!("{id} is with an executor, in attempt {}", attempt + 1),
         _ if *attempt > 0 || trigger.retry_at.is_some() => {
             // A snooze uses no attempt.
             let cause = if *attempt > 0 { format!("attempt {attempt} failed") } else { "it was snoozed".to_owned() };
-            let text = format!("{id} is tried again from {}; {cause}: {last_error}", timestamp::show(trigger.retry_at));
+            let text = format!("{id} is retried from {}; {cause}: {last_error}", timestamp::show(trigger.retry_at));
             return Finding { text, command: if is_due { String::new() } else { command("trigger retry-now") } };
         }
         _ if is_due => format!("{id} has been due since {due}"),

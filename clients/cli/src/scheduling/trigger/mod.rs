@@ -48,11 +48,8 @@ pub enum Verb {
     ///
     /// The output shows for each trigger whether its work was never delivered or may have run. A running handler is
     /// signalled. Triggers of gifts, orders and payments cannot be aborted.
-    #[command(after_help = "Examples:\n  bosingak trigger abort order-42\n  \
-        bosingak trigger list --topic mial --state fired --limit 0 -q | bosingak trigger abort -")]
     Abort(batch::Ids),
     /// Starts the next attempt of a trigger that waits for a retry or is snoozed.
-    #[command(after_help = "Example: bosingak trigger retry-now order-42")]
     RetryNow {
         /// The id of the trigger.
         id: String,

@@ -75,13 +75,13 @@ pub(super) struct Content {
     #[arg(long, value_name = "N")]
     max_attempts: Option<u32>,
     /// The delay before the second attempt.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     initial_backoff: Option<Duration>,
     /// The maximum delay between attempts.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_backoff: Option<Duration>,
     /// Dead-letters the trigger instead of delivering it if it is later than this.
-    #[arg(long, value_name = "LENGTH", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     skip_when_later_than: Option<Duration>,
     /// A W3C trace context, which is passed to the executor with every attempt.
     #[arg(long, value_name = "TEXT")]
@@ -259,7 +259,7 @@ async fn batch(context: &mut Context, file: &Path, if_exists: IfExists) -> Resul
     }
     let note = if ended > 0 { format!(", {ended} had ended before") } else { String::new() };
     remark(context.out.format, &format!("{} scheduled, {} refused{note}", results.done - ended, results.refused()));
-    results.print(&mut context.out)
+    results.print(context)
 }
 
 /// Removes `at` or `in` from a JSON request, and parses it as the command line does.
@@ -294,7 +294,7 @@ fn item(line: &str) -> Result<ScheduleRequest, Failure> {
         request.when = when;
     }
     if request.when.is_none() {
-        return Err(wrong("does not say when it is due: at, in or when".to_owned()));
+        return Err(wrong("a due time is required: at, in or when".to_owned()));
     }
     if request.topic.is_empty() {
         return Err(wrong("topic: is missing".to_owned()));
@@ -333,10 +333,10 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_are_wrong_say_how() {
+    fn invalid_lines_report_their_error() {
         for (line, said) in [
             ("[1]", "expected an object"),
-            (r#"{"topic":"t"}"#, "does not say when"),
+            (r#"{"topic":"t"}"#, "a due time is required"),
             (r#"{"in":"5m"}"#, "topic: is missing"),
             (r#"{"topic":"t","in":5}"#, "in: 5 is not text"),
             (r#"{"topic":"t","in":"5m","at":"2027-02-14 UTC"}"#, "exclude each other"),

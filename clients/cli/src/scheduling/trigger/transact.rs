@@ -44,7 +44,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     }
     for (operation, result) in operations.iter().zip(answer.results) {
         if let Some(result) = result.result {
-            context.out.line(&told(operation, &result))?;
+            context.out.line(&describe(operation, &result))?;
             if let (Some(Kind::Schedule(request)), Answer::Schedule(answer)) = (&operation.operation, &result) {
                 context.out.flush()?;
                 warn_if_ended(context.out.format, answer, request.if_exists());
@@ -58,7 +58,7 @@ pub async fn run(context: &mut Context, options: Options) -> Result<u8, Failure>
     Ok(0)
 }
 
-fn told(operation: &Operation, answer: &Answer) -> String {
+fn describe(operation: &Operation, answer: &Answer) -> String {
     let id = clean(operation.id());
     match answer {
         Answer::Schedule(answer) => match &operation.operation {

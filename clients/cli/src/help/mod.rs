@@ -1,0 +1,73 @@
+//! The parts of the help that clap cannot derive: the groups of commands, and the examples.
+//!
+//! A new command needs a line in `examples.txt`, and a new top-level command also needs an entry in [`GROUPS`].
+
+#[cfg(test)]
+mod reference;
+#[cfg(test)]
+mod tests;
+
+use clap::{Command, CommandFactory};
+
+use crate::args::Args;
+
+/// The top-level commands by subject, in the order of the help.
+const GROUPS: &[(&str, &[&str])] = &[
+    (
+        "Scheduling",
+        &["trigger", "series", "executor", "dead-letter", "topic", "namespace", "bulk", "import", "forecast"],
+    ),
+    ("Gifts", &["product", "gift", "notification", "shop"]),
+    ("Sales", &["sale", "order", "voucher", "line"]),
+    ("Payments and users", &["payment", "wallet", "user"]),
+    ("Operations", &["cluster", "top", "alert", "audit"]),
+    ("Setup and development", &["setup", "api-key", "clock", "completion", "version"]),
+];
+
+/// One example per line. An example belongs to the last command of its pipeline.
+const EXAMPLES: &str = include_str!("examples.txt");
+
+/// The number of examples for a command with subcommands. It shows its first ones.
+const PARENT_EXAMPLES_MAX: usize = 3;
+
+/// Returns the definition of the command line with its complete help.
+pub fn command() -> Command {
+    let command = with_examples(Args::command(), "");
+    let template = overview(&command);
+    command.help_template(template)
+}
+
+/// Adds the examples to a command and all its subcommands. `path` is its name after `bosingak`, as in `trigger get`.
+fn with_examples(command: Command, path: &str) -> Command {
+    let count = if command.has_subcommands() { PARENT_EXAMPLES_MAX } else { usize::MAX };
+    let lines: Vec<&str> = examples(path).take(count).collect();
+    let (title, style) = (if lines.len() == 1 { "Example" } else { "Examples" }, *command.get_styles().get_header());
+    command.after_help(format!("{style}{title}:{style:#}\n  {}", lines.join("\n  "))).mut_subcommands(|child| {
+        let path = format!("{path} {}", child.get_name());
+        with_examples(child, path.trim_start())
+    })
+}
+
+/// Returns the examples of a command and of its subcommands.
+fn examples(path: &str) -> impl Iterator<Item = &'static str> {
+    EXAMPLES.lines().filter(move |line| {
+        let call = line.rsplit_once("bosingak ").map(|(_, call)| call.split(' '));
+        call.is_some_and(|mut words| path.split_whitespace().all(|name| words.next() == Some(name)))
+    })
+}
+
+/// Returns the template of the top-level help, which lists the commands by group.
+fn overview(root: &Command) -> String {
+    let (heading, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
+    let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
+    let mut text = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
+    for (title, names) in GROUPS {
+        text += &format!("\n{heading}{title}:{heading:#}\n");
+        for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
+            let (name, about) = (command.get_name(), command.get_about().cloned().unwrap_or_default());
+            text += &format!("  {literal}{name:<width$}{literal:#}  {about}\n");
+        }
+    }
+    text += "\nRun `bosingak COMMAND --help` for the subcommands, options and examples of a command.\n";
+    text + &format!("\n{heading}Global options:{heading:#}\n{{options}}{{after-help}}")
+}
