@@ -1,4 +1,4 @@
-//! The list of gifts that wait for a human.
+//! The list of gifts that need manual review ("attention").
 
 use scheduler::domain::DomainError;
 
@@ -7,9 +7,9 @@ use crate::keys;
 use crate::notification::News;
 
 use super::record::Gift;
-use super::{find, news, note, save};
+use super::{add_event, find, notify, save};
 
-/// Puts a gift onto the list of those that wait for a human, and tells the operators, once.
+/// Marks a gift for manual review. Notifies the operators unless it is marked already.
 pub(crate) fn needs_attention(cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &str) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
     if !gift.attention {
@@ -17,15 +17,15 @@ pub(crate) fn needs_attention(cx: &mut Context<'_, '_, '_, '_>, id: &str, why: &
         cx.put_raw(&key, &[])?;
         gift.attention = true;
         gift.trouble = why.to_owned();
-        news::tell(cx, &gift, News::Attention)?;
+        notify::send(cx, &gift, News::Attention)?;
     }
     gift.trouble = why.to_owned();
-    note(cx, &mut gift, why);
+    add_event(cx, &mut gift, why);
     save(cx, &mut gift)?;
     Ok(gift)
 }
 
-/// Takes a gift from the list of those that wait for a human.
+/// Removes a gift from the review list.
 pub(super) fn settle_attention(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.attention {
         gift.attention = false;

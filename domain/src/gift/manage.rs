@@ -1,4 +1,4 @@
-//! What the sender can do with a gift that is not sent yet: change it, take it back. And one that reached nobody is given to another address.
+//! Edits and cancels gifts that are not sent yet, and redirects undelivered gifts to another address.
 
 use scheduler::command::{Reschedule, When};
 use scheduler::domain::DomainError;
@@ -6,26 +6,26 @@ use scheduler::time::Timestamp;
 
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::{Request, RequestKind};
 use crate::keys;
 use crate::ledger::Account;
 use crate::notification::News;
 use crate::payment::Payment;
 use crate::refusal::Refusal;
-use crate::repeat::{Asked, Request};
 
 use super::{
-    Cancel, EDIT_BEFORE, Edit, Gift, State, check, expect_version, find, give_back, go, news, note, receive, save,
-    untold,
+    Cancel, EDIT_BEFORE, Edit, Gift, State, add_event, change_state, expect_version, find, notify, receive, save,
+    start_refund, undelivered, validate,
 };
 
 pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<Answered<Gift>, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
-    let request = Request::new(Asked::Edit, &command.request, &command.checksum);
+    let request = Request::new(RequestKind::Edit, &command.request, &command.checksum);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
-    if cx.is_corrected() && gift.state().is_held() && untold::is_untold(&gift) {
+    if cx.is_corrected() && gift.state().is_held() && undelivered::is_marked(&gift) {
         return redirect(cx, gift, command, &request);
     }
     if gift.state() != State::Reserved {
@@ -36,17 +36,17 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
     }
     request.remember(cx, &gift.id, &mut gift.requests)?;
     if let Some(recipient) = command.recipient {
-        check::check_party("recipient", &recipient)?;
+        validate::check_party("recipient", &recipient)?;
         gift.recipient = Some(recipient);
-        check::is_reachable(gift.recipient(), gift.sender())?;
+        validate::is_reachable(gift.recipient(), gift.sender())?;
     }
     if let Some(message) = command.message {
-        check::message(&message)?;
+        validate::message(&message)?;
         gift.message = message;
     }
     if command.send_at != 0 {
-        check::send_at(command.send_at, cx.now())?;
-        check::local(command.local.as_ref())?;
+        validate::send_at(command.send_at, cx.now())?;
+        validate::local(command.local.as_ref())?;
         gift.send_at = command.send_at;
         gift.local = command.local;
         let moved = cx.reschedule(Reschedule {
@@ -61,12 +61,12 @@ pub(crate) fn edit(cx: &mut Context<'_, '_, '_, '_>, command: Edit) -> Result<An
             return Err(refusal.decided_by(&receipt).into());
         }
     }
-    note(cx, &mut gift, "changed by the sender");
+    add_event(cx, &mut gift, "changed by the sender");
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
 
-/// Nobody has the link: it was mistyped where it was to go. The one there was is void, in case it was not quite nobody.
+/// Sends an undelivered gift to a corrected address. The old link is invalidated, in case the wrong person received it.
 fn redirect(
     cx: &mut Context<'_, '_, '_, '_>,
     mut gift: Gift,
@@ -82,7 +82,7 @@ fn redirect(
         return Err(Refusal::too_late(state, state, "by its sender until it was passed on").into());
     }
     let to = command.recipient.ok_or_else(|| Refusal::invalid("recipient", "present"))?;
-    check::check_party("recipient", &to)?;
+    validate::check_party("recipient", &to)?;
     if to.gift_channels().is_empty() {
         return Err(Refusal::invalid("recipient", "a phone number, a Kakao id or an e-mail address").into());
     }
@@ -93,26 +93,26 @@ fn redirect(
         cx.delete(&link)?;
     }
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    note(cx, &mut gift, "its link reached nobody, it goes to another address");
-    news::tell(cx, &gift, News::Arrived)?;
+    add_event(cx, &mut gift, "its link reached nobody, it goes to another address");
+    notify::send(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
 
 pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Result<Answered<Gift>, DomainError> {
     let mut gift = of_sender(find(cx, &command.gift)?, &command.sender)?;
-    let request = Request::new(Asked::Cancel, &command.request, &());
+    let request = Request::new(RequestKind::Cancel, &command.request, &());
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
     expect_version(&gift, command.expected_version)?;
     if gift.state() == State::PendingPayment {
-        // Whether there is money to give back is not known yet, and may not be for a day.
-        // The gift may still be withdrawn and its id used again, so the request must not outlive the record.
+        // The result of the payment is not known yet, and may not be for a day, so no refund can start. The gift may
+        // still be withdrawn and its id used again, so the request must not outlive the record.
         request.remember_in_record(cx, &mut gift.requests)?;
         if !gift.taken_back {
             gift.taken_back = true;
-            note(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");
+            add_event(cx, &mut gift, "taken back by the sender, whatever becomes of the payment");
         }
         save(cx, &mut gift)?;
         return Ok(Answered::now(gift));
@@ -131,13 +131,13 @@ pub(crate) fn cancel(cx: &mut Context<'_, '_, '_, '_>, command: Cancel) -> Resul
     Ok(Answered::now(gift))
 }
 
-/// A gift that is paid and will not be sent: the money goes back.
+/// Cancels a paid gift and starts the refund.
 pub(super) fn take_back(cx: &mut Context<'_, '_, '_, '_>, gift: &mut Gift) -> Result<Payment, DomainError> {
-    go(cx, gift, State::Cancelled, "taken back by the sender")?;
-    give_back(cx, gift, Account::Held, "the sender took the gift back")
+    change_state(cx, gift, State::Cancelled, "taken back by the sender")?;
+    start_refund(cx, gift, Account::Held, "the sender took the gift back")
 }
 
-/// Another sender's gifts are not there.
+/// Returns the gift, or NOT_FOUND if it belongs to another sender.
 fn of_sender(gift: Gift, sender: &str) -> Result<Gift, Refusal> {
     let is_theirs = sender.is_empty() || gift.sender.as_ref().is_some_and(|party| party.id == sender);
     if is_theirs { Ok(gift) } else { Err(Refusal::not_found("gift")) }

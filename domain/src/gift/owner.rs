@@ -1,15 +1,14 @@
-//! Gifts as those for whom payments are made.
+//! The implementation of [`payment::Owner`] for gifts.
 
 use scheduler::domain::DomainError;
 
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::Request;
 use crate::payment::{self, Payment};
-use crate::repeat::Request;
 
 use super::{Gift, needs_attention, operator, reserve};
 
-/// See the module.
 pub(crate) struct Gifts;
 
 impl payment::Owner for Gifts {
@@ -40,8 +39,8 @@ impl payment::Owner for Gifts {
         needs_attention(cx, id, why)
     }
 
-    fn waits_for_human(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
-        operator::waits_for_human(cx, &payment.id)
+    fn needs_review(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
+        operator::needs_review(cx, &payment.id)
     }
 
     fn is_stalled(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {

@@ -1,24 +1,25 @@
-//! What the recipient and the shop do: take the gift, pass it on, use it.
+//! Accepts, transfers and redeems gifts.
 
 use scheduler::domain::DomainError;
 use scheduler::planted::{self, Bug};
 
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::{Request, RequestKind};
 use crate::keys;
 use crate::notification::News;
 use crate::product::CodeForm;
 use crate::refusal::Refusal;
-use crate::repeat::{Asked, Request};
 use crate::triggers;
 
 use super::{
-    Accept, Draw, Gift, Party, Redeem, State, Transfer, check, find_by, go, news, note, save, settle_attention, untold,
+    Accept, Draw, Gift, Party, Redeem, State, Transfer, add_event, change_state, find_by, notify, save,
+    settle_attention, undelivered, validate,
 };
 
 pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Result<Answered<Gift>, DomainError> {
     let mut gift = held(cx, &command.link, State::Accepted)?;
-    let request = Request::new(Asked::Accept, &command.request, &command.link);
+    let request = Request::new(RequestKind::Accept, &command.request, &command.link);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
@@ -26,10 +27,10 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
         return Ok(Answered::again(gift));
     }
     in_time(cx, &gift, State::Accepted)?;
-    go(cx, &mut gift, State::Accepted, "accepted by the recipient")?;
+    change_state(cx, &mut gift, State::Accepted, "accepted by the recipient")?;
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    untold::settle(cx, &mut gift)?;
-    news::tell(cx, &gift, News::Received)?;
+    undelivered::settle(cx, &mut gift)?;
+    notify::send(cx, &gift, News::Received)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
@@ -37,7 +38,7 @@ pub(crate) fn accept(cx: &mut Context<'_, '_, '_, '_>, command: Accept) -> Resul
 pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> Result<Answered<Gift>, DomainError> {
     let mut gift = held(cx, &command.link, State::Sent)?;
     // The digest outlives an erasure, so it leaves out the new recipient.
-    let request = Request::new(Asked::Transfer, &command.request, &command.link);
+    let request = Request::new(RequestKind::Transfer, &command.request, &command.link);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
@@ -50,20 +51,20 @@ pub(crate) fn transfer(cx: &mut Context<'_, '_, '_, '_>, command: Transfer) -> R
     let state = gift.state();
     in_time(cx, &gift, state)?;
     let to = command.to.ok_or_else(|| Refusal::invalid("to", "present"))?;
-    check::check_party("to", &to)?;
+    validate::check_party("to", &to)?;
     if to.gift_channels().is_empty() {
         return Err(Refusal::invalid("to", "a phone number, a Kakao id or an e-mail address").into());
     }
     hand_over(cx, &mut gift, to, command.draw)?;
     gift.transferred = true;
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    note(cx, &mut gift, "passed on to somebody else");
-    news::tell(cx, &gift, News::Arrived)?;
+    add_event(cx, &mut gift, "passed on to somebody else");
+    notify::send(cx, &gift, News::Arrived)?;
     save(cx, &mut gift)?;
     Ok(Answered::now(gift))
 }
 
-/// The gift is somebody else's: another link and code are drawn for it.
+/// Gives the gift to a new holder, with a new link and code.
 pub(super) fn hand_over(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &mut Gift,
@@ -78,8 +79,8 @@ pub(super) fn hand_over(
     if cx.raw(&new_link)?.is_some() || cx.raw(&new_code)?.is_some() {
         return Err(Refusal::collision("the code or link").into());
     }
-    // The old code, which may have been looked at, is dead from here on. The old link still leads here, so that whoever opens it
-    // is told what became of the gift, but it is not the gift's any more.
+    // Invalidate the old code, which may have been seen. The old link still resolves, so that its page can show what
+    // happened, but it no longer controls the gift.
     if let Some((_, code)) = old.whole().filter(|_| !planted::is(Bug::KeepsOldCode)) {
         let code = keys::code(cx.namespace(), &code.hash);
         cx.delete(&code)?;
@@ -89,25 +90,25 @@ pub(super) fn hand_over(
     gift.draw = draw;
     gift.holder += 1;
     gift.recipient = Some(to);
-    untold::settle(cx, gift)?;
+    undelivered::settle(cx, gift)?;
     Ok(())
 }
 
 pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Result<Answered<Gift>, DomainError> {
     let mut gift = find_by(cx, &keys::code(cx.namespace(), &command.code), "code")?;
-    // The node that looks a code up asks for a terminal before it does; so this is never the first to say so.
+    // This is a second line of defence: the server requires a terminal before it looks such a code up.
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
         return Err(Refusal::not_authenticated().into());
     }
-    let request = Request::new(Asked::Redeem, &command.request, &command);
+    let request = Request::new(RequestKind::Redeem, &command.request, &command);
     if let Some(first) = request.decided(cx, &gift.id, &gift.requests)? {
         return Ok(first.again(gift));
     }
     in_time(cx, &gift, State::Used)?;
-    go(cx, &mut gift, State::Used, "used")?;
+    change_state(cx, &mut gift, State::Used, "used")?;
     request.remember(cx, &gift.id, &mut gift.requests)?;
-    gift.shop = cx.kept(command.shop, 64);
-    // Nobody has to be reminded, and it does not expire.
+    gift.shop = cx.truncate(command.shop, 64);
+    // A used gift has no reminders and does not expire.
     let clock = std::mem::take(&mut gift.clock_trigger);
     triggers::drop_quietly(cx, &clock)?;
     settle_attention(cx, &mut gift)?;
@@ -115,7 +116,7 @@ pub(crate) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: Redeem) -> Resul
     Ok(Answered::now(gift))
 }
 
-/// The gift of a link, when the link is not an earlier holder's.
+/// Returns the gift of a link. Rejects the link of an earlier holder.
 fn held(cx: &Context<'_, '_, '_, '_>, link: &[u8], wanted: State) -> Result<Gift, DomainError> {
     let gift = find_by(cx, &keys::link(cx.namespace(), link), "link")?;
     let current = gift.draw.as_ref().and_then(|draw| draw.link.as_ref());
@@ -125,7 +126,7 @@ fn held(cx: &Context<'_, '_, '_, '_>, link: &[u8], wanted: State) -> Result<Gift
     Ok(gift)
 }
 
-/// Validity is a matter of time alone, whenever the trigger that tidies up comes.
+/// Rejects an expired gift. Only the time counts, not whether the expiry trigger has run.
 pub(super) fn in_time(cx: &Context<'_, '_, '_, '_>, gift: &Gift, wanted: State) -> Result<(), Refusal> {
     match gift.state().is_held() && !gift.is_valid_at(cx.now()) {
         true => Err(Refusal::too_late(gift.state(), wanted, "until it expired")),

@@ -1,4 +1,4 @@
-//! From the wish to a gift that waits: reserving it, and what becomes of its payment.
+//! Reserves a gift, and applies the results of its payment.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -7,21 +7,25 @@ use scheduler::time::{Delay, Timestamp};
 
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::Decided;
 use crate::keys;
 use crate::ledger::Account;
 use crate::notification::News;
 use crate::payment::{self, Payment};
 use crate::product;
 use crate::refusal::Refusal;
-use crate::repeat::Decided;
 use crate::triggers::{self, Planned, Purpose};
 
 use super::manage::take_back;
-use super::{Gift, Reserve, SendWork, State, check, find, give_back, go, news, note, save, settle_attention};
+use super::{
+    Gift, Reserve, SendWork, State, add_event, change_state, find, notify, save, settle_attention, start_refund,
+    validate,
+};
 
-/// How long a payment may take before its sender is told that it was declined: until then, the answer to the reservation may say so.
+/// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
+/// the result.
 const ANSWERED_WITHIN: Delay = Delay::from_secs(10);
-/// How long after its moment a gift is still sent when its payment took that long; later it is given back.
+/// A gift is still sent if its payment succeeds at most this long after its time. Later it is refunded.
 const PAID_LATE_MAX: Delay = Delay::from_secs(3_600);
 
 pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Result<Answered<Gift>, DomainError> {
@@ -29,7 +33,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     if let Some(found) = cx.get::<Gift>("gift", &key)? {
         return match found.fingerprint == command.fingerprint {
             true => {
-                // What happened first is never dropped.
+                // The first event is never dropped.
                 let first =
                     found.events.first().map_or(Decided::default(), |event| Decided::by(event.log_index, event.at));
                 Ok(first.again(found))
@@ -41,7 +45,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     if cx.has_control_level() && payment::archived(cx, cx.namespace(), &command.gift)?.is_some() {
         return Err(Refusal::already_exists("gift").into());
     }
-    check::reserve(&command, cx.now())?;
+    validate::reserve(&command, cx.now())?;
     let product = command.product.ok_or_else(|| Refusal::invalid("product", "present"))?;
     product::check(&product)?;
     if !product.on_sale {
@@ -63,7 +67,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
         fingerprint: command.fingerprint,
         ..Gift::default()
     };
-    go(cx, &mut gift, State::PendingPayment, "reserved, the payment begins")?;
+    change_state(cx, &mut gift, State::PendingPayment, "reserved, the payment begins")?;
     payment::begin(cx, &gift.id, payment, gift.price())?;
     let listed = keys::gift_of_sender(cx.namespace(), &gift.sender().id, made);
     cx.put_raw(&listed, gift.id.as_bytes())?;
@@ -71,7 +75,7 @@ pub(crate) fn reserve(cx: &mut Context<'_, '_, '_, '_>, command: Reserve) -> Res
     Ok(Answered::now(gift))
 }
 
-/// The money is there: the gift waits for its moment.
+/// Schedules a gift whose payment was captured, or refunds it if it can no longer be sent.
 pub(crate) fn paid(
     cx: &mut Context<'_, '_, '_, '_>,
     payment: &mut Payment,
@@ -87,51 +91,56 @@ pub(crate) fn paid(
     let send_at = Timestamp::from_millis(gift.send_at);
     if cx.now() > send_at.after(PAID_LATE_MAX) {
         gift.trouble = "the payment was confirmed too late".to_owned();
-        go(cx, &mut gift, State::Failed, "paid more than an hour after its moment")?;
+        change_state(cx, &mut gift, State::Failed, "paid more than an hour after its moment")?;
         settle_attention(cx, &mut gift)?;
-        *payment = give_back(cx, &gift, Account::Held, "the gift could not be sent in time")?;
-        news::tell(cx, &gift, News::Failed)?;
+        *payment = start_refund(cx, &gift, Account::Held, "the gift could not be sent in time")?;
+        notify::send(cx, &gift, News::Failed)?;
         save(cx, &mut gift)?;
         return Ok(gift);
     }
-    // If it could not be sent then, nobody could give the money back.
+    // If sending failed on that day, the provider would no longer accept a refund.
     if refundable_until != 0 && gift.send_at >= refundable_until {
         gift.trouble = format!("{} is not given back as late as on the day of this gift", payment.method);
-        go(cx, &mut gift, State::Failed, "paid in a way that cannot be given back on its day")?;
+        change_state(cx, &mut gift, State::Failed, "paid in a way that cannot be given back on its day")?;
         settle_attention(cx, &mut gift)?;
-        *payment = give_back(cx, &gift, Account::Held, "a gift so far ahead has to be paid in another way")?;
-        news::tell(cx, &gift, News::Failed)?;
+        *payment = start_refund(cx, &gift, Account::Held, "a gift so far ahead has to be paid in another way")?;
+        notify::send(cx, &gift, News::Failed)?;
         save(cx, &mut gift)?;
         return Ok(gift);
     }
-    go(cx, &mut gift, State::Reserved, "paid")?;
+    change_state(cx, &mut gift, State::Reserved, "paid")?;
     plan_send(cx, &mut gift, send_at, 1)?;
     settle_attention(cx, &mut gift)?;
-    news::tell(cx, &gift, News::Reserved)?;
+    notify::send(cx, &gift, News::Reserved)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }
 
-/// The money is not there, or is on its way back already.
+/// Fails a gift whose payment was declined, or was captured wrongly and is being refunded.
 pub(crate) fn unpaid(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     gift.trouble = format!("not paid: {}", payment.error);
     gift.unpaid = !captured;
     if gift.state() == State::PendingPayment {
-        go(cx, &mut gift, State::Failed, if captured { "paid wrongly, the money goes back" } else { "not paid" })?;
+        change_state(
+            cx,
+            &mut gift,
+            State::Failed,
+            if captured { "paid wrongly, the money goes back" } else { "not paid" },
+        )?;
     } else {
-        note(cx, &mut gift, "money arrived late, it goes back");
+        add_event(cx, &mut gift, "money arrived late, it goes back");
     }
     settle_attention(cx, &mut gift)?;
     let waited = cx.now() > Timestamp::from_millis(gift.created).after(ANSWERED_WITHIN);
     if !captured && (payment.queries > 0 || waited) {
-        news::tell(cx, &gift, News::Declined)?;
+        notify::send(cx, &gift, News::Declined)?;
     }
     save(cx, &mut gift)?;
     Ok(gift)
 }
 
-/// The provider was never asked: as if nobody had reserved it.
+/// Deletes a gift and its payment, because the provider was never reached.
 pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
     let gift = find(cx, id)?;
     if gift.state() != State::PendingPayment {
@@ -147,17 +156,17 @@ pub(crate) fn withdraw(cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(),
     Ok(())
 }
 
-/// The money is back.
+/// Records that the refund is complete.
 pub(crate) fn refunded(cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
-    go(cx, &mut gift, State::Refunded, "the money is back")?;
+    change_state(cx, &mut gift, State::Refunded, "the money is back")?;
     settle_attention(cx, &mut gift)?;
-    news::tell(cx, &gift, News::Refunded)?;
+    notify::send(cx, &gift, News::Refunded)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }
 
-/// Schedules the sending.
+/// Schedules the trigger that sends the gift in this round.
 pub(super) fn plan_send(
     cx: &mut Context<'_, '_, '_, '_>,
     gift: &mut Gift,
@@ -165,7 +174,7 @@ pub(super) fn plan_send(
     round: u32,
 ) -> Result<(), DomainError> {
     let local = gift.local.clone().filter(|_| round == 1);
-    // That of the round before is being completed, or of no use any more.
+    // The previous round's trigger is being completed, or is obsolete.
     let before = std::mem::take(&mut gift.send_trigger);
     triggers::drop_quietly(cx, &before)?;
     gift.send_trigger = triggers::plan(
@@ -178,7 +187,7 @@ pub(super) fn plan_send(
             local,
             payload: SendWork { gift: gift.id.clone(), round, ..SendWork::default() }.encode_to_vec(),
             class: Class::High,
-            // What a provider says ends an attempt well; what is left are executors that died over it.
+            // A provider's error completes the trigger normally. These retries only cover executors that crashed.
             retry: triggers::retry(10, 1_000, 60_000),
         },
     )?;

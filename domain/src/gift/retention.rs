@@ -12,7 +12,7 @@ use scheduler::time::Timestamp;
 use super::{Gift, get, watched};
 use crate::context::Context;
 use crate::refusal::Refusal;
-use crate::{keys, notification, payment, repeat, stored};
+use crate::{idempotency, keys, notification, payment, stored};
 
 /// The bounds of a retention. Within the shortest, the last notifications and provider checks of a gift have ended.
 pub const KEEP_DAYS: RangeInclusive<u32> = 7..=36_500;
@@ -36,7 +36,6 @@ pub struct Delete {
 /// A gift to delete.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct OldGift {
-    /// The gift's id.
     #[prost(string, tag = "1")]
     pub id: String,
     /// For a transferred gift, the hash of its first holder's link, which the gift itself does not store.
@@ -54,19 +53,11 @@ impl Gift {
 }
 
 /// Returns the days that a namespace keeps ended gifts; 0: forever. `rows` are those of partition 0.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn retention(rows: &dyn Read, namespace: &str) -> Result<u32, StoreError> {
     Ok(stored::read(rows, "gift retention", &keys::gift_retention(namespace))?.unwrap_or(0))
 }
 
 /// Returns every namespace that has a retention, with its days. `rows` are those of partition 0.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn retentions(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
     Ok(stored::page(rows, "gift retention", keys::GIFT_RETENTION, None, usize::MAX)?.0)
 }
@@ -75,10 +66,6 @@ pub fn retentions(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
 pub type FirstLinks = (Vec<OldGift>, Option<Bytes>);
 
 /// Searches the `max` links behind the hash `after` for the first holders' links of these transferred gifts.
-///
-/// # Errors
-///
-/// The rows cannot be read.
 pub fn first_links(
     rows: &dyn Read,
     namespace: &str,
@@ -140,7 +127,7 @@ pub(super) fn delete(cx: &mut Context<'_, '_, '_, '_>, command: &Delete) -> Resu
         if !gift.is_past_retention(command.keep_days, cx.now()) || !payment::is_settled(cx, &gift.id)? {
             continue;
         }
-        requests_left -= repeat::forget(cx, &gift.id, requests_left)?;
+        requests_left -= idempotency::forget(cx, &gift.id, requests_left)?;
         if requests_left == 0 {
             return Ok(false);
         }

@@ -4,24 +4,24 @@ use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::cancel;
-use super::change::{self, wrong_state};
 use super::command::{Answer, ExtendVoucher, RefundOrder};
 use super::quote::Quote;
 use super::record::{Order, OrderState, VoucherState};
+use super::transition::{self, wrong_state};
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::{Request, RequestKind};
 use crate::refusal::{Detail, Refusal};
-use crate::repeat::{Asked, Request};
 
 /// The longest time from now to an extended expiry.
 const EXTENSION_MAX: Delay = Delay::from_days(3_654);
 
 pub(super) fn refund(cx: &mut Context<'_, '_, '_, '_>, command: &RefundOrder) -> Result<Answered<Answer>, DomainError> {
-    let mut order = change::find(cx, &command.sale, &command.order)?;
+    let mut order = transition::find(cx, &command.sale, &command.order)?;
     if command.request.is_empty() {
         return Err(Refusal::invalid("request_id", "one: a repeat would refund more").into());
     }
-    let (subject, request) = (order.subject(), Request::new(Asked::RefundOrder, &command.request, command));
+    let (subject, request) = (order.subject(), Request::new(RequestKind::RefundOrder, &command.request, command));
     if request.decided(cx, &subject, &order.requests)?.is_some() {
         return Ok(Answered::again(answer(order)));
     }
@@ -37,18 +37,18 @@ pub(super) fn refund(cx: &mut Context<'_, '_, '_, '_>, command: &RefundOrder) ->
         return Err(Refusal::invalid("amount_won", expected).into());
     }
     if let Some(card) = card.filter(|card| balance_won == Some(won) && order.vouchers[*card].revoked == 0) {
-        // A card without a balance is of no use.
+        // Revoke a card that has no balance left.
         cancel::revoke(cx, &mut order, &Quote { units: vec![(card, won)], fee_won: 0 })?;
     } else {
         if let Some(card) = card {
             order.vouchers[card].refunded_won += won;
         }
         order.refund_won += won;
-        change::announce(cx, &mut order, &format!("an operator refunds {won} won"))?;
+        transition::announce(cx, &mut order, &format!("an operator refunds {won} won"))?;
         cancel::start_refund(cx, &order, won, "refunded by the seller")?;
     }
     request.remember(cx, &subject, &mut order.requests)?;
-    change::save(cx, &mut order)?;
+    transition::save(cx, &mut order)?;
     Ok(Answered::now(answer(order)))
 }
 
@@ -68,7 +68,7 @@ pub(super) fn extend(
     cx: &mut Context<'_, '_, '_, '_>,
     command: &ExtendVoucher,
 ) -> Result<Answered<Answer>, DomainError> {
-    let mut order = change::find(cx, &command.sale, &command.order)?;
+    let mut order = transition::find(cx, &command.sale, &command.order)?;
     let (now, until) = (cx.now(), command.until);
     let state = order.state_at(now);
     if state != OrderState::Completed {
@@ -92,8 +92,8 @@ pub(super) fn extend(
         return Ok(Answered::again(answer(order)));
     }
     let what = format!("an operator extended {extended} of {} vouchers", order.units);
-    change::note(cx, &mut order, &what);
-    change::save(cx, &mut order)?;
+    transition::add_event(cx, &mut order, &what);
+    transition::save(cx, &mut order)?;
     Ok(Answered::now(answer(order)))
 }
 

@@ -1,11 +1,11 @@
-//! Sales are made, changed, opened and closed by hand.
+//! Creates and changes sales, and opens and closes them manually.
 
 use scheduler::domain::DomainError;
 
-use super::check::{check_end, check_sale};
 use super::command::{Answer, CloseSale, OpenSale, PutSale, Stocked};
 use super::record::{Counts, Item, Sale, State};
-use super::{read, tend};
+use super::validate::{check_end, check_sale};
+use super::{housekeeping, read};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::refusal::{Detail, Refusal};
@@ -30,7 +30,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
     let is_same = before.as_ref().is_some_and(|before| before.sale.as_ref() == Some(&sale))
         && stocked.iter().filter_map(|one| one.item.as_ref()).eq(items.iter());
     if is_same {
-        // As of a repeated request.
+        // Nothing changes, so this may be a duplicate request.
         return Ok(Answered::again(before.unwrap_or_default()));
     }
     if create_only && before.is_some() {
@@ -54,7 +54,7 @@ pub(super) fn put(cx: &mut Context<'_, '_, '_, '_>, command: PutSale) -> Result<
         }
     }
     sale.version = found + 1;
-    tend::save(cx, sale.clone())?;
+    housekeeping::save(cx, sale.clone())?;
     for item in &items {
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
     }
@@ -125,7 +125,7 @@ pub(super) fn close(cx: &mut Context<'_, '_, '_, '_>, command: &CloseSale) -> Re
     if before.state(cx.now()) != State::Closed {
         (sale.closes_at, sale.closes_local) = (cx.now().as_millis(), None);
         if sale.opens_at >= sale.closes_at {
-            // What is read can be put again only if it opens before it closes.
+            // Keep the sale valid, so that a caller can read it and put it again.
             (sale.opens_at, sale.opens_local) = (sale.closes_at.saturating_sub(1), None);
         }
     }
@@ -136,7 +136,7 @@ fn change(cx: &mut Context<'_, '_, '_, '_>, before: &Sale, mut sale: Sale) -> Re
     let is_same = *before == sale;
     if !is_same {
         sale.version += 1;
-        tend::save(cx, sale.clone())?;
+        housekeeping::save(cx, sale.clone())?;
     }
     Ok(Answered { replayed: is_same, ..whole(cx, &sale.id)? })
 }
@@ -146,7 +146,7 @@ pub(super) fn find(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Sale, Domai
     Ok(found.ok_or_else(|| Refusal::not_found("sale"))?)
 }
 
-/// The sale as it is now.
+/// Returns the sale with its items as the answer.
 fn whole(cx: &Context<'_, '_, '_, '_>, id: &str) -> Result<Answered<Answer>, DomainError> {
     Ok(Answered::now(read::get(cx, cx.namespace(), id)?.unwrap_or_default()))
 }

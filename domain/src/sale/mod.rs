@@ -1,65 +1,68 @@
 //! Sales: a limited number of units for many users, first come, first served.
 //!
-//! All rows of a sale are in one partition, which applies one order after the other. So no unit is given out twice, and what a user
-//! may have is checked in the step that takes it. Whether a sale is open depends on its times and the time of the log only: no
-//! trigger opens or closes it.
+//! All rows of a sale are in one partition, which applies orders one at a time. So no unit is sold twice, and a user's
+//! limit is checked in the same command that takes the units. Whether a sale is open depends only on its times and the
+//! time of the log entry. No trigger opens or closes it.
+//!
+//! Start with `record` and `command`. An order then passes `order`, `holds`, `pay`, `owner` and `voucher` or `cancel`;
+//! `transition` has what these share. `line` is the waiting line.
 
 mod adjust;
 mod approval;
 mod cancel;
-mod change;
-mod check;
 mod command;
-mod hall;
-mod leavers;
+mod departures;
+mod holds;
+mod housekeeping;
 mod line;
+mod line_record;
 mod manage;
-mod news;
+mod notify;
 mod order;
 mod owner;
 mod pay;
-mod payments;
-mod queue;
+mod payment_metrics;
 mod quote;
 mod read;
 mod record;
+mod seat_map;
 mod seats;
 mod show;
 mod tally;
-mod tend;
 mod terms;
 mod timer;
-mod unpaid;
+mod transition;
 mod uses;
+mod validate;
 mod voucher;
 mod withdrawal;
 
-pub use change::watched;
-pub use check::{check_id, check_order, check_sale};
 pub use command::{
     Answer, CancelOrder, CloseSale, Command, DecideOrder, EndOffers, EndOrder, ExtendVoucher, Kind, Move, MoveInLine,
     OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReturnVoucher, ShopKey, Stocked, Tend, UseVoucher,
 };
-pub use hall::Block;
-pub use leavers::Leavers;
+pub use departures::Leavers;
+pub use holds::earliest_return;
+pub use housekeeping::KEEP_DAYS;
+pub(crate) use housekeeping::timer_dead_lettered;
 pub use line::{Standing, standing, watched_place};
+pub use line_record::{Line, LineTerms, Place, PlaceState, Queue};
 pub use order::{Weighed, weigh};
-pub(crate) use owner::{Orders, given_up};
-pub use payments::{Unknown, payment_outcomes, unknown_payments};
-pub use queue::{Line, LineTerms, Place, PlaceState, Queue};
+pub(crate) use owner::{Orders, dead_lettered};
+pub use payment_metrics::{Unknown, payment_outcomes, unknown_payments};
 pub use quote::{Quote, quote};
 pub use read::{
     Voucher as FoundVoucher, attention, count_attention, everywhere, get, item, list, of_user, order, orders, voucher,
 };
 pub use record::{Counts, Event, Item, Order, OrderState, Refused, Sale, State, Use, Voucher, VoucherState};
+pub use seat_map::Block;
 pub use seats::{Plan, Seat, plan};
 pub use show::free_units;
 pub use tally::{Tally, TallyOfItem};
-pub use tend::KEEP_DAYS;
-pub(crate) use tend::timer_given_up;
 pub use terms::{CancelTerms, CardTerms, RefundStep, Terms};
-pub use unpaid::earliest_return;
+pub use transition::watched;
 pub use uses::uses;
+pub use validate::{check_id, check_order, check_sale};
 pub use withdrawal::withdrawal;
 
 use scheduler::domain::DomainError;
@@ -86,8 +89,8 @@ impl Business for Sales {
             Some(Kind::Close(command)) => manage::close(cx, &command),
             Some(Kind::PlaceOrder(command)) => order::place(cx, command),
             Some(Kind::Tally(command)) => tally::add(cx, command),
-            Some(Kind::UseVoucher(command)) => voucher::take(cx, command),
-            Some(Kind::ReturnVoucher(command)) => voucher::give_back(cx, &command),
+            Some(Kind::UseVoucher(command)) => voucher::redeem(cx, command),
+            Some(Kind::ReturnVoucher(command)) => voucher::return_use(cx, &command),
             Some(Kind::PayOrder(command)) => pay::pay(cx, command),
             Some(Kind::CancelOrder(command)) => cancel::cancel(cx, &command),
             Some(Kind::EndOrder(command)) => owner::end_hold(cx, &command),
@@ -96,7 +99,7 @@ impl Business for Sales {
                 line::end_offers(cx, &manage::find(cx, &command.sale)?).map(|()| Answered::default())
             }
             Some(Kind::Tend(command)) => {
-                tend::tend(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
+                housekeeping::run(cx, manage::find(cx, &command.sale)?, command).map(|()| Answered::default())
             }
             Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_control_level() => {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))
@@ -109,7 +112,7 @@ impl Business for Sales {
     }
 
     fn reads(command: &Command, namespace: &str, call: &mut dyn FnMut(Vec<u8>)) {
-        // Only these come by the hundred thousand.
+        // Only these commands are frequent enough for prefetching to pay.
         match &command.kind {
             Some(Kind::PlaceOrder(command)) => order::reads(command, namespace, call),
             Some(Kind::MoveInLine(command)) => call(keys::place(namespace, &command.sale, &command.user)),

@@ -1,25 +1,25 @@
-//! Orders as those for which payments are made.
+//! The implementation of [`payment::Owner`] for orders, the end of their holds, and their dead letters.
 
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
-use super::change::{self, go, note, save, wrong_state};
 use super::command::{Answer, EndOrder};
 use super::record::{Order, OrderState};
-use super::{payments, unpaid};
+use super::transition::{self, add_event, change_state, save, wrong_state};
+use super::{holds, payment_metrics};
 use crate::business::Answered;
 use crate::context::Context;
+use crate::idempotency::Request;
 use crate::ledger::{self, Account};
 use crate::payment::{self, Outcome, Payment, PaymentState};
 use crate::refusal::Refusal;
-use crate::repeat::Request;
 use crate::triggers::{Named, Purpose};
 use crate::{keys, subject};
 
-/// An operator may say that a payment was not captured when this long nobody could say what became of it: others want the units.
+/// The time after which an operator may resolve a payment without a result. It is short, because other users want the
+/// units.
 const DOUBTED_AFTER: Delay = Delay::from_secs(600);
 
-/// See the module.
 pub(crate) struct Orders;
 
 impl payment::Owner for Orders {
@@ -33,17 +33,17 @@ impl payment::Owner for Orders {
     ) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
-        unpaid::settled(cx, &order)?;
-        payments::count(cx, &order, payment, Outcome::Captured)?;
-        let item = change::item(cx, &order)?;
+        holds::cancel_timer(cx, &order)?;
+        payment_metrics::count(cx, &order, payment, Outcome::Captured)?;
+        let item = transition::item(cx, &order)?;
         let ends = item.voucher_ends(cx.now());
         if ends <= cx.now().as_millis() || item.has_begun(cx.now()) {
-            unpaid::give_up(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
+            holds::abandon(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
             ledger::post(cx, &payment.id, Account::Held, Account::InTransit, payment.captured_won)?;
             payment::refund(cx, payment, "the payment was confirmed too late")?;
         } else {
             order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = ends);
-            go(cx, &mut order, OrderState::Completed, "paid")?;
+            change_state(cx, &mut order, OrderState::Completed, "paid")?;
             ledger::post(cx, &payment.id, Account::Held, Account::Delivered, payment.captured_won)?;
         }
         save(cx, &mut order)
@@ -53,36 +53,36 @@ impl payment::Owner for Orders {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         if order.state() == OrderState::Pending {
-            payments::count(cx, &order, payment, Outcome::Declined)?;
-            unpaid::settled(cx, &order)?;
-            unpaid::give_up(cx, &mut order, OrderState::Failed, &format!("not paid: {}", payment.error))?;
+            payment_metrics::count(cx, &order, payment, Outcome::Declined)?;
+            holds::cancel_timer(cx, &order)?;
+            holds::abandon(cx, &mut order, OrderState::Failed, &format!("not paid: {}", payment.error))?;
         } else if captured {
-            note(cx, &mut order, "money arrived late, it goes back");
+            add_event(cx, &mut order, "money arrived late, it goes back");
         }
         save(cx, &mut order)
     }
 
-    /// The order can be paid again, in what is left of its time.
+    /// Deletes the payment. The order can be paid again in the rest of its hold.
     fn withdraw(&self, cx: &mut Context<'_, '_, '_, '_>, id: &str) -> Result<(), DomainError> {
         let mut order = find(cx, id)?;
         if order.state() != OrderState::Pending {
             return Err(wrong_state(order.state(), "the order does not wait for its payment").into());
         }
-        payments::count(cx, &order, &payment::find(cx, id)?, Outcome::NotReached)?;
+        payment_metrics::count(cx, &order, &payment::find(cx, id)?, Outcome::NotReached)?;
         cx.delete(&keys::payment(cx.namespace(), id))?;
         order.paying_since = 0;
-        note(cx, &mut order, "the provider was not reached");
+        add_event(cx, &mut order, "the provider was not reached");
         match order.state_at(cx.now()) {
-            OrderState::Failed => unpaid::give_up(cx, &mut order, OrderState::Failed, "not paid in time")?,
-            _ => unpaid::hold(cx, &order)?,
+            OrderState::Failed => holds::abandon(cx, &mut order, OrderState::Failed, "not paid in time")?,
+            _ => holds::hold(cx, &order)?,
         }
         save(cx, &mut order)
     }
 
     fn unknown(&self, cx: &mut Context<'_, '_, '_, '_>, payment: &Payment) -> Result<(), DomainError> {
         let mut order = find(cx, &payment.id)?;
-        payments::count(cx, &order, payment, Outcome::Unknown)?;
-        note(cx, &mut order, "the provider's answer is not known: it is asked again");
+        payment_metrics::count(cx, &order, payment, Outcome::Unknown)?;
+        add_event(cx, &mut order, "the provider's answer is not known: it is asked again");
         save(cx, &mut order)
     }
 
@@ -90,9 +90,9 @@ impl payment::Owner for Orders {
         let mut order = find(cx, &payment.id)?;
         settle_attention(cx, &mut order)?;
         match order.state() {
-            _ if payment.is_refunding() => note(cx, &mut order, "a part of the money is back"),
-            OrderState::Cancelled => go(cx, &mut order, OrderState::Refunded, "the money is back")?,
-            _ => note(cx, &mut order, "the money is back"),
+            _ if payment.is_refunding() => add_event(cx, &mut order, "a part of the money is back"),
+            OrderState::Cancelled => change_state(cx, &mut order, OrderState::Refunded, "the money is back")?,
+            _ => add_event(cx, &mut order, "the money is back"),
         }
         save(cx, &mut order)
     }
@@ -101,11 +101,11 @@ impl payment::Owner for Orders {
         let mut order = find(cx, id)?;
         order.attention = true;
         cx.put_raw(&keys::order_attention(cx.namespace(), &order.sale, &order.id), &[])?;
-        note(cx, &mut order, why);
+        add_event(cx, &mut order, why);
         save(cx, &mut order)
     }
 
-    fn waits_for_human(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
+    fn needs_review(&self, cx: &Context<'_, '_, '_, '_>, payment: &Payment) -> Result<bool, DomainError> {
         let order = find(cx, &payment.id)?;
         let doubted = cx.now() >= Timestamp::from_millis(order.paying_since).after(DOUBTED_AFTER);
         Ok(order.attention || doubted && payment.state() == PaymentState::Unknown)
@@ -137,17 +137,17 @@ impl payment::Owner for Orders {
         let mut order = find(cx, id)?;
         request.remember(cx, id, &mut order.requests)?;
         settle_attention(cx, &mut order)?;
-        note(cx, &mut order, what);
+        add_event(cx, &mut order, what);
         save(cx, &mut order)
     }
 }
 
 fn find(cx: &Context<'_, '_, '_, '_>, payment: &str) -> Result<Order, DomainError> {
     let (sale, order) = subject::order_of(payment).ok_or_else(|| Refusal::not_found("order"))?;
-    change::find(cx, sale, order)
+    transition::find(cx, sale, order)
 }
 
-/// Takes an order from the list of those that wait for a human.
+/// Removes an order from the review list.
 fn settle_attention(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
     if std::mem::take(&mut order.attention) {
         cx.delete(&keys::order_attention(cx.namespace(), &order.sale, &order.id))?;
@@ -166,11 +166,11 @@ pub(super) fn end_hold(cx: &mut Context<'_, '_, '_, '_>, command: &EndOrder) -> 
         payment::mark_overdue(cx, &Orders, payment)?;
         return Ok(Answered::now(Answer::default()));
     }
-    unpaid::end(cx, command)
+    holds::end(cx, command)
 }
 
-/// A trigger of an order has become a dead letter: nobody will do what it was for. Nothing of this can be refused.
-pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
+/// Updates an order after one of its triggers has become a dead letter. This cannot be rejected.
+pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
     let Some((sale, order)) = subject::order_of(&trigger.subject) else { return Ok(()) };
     if cx.raw(&keys::order(cx.namespace(), sale, order))?.is_none() {
         return Ok(());
@@ -178,9 +178,9 @@ pub(crate) fn given_up(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Nam
     if trigger.purpose == Purpose::End {
         end_hold(cx, &EndOrder { sale: sale.to_owned(), order: order.to_owned() })?;
     } else if let Some(payment) = payment::get(cx, cx.namespace(), &trigger.subject)? {
-        payment::given_up(cx, &Orders, id, trigger.purpose, payment)?;
+        payment::dead_lettered(cx, &Orders, id, trigger.purpose, payment)?;
     }
-    // There was no room for what comes next: it does not come by itself.
+    // There was no room for the follow-up trigger, so the order would be stuck.
     if cx.take_unscheduled() {
         payment::Owner::needs_attention(&Orders, cx, &trigger.subject, "what comes next could not be scheduled")?;
     }

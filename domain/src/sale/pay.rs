@@ -1,22 +1,22 @@
-//! Paying an order.
+//! Starts the payment of an order.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 
-use super::change::{self, note, save, wrong_state};
 use super::command::{Answer, PayOrder};
 use super::record::{Order, OrderState};
-use super::{seats, unpaid, voucher};
+use super::transition::{self, add_event, save, wrong_state};
+use super::{holds, seats, voucher};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::payment::{self, Payment};
 use crate::refusal::{Detail, Refusal};
 
-/// Has the provider asked for the money. From now on only its answer ends the order.
+/// Schedules the confirmation of the payment. From now on only its result ends the order.
 pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result<Answered<Answer>, DomainError> {
     let PayOrder { sale, order: id, payment, codes } = command;
     let asked = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
-    let mut order = change::find(cx, &sale, &id)?;
+    let mut order = transition::find(cx, &sale, &id)?;
     let subject = order.subject();
     if let Some(before) = payment::get(cx, cx.namespace(), &subject)? {
         let is_same_key = before.payment_key == asked.payment_key;
@@ -40,7 +40,7 @@ pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result
         }
         state => return Err(wrong_state(state, format!("the order is {}: it cannot be paid", state.name())).into()),
     }
-    let providers = change::item(cx, &order)?.providers;
+    let providers = transition::item(cx, &order)?.providers;
     if !providers.is_empty() && !providers.contains(&asked.provider) {
         return Err(Refusal::invalid("provider", format!("{} for this item", providers.join(" or "))).into());
     }
@@ -50,21 +50,21 @@ pub(super) fn pay(cx: &mut Context<'_, '_, '_, '_>, command: PayOrder) -> Result
     if asked.amount_won != order.price_won {
         return Err(Refusal::invalid("amount_won", format!("the price of the order, {}", order.price_won)).into());
     }
-    // Those of a payment whose provider was not reached are as good as new ones.
+    // Reuse the codes of an earlier payment that never reached the provider.
     if order.vouchers.is_empty() {
         order.vouchers = voucher::drawn(cx, &order, codes, 0)?;
     }
     payment::begin(cx, &subject, asked, order.price_won)?;
-    unpaid::let_go(cx, &order)?;
+    holds::unindex(cx, &order)?;
     order.paying_since = now.as_millis();
     seats::occupy(cx, &order)?;
-    change::count(cx, &order, |counts| counts.paying += 1)?;
-    note(cx, &mut order, "the payment begins");
+    transition::count(cx, &order, |counts| counts.paying += 1)?;
+    add_event(cx, &mut order, "the payment begins");
     save(cx, &mut order)?;
     Ok(Answered::now(Answer { order: Some(order), ..Answer::default() }))
 }
 
-/// The order has a payment: a repeat learns what became of it, another one is refused.
+/// Answers for an order that has a payment. A duplicate gets the current state, and another payment is rejected.
 fn again(order: Order, before: &Payment, asked: &payment::Ask) -> Result<Answered<Answer>, DomainError> {
     if (&before.provider, &before.payment_key) != (&asked.provider, &asked.payment_key) {
         let state = before.state().name();

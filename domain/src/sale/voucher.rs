@@ -1,4 +1,5 @@
-//! Vouchers are used, once each or a gift card in parts, and uses are undone.
+//! Issues and redeems vouchers, and undoes their uses. A voucher is used once, except that a gift card is spent in
+//! parts.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -6,17 +7,17 @@ use scheduler::domain::DomainError;
 use super::command::{Answer, ReturnVoucher, ShopKey, UseVoucher};
 use super::record::{Order, Use, Voucher, VoucherPlace, VoucherState};
 use super::uses::{self, Known};
-use super::{change, read};
+use super::{read, transition};
 use crate::business::Answered;
 use crate::context::Context;
 use crate::keys;
 use crate::refusal::{Detail, Refusal};
 use crate::secret::Secret;
 
-/// Characters that are kept of where a voucher was used.
+/// The stored length of the place of use, in characters.
 const SHOP_CHARS_MAX: usize = 64;
 
-/// The vouchers of an order, with these codes.
+/// Indexes the codes, and returns the order's vouchers.
 pub(super) fn drawn(
     cx: &mut Context<'_, '_, '_, '_>,
     order: &Order,
@@ -24,7 +25,7 @@ pub(super) fn drawn(
     expires_at: u64,
 ) -> Result<Vec<Voucher>, DomainError> {
     if codes.len() != order.units as usize {
-        // The item had a price when the order was looked at.
+        // The item had a price when the server checked the order, so it generated no codes. A collision makes it retry.
         return Err(Refusal::collision("code").into());
     }
     for (place, code) in (0..).zip(&codes) {
@@ -39,7 +40,7 @@ pub(super) fn drawn(
     Ok(codes.into_iter().map(voucher).collect())
 }
 
-/// The order will have none: their codes lead nowhere any more.
+/// Removes an order's vouchers and invalidates their codes.
 pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Result<(), DomainError> {
     for code in order.vouchers.drain(..).filter_map(|voucher| voucher.code) {
         cx.delete(&keys::voucher(cx.namespace(), &code.hash))?;
@@ -47,14 +48,14 @@ pub(super) fn forget(cx: &mut Context<'_, '_, '_, '_>, order: &mut Order) -> Res
     Ok(())
 }
 
-pub(super) fn take(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Result<Answered<Answer>, DomainError> {
+pub(super) fn redeem(cx: &mut Context<'_, '_, '_, '_>, command: UseVoucher) -> Result<Answered<Answer>, DomainError> {
     check_request(&command.request)?;
     let mut found = find(cx, &command.code)?;
     check_expected(&found, &command)?;
     let UseVoucher { request, shop, amount_won, key_id, shop_key, .. } = command;
     let now = cx.now();
     let key_id = if cx.has_control_level() { key_id } else { String::new() };
-    let shop = cx.kept(shop, SHOP_CHARS_MAX);
+    let shop = cx.truncate(shop, SHOP_CHARS_MAX);
     let new = Use { request, at: now.as_millis(), log_index: cx.index(), shop, returned: 0, amount_won, key_id };
     match uses::find(cx, &found, &new.request)? {
         Some(Known::Use(_, first)) => {
@@ -133,7 +134,7 @@ fn use_returned(at: u64) -> Refusal {
     Refusal::named("USE_RETURNED", text, [Detail::at("returnedAt", at)])
 }
 
-pub(super) fn give_back(
+pub(super) fn return_use(
     cx: &mut Context<'_, '_, '_, '_>,
     command: &ReturnVoucher,
 ) -> Result<Answered<Answer>, DomainError> {
@@ -191,12 +192,12 @@ fn save(cx: &mut Context<'_, '_, '_, '_>, found: &mut read::Voucher, before: (u3
     if cx.has_control_level() {
         found.voucher_mut().is_counted = true;
         let after = counted(found.voucher());
-        change::count(cx, &found.order, |counts| {
+        transition::count(cx, &found.order, |counts| {
             counts.used = counts.used + after.0 - before.0;
             counts.spent_won = counts.spent_won + after.1 - before.1;
         })?;
     }
-    change::save(cx, &mut found.order)
+    transition::save(cx, &mut found.order)
 }
 
 fn revoked(at: u64) -> Refusal {

@@ -1,12 +1,12 @@
-//! Series: work that recurs.
+//! Series: recurring work.
 //!
-//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Occur`], and that one command
-//! schedules the work of an occurrence and the next timer. Dates are calculated by the leader and travel in commands, so replicas with
-//! different zone data stay identical.
+//! A series that is not paused has one trigger of its own, its timer. The leader completes the timer with [`Occur`],
+//! and that one command schedules both the work of an occurrence and the next timer. The leader calculates the dates
+//! and puts them in the command, so replicas with different time zone data stay identical.
 
 mod command;
 mod manage;
-mod occur;
+mod occurrence;
 mod read;
 mod record;
 mod run_now;
@@ -23,7 +23,7 @@ pub use record::{
 };
 pub use scheduler::record::SERIES_TOPIC as TIMER_TOPIC;
 pub use skipping::{SKIPS_BEFORE_WARNING, for_each_skipping};
-pub(crate) use timer::given_up;
+pub(crate) use timer::dead_lettered;
 pub use timer::series_of_timer;
 pub use verify::verify;
 pub use work::{LABEL, WORK_PREFIX, work};
@@ -35,7 +35,7 @@ use crate::business::{Answered, Business};
 use crate::context::Context;
 use crate::keys;
 
-/// Occurrences that did not run which a series keeps.
+/// The most skipped occurrences that a series lists.
 pub const NOT_RUN_MAX: usize = 32;
 
 /// The business of series.
@@ -52,7 +52,9 @@ impl Business for Recurring {
         let id = command.series.as_str();
         match command.kind {
             Some(Kind::Put(put)) => manage::put(cx, id, *put),
-            Some(Kind::Occur(occurred)) => occur::occur(cx, id, *occurred).map(|()| Answered::now(Answer::default())),
+            Some(Kind::Occur(occurred)) => {
+                occurrence::occur(cx, id, *occurred).map(|()| Answered::now(Answer::default()))
+            }
             Some(Kind::Pause(())) => manage::pause(cx, id),
             Some(Kind::Resume(resume)) => manage::resume(cx, id, resume),
             Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),

@@ -1,8 +1,7 @@
-//! Gifts from the wish to the end, over the scheduler's machine, with virtual time.
+//! The whole life of gifts, on the scheduler's state machine and in virtual time.
 //!
-//! After every entry, in stories as in random runs, [`invariants`] are checked.
+//! The [`invariants`] are checked after every entry, in scenarios and in random runs.
 
-mod at_once;
 mod audit;
 mod cost;
 mod delivered;
@@ -11,9 +10,9 @@ mod golden;
 mod invariants;
 mod lifetime;
 mod manage;
-mod moves;
 mod notification;
 mod payment;
+mod prefetch;
 mod privacy;
 mod random;
 mod receive;
@@ -27,3 +26,4 @@ mod shop;
 mod stalled;
 mod users;
 mod world;
+mod zone_moves;

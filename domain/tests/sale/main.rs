@@ -1,12 +1,12 @@
-//! The sale domain in a real partition: the scheduler's machine over rows in memory.
+//! Sales, wallets and debounce on the scheduler's state machine, over rows in memory.
 
 mod adjustments;
 mod approval;
 mod cards;
 mod debounce;
+mod departures;
 mod docs;
 mod golden;
-mod leavers;
 mod line;
 mod orders;
 mod overdue;

@@ -1,12 +1,12 @@
-//! The small files: whose the directory is, and where the rows of each partition lie.
+//! Checks the small files, which name the directory's owner and each partition's rows directory.
 
 use std::fs;
 
-use super::{Damage, Look};
+use super::{Checker, Damage};
 use crate::identity::offline;
-use crate::store::{Current, Place};
+use crate::store::{Current, GroupDir};
 
-impl Look<'_> {
+impl Checker<'_> {
     pub(super) fn owner(&mut self) {
         let dir = self.dir;
         match offline::owner(dir) {
@@ -16,7 +16,8 @@ impl Look<'_> {
         match offline::heard_is_whole(dir) {
             Ok(0) => {}
             Ok(torn) => {
-                let what = format!("its last line is torn: a start drops its {torn} bytes, which were never relied on");
+                let what =
+                    format!("its last line is torn: the next start discards these {torn} bytes, which were never used");
                 self.found(&dir.join("HEARD"), None, what, None);
             }
             Err(reason) => self.found(&dir.join("HEARD"), None, reason, Some(Damage::Identity)),
@@ -26,14 +27,14 @@ impl Look<'_> {
             let name = name.to_string_lossy();
             if !["NODE", "HEARD", "LOCK", "DRAINED", "PINS", "log", "state"].contains(&&*name) {
                 let written = name.ends_with(".tmp");
-                let what = if written { "left over from a write that was cut off" } else { "not of this program" };
+                let what = if written { "left over from an interrupted write" } else { "not a Bosingak file" };
                 self.found(&entry.path(), None, what, None);
             }
         }
     }
 
-    /// Every partition that has a directory, or should have one.
-    pub(super) fn places(&mut self) -> Vec<(u32, Place)> {
+    /// Returns the partitions that have a directory, and reports other entries under `state`.
+    pub(super) fn places(&mut self) -> Vec<(u32, GroupDir)> {
         let state = self.dir.join("state");
         let partitions = self.summary.owner.as_ref().map(|owner| owner.2);
         let mut numbers = Vec::new();
@@ -43,7 +44,7 @@ impl Look<'_> {
                     let name = entry.file_name().to_string_lossy().into_owned();
                     match name.parse::<u32>() {
                         Ok(number) if partitions.is_none_or(|partitions| number < partitions) => numbers.push(number),
-                        _ => self.found(&entry.path(), None, "is no partition of this cluster", None),
+                        _ => self.found(&entry.path(), None, "not a partition of this cluster", None),
                     }
                 }
             }
@@ -53,17 +54,17 @@ impl Look<'_> {
             Err(e) => self.found(&state, None, format!("cannot be read: {e}"), Some(Damage::Unreadable)),
         }
         numbers.sort_unstable();
-        numbers.into_iter().map(|number| (number, Place::new(state.join(number.to_string())))).collect()
+        numbers.into_iter().map(|number| (number, GroupDir::new(state.join(number.to_string())))).collect()
     }
 
-    /// The replica in a place, if one is there.
-    pub(super) fn current(&mut self, place: &Place) -> Option<Current> {
+    /// Returns the partition's `CURRENT` record if it has a replica.
+    pub(super) fn current(&mut self, place: &GroupDir) -> Option<Current> {
         match place.read() {
-            // Replica 0 says that there was one.
+            // Replica id 0 means that the replica was removed.
             Ok(current) => {
                 let rows = place.all_rows();
                 if current.is_none() && !rows.is_empty() {
-                    let what = "there are rows and no file that says which count: a start deletes them";
+                    let what = "is missing, but rows directories exist: the next start would delete them";
                     self.found(&place.current_file(), None, what, Some(Damage::Identity));
                 }
                 current.filter(|current| current.replica > 0)
@@ -79,23 +80,28 @@ impl Look<'_> {
         }
     }
 
-    /// Names what a start deletes or goes on with. Whether other rows are among it.
-    pub(super) fn leftovers(&mut self, place: &Place, current: &Current) -> bool {
+    /// Reports leftovers that a start would delete or resume. Returns whether they include other rows directories.
+    pub(super) fn leftovers(&mut self, place: &GroupDir, current: &Current) -> bool {
         let rows = place.rows(current);
         let others: Vec<_> = place.all_rows().into_iter().filter(|dir| *dir != rows).collect();
         for dir in &others {
-            self.found(dir, None, "rows that do not count any more: a start deletes them", None);
+            self.found(dir, None, "obsolete rows: the next start deletes them", None);
         }
         let incoming = place.incoming();
         if incoming.exists() {
             let files = fs::read_dir(&incoming).map_or(0, |entries| entries.count());
             let what = format!(
-                "{files} files of a snapshot on its way: its sender compares their checksums before it goes on"
+                "{files} files of a partly received snapshot: their checksums are verified if the transfer resumes"
             );
             self.found(&incoming, None, what, None);
         }
         if place.outgoing_dir().exists() {
-            self.found(&place.outgoing_dir(), None, "a checkpoint that was being sent: a start deletes it", None);
+            self.found(
+                &place.outgoing_dir(),
+                None,
+                "a checkpoint that was being sent: the next start deletes it",
+                None,
+            );
         }
         !others.is_empty()
     }

@@ -1,24 +1,25 @@
-//! RocksDB's `CURRENT` and MANIFEST, record by record.
+//! Checks RocksDB's `CURRENT` and every record of its MANIFEST.
 //!
-//! RocksDB takes a record that is longer than the file for a torn write and one of zeros for padding, and goes on with fewer or older
-//! tables than there are. The records are `masked crc32c | length | type | payload` in blocks of 32 KiB.
+//! RocksDB treats a record that extends past the end of the file as a torn write, and zeros as padding. It then opens
+//! with fewer or older tables and reports no error. Records are `masked crc32c | length | type | payload`, in blocks of
+//! 32 KiB.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 const BLOCK: usize = 32 << 10;
 const HEAD: usize = 7;
-/// The types with a number of the log behind the head, which a file that is reused has.
+/// The record types of recycled files, which have a log number after the head.
 const RECYCLABLE: std::ops::RangeInclusive<u8> = 5..=8;
 
-/// Damage.
+/// Damage found in a file.
 pub(super) struct Bad {
     pub(super) path: PathBuf,
     pub(super) offset: Option<u64>,
     pub(super) what: String,
 }
 
-/// Reads both. The end of the MANIFEST when that is torn: where it begins and how long it is.
+/// Checks both files. Returns the path, offset and length of the MANIFEST's torn tail, if it has one.
 pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, Bad> {
     let bad = |path: &Path, offset, what: String| Bad { path: path.to_owned(), offset, what };
     let current = dir.join("CURRENT");
@@ -31,7 +32,7 @@ pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, Bad> {
     };
     let path = dir.join(name);
     let bytes =
-        fs::read(&path).map_err(|e| bad(&path, None, format!("CURRENT names it, and it cannot be read: {e}")))?;
+        fs::read(&path).map_err(|e| bad(&path, None, format!("is named in CURRENT, but cannot be read: {e}")))?;
     match records(&bytes) {
         Ok(end) if end == bytes.len() => Ok(None),
         Ok(end) => Ok(Some((path, end as u64, (bytes.len() - end) as u64))),
@@ -39,10 +40,10 @@ pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, Bad> {
     }
 }
 
-/// Where the whole records end; what is behind is a record cut off by the end of the file.
+/// Returns the offset after the last complete record. Anything beyond it was cut off by the end of the file.
 fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
     let mut at = 0;
-    // A record may be in several pieces: none of it counts before the last is there.
+    // A record may have several fragments, and is complete only with the last one.
     let mut whole = 0;
     let mut inside = false;
     while at < bytes.len() {
@@ -50,7 +51,7 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
         if left < HEAD {
             let padding = &bytes[at..bytes.len().min(at + left)];
             if padding.iter().any(|byte| *byte != 0) {
-                return Err((at, "the end of a block is not empty"));
+                return Err((at, "the padding at the end of a block is not zero"));
             }
             at += padding.len();
             continue;
@@ -59,7 +60,7 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
         let (length, kind) = (usize::from(u16::from_le_bytes([head[4], head[5]])), head[6]);
         let size = HEAD + length + if RECYCLABLE.contains(&kind) { 4 } else { 0 };
         if !(1..=8).contains(&kind) {
-            return Err((at, "no record is there"));
+            return Err((at, "invalid record type"));
         }
         if size > left {
             return Err((at, "a record is longer than its block"));
@@ -71,7 +72,7 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
         }
         let (begins, ends) = (matches!(kind, 1 | 2 | 5 | 6), matches!(kind, 1 | 4 | 5 | 8));
         if begins == inside {
-            return Err((at, "a piece of a record is missing"));
+            return Err((at, "a fragment of a record is missing"));
         }
         inside = !ends;
         at += size;
@@ -79,11 +80,11 @@ fn records(bytes: &[u8]) -> Result<usize, (usize, &'static str)> {
             whole = at;
         }
     }
-    // Padding behind the last record belongs to it.
+    // Padding after the last record belongs to it.
     Ok(if inside || at < bytes.len() { whole } else { bytes.len() })
 }
 
-/// As RocksDB stores it, so that a checksum of something that holds checksums is still one.
+/// Masks a checksum as RocksDB does, so that data with embedded checksums can be checksummed safely.
 fn masked(crc: u32) -> u32 {
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
@@ -104,7 +105,7 @@ const TABLE: [u32; 256] = {
     table
 };
 
-/// CRC-32 with Castagnoli's polynomial; `crc32fast` has the other one.
+/// Computes CRC-32C (Castagnoli). `crc32fast` implements only the IEEE polynomial.
 fn crc32c(bytes: &[u8]) -> u32 {
     !bytes.iter().fold(!0, |crc: u32, byte| crc >> 8 ^ TABLE[usize::from(crc as u8 ^ byte)])
 }
@@ -127,7 +128,7 @@ mod tests {
         record
     }
 
-    /// Red when a record of zeros is passed over, or a checksum is not compared.
+    /// Fails if a record of zeros is skipped, or a checksum is ignored.
     #[test]
     fn every_flip_is_told_or_takes_the_end_for_torn() {
         let file = [record(1, b"first"), record(2, b"second"), record(4, b"'s end"), record(1, b"third")].concat();
@@ -137,7 +138,7 @@ mod tests {
             for bit in 0..8 {
                 let mut flipped = file.clone();
                 flipped[at] ^= 1 << bit;
-                // A length beyond the end is what a torn record looks like too.
+                // A length beyond the end of the file looks the same as a torn record.
                 let found = records(&flipped);
                 assert!(found.is_err() || found.is_ok_and(|end| end < file.len()), "byte {at}, bit {bit}: {found:?}");
             }

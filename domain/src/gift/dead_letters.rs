@@ -1,0 +1,45 @@
+//! Handles the dead letters of gifts.
+
+use scheduler::domain::DomainError;
+
+use crate::context::Context;
+use crate::triggers::{Named, Purpose};
+use crate::{keys, notification, payment};
+
+use super::{Gift, Gifts, State, needs_attention, send, undelivered};
+
+/// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected.
+///
+/// A trigger that the gift no longer waits for changes nothing.
+pub(crate) fn dead_lettered(cx: &mut Context<'_, '_, '_, '_>, id: &str, trigger: &Named) -> Result<(), DomainError> {
+    if trigger.purpose == Purpose::Notify {
+        // A notification changes the gift only if it was to deliver the link.
+        return match notification::dead_lettered(cx, &trigger.subject, trigger.number)? {
+            Some(news) if news.news().brings_gift() => undelivered::dead_lettered(cx, &trigger.subject, &news),
+            _ => Ok(()),
+        };
+    }
+    let key = keys::gift(cx.namespace(), &trigger.subject);
+    let Some(gift) = cx.get::<Gift>("gift", &key)? else { return Ok(()) };
+    let payment = payment::find(cx, &gift.id)?;
+    let is_waited_for = match trigger.purpose {
+        Purpose::Find => gift.state() == State::SendUnknown,
+        Purpose::Remind | Purpose::Expire => gift.state().is_held() && gift.clock_trigger == id,
+        _ => false,
+    };
+    match trigger.purpose {
+        Purpose::Pay | Purpose::Query | Purpose::Refund => {
+            payment::dead_lettered(cx, &Gifts, id, trigger.purpose, payment)?;
+        }
+        Purpose::Send if gift.send_trigger == id => send::dead_lettered(cx, gift)?,
+        purpose if is_waited_for => {
+            drop(needs_attention(cx, &gift.id, &format!("the trigger that was to {} was given up", purpose.name()))?)
+        }
+        _ => {}
+    }
+    // There was no room for the follow-up trigger, so the gift would be stuck.
+    if cx.take_unscheduled() {
+        needs_attention(cx, &trigger.subject, "what comes next could not be scheduled")?;
+    }
+    Ok(())
+}

@@ -1,0 +1,58 @@
+//! Builds the notifications about a gift and chooses their addressees.
+
+use scheduler::domain::DomainError;
+
+use crate::context::Context;
+use crate::notification::{self, Channel, News, Notice, Party};
+
+use super::record::Gift;
+
+/// Schedules a notification for now. Returns false if none will be sent, for example because no channel reaches the
+/// addressee.
+pub(super) fn send(cx: &mut Context<'_, '_, '_, '_>, gift: &Gift, news: News) -> Result<bool, DomainError> {
+    send_except(cx, gift, news, &[])
+}
+
+/// Works like [`send`], but skips the channels in `failed`.
+pub(super) fn send_except(
+    cx: &mut Context<'_, '_, '_, '_>,
+    gift: &Gift,
+    news: News,
+    failed: &[Channel],
+) -> Result<bool, DomainError> {
+    // The notification would keep personal data that `save` is about to erase.
+    if gift.erased && gift.has_ended() && news != News::Attention {
+        return Ok(false);
+    }
+    let overwritten = (gift.recipient_erased && gift.has_ended()).then(|| {
+        let mut copy = Box::new(gift.clone());
+        copy.erase_recipient();
+        copy
+    });
+    let gift = overwritten.as_deref().unwrap_or(gift);
+    let to = match news {
+        News::Arrived | News::ExpiresSoon => Some(gift.recipient().clone()),
+        News::Attention | News::TerminalLocked | News::Unspecified => None,
+        _ => Some(gift.sender().clone()),
+    };
+    let mut channels = to.as_ref().map_or(vec![Channel::Operator], Party::news_channels);
+    channels.retain(|channel| !failed.contains(channel));
+    let product = gift.product();
+    let notice = Notice {
+        gift: gift.id.clone(),
+        news: news.into(),
+        to,
+        channels: channels.into_iter().map(i32::from).collect(),
+        product: product.name.clone(),
+        brand: product.brand.clone(),
+        price_won: product.price_won,
+        sender_name: gift.sender().name.clone(),
+        recipient_name: gift.recipient().name.clone(),
+        send_at: gift.send_at,
+        expires_at: gift.expires_at,
+        reason: gift.trouble.clone(),
+        holder: if news.has_link() { gift.holder } else { 0 },
+        ..Notice::default()
+    };
+    notification::schedule(cx, &notice)
+}

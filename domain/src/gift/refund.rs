@@ -1,0 +1,24 @@
+//! Refunds of gifts.
+
+use scheduler::domain::DomainError;
+
+use crate::context::Context;
+use crate::ledger::{self, Account};
+use crate::payment::{self, Payment};
+
+use super::record::Gift;
+
+/// Moves the gift's money from the account `from` into transit, and requests the refund.
+pub(super) fn start_refund(
+    cx: &mut Context<'_, '_, '_, '_>,
+    gift: &Gift,
+    from: Account,
+    reason: &str,
+) -> Result<Payment, DomainError> {
+    let mut payment = payment::find(cx, &gift.id)?;
+    if from != Account::InTransit {
+        ledger::post(cx, &gift.id, from, Account::InTransit, payment.captured_won)?;
+    }
+    payment::refund(cx, &mut payment, reason)?;
+    Ok(payment)
+}

@@ -1,0 +1,94 @@
+//! Moves a gift when new time zone data gives its local time another timestamp.
+
+use scheduler::command::{LocalTime, Reschedule, When};
+use scheduler::domain::DomainError;
+use scheduler::store::{Read, StoreError};
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use super::{Gift, State, add_event, find, save, validate};
+use crate::business::{Answered, Business};
+use crate::context::Context;
+use crate::{keys, stored};
+
+/// The business of [`Move`]. It answers whether the gift has moved.
+#[derive(Clone, Copy, Debug)]
+pub struct Moves;
+
+/// Moves an unsent gift to another timestamp. Does nothing if its time has changed or arrived in the meantime.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Move {
+    #[prost(string, tag = "1")]
+    pub gift: String,
+    /// The current timestamp, in milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub from: u64,
+    /// The new timestamp. If it has passed, the gift is sent at once.
+    #[prost(uint64, tag = "3")]
+    pub to: u64,
+    /// The gift's local time, with the new version of the zone data.
+    #[prost(message, optional, tag = "4")]
+    pub local: Option<LocalTime>,
+}
+
+impl Business for Moves {
+    const NUMBER: u32 = 8;
+    const LEVEL: u32 = LEVEL_CORRECTED;
+    type Command = Move;
+    type Answer = bool;
+
+    fn apply(cx: &mut Context<'_, '_, '_, '_>, command: Move) -> Result<Answered<bool>, DomainError> {
+        validate::local(command.local.as_ref())?;
+        let mut gift = find(cx, &command.gift)?;
+        let both = gift.local.as_ref().zip(command.local.as_ref());
+        let is_same = both.is_some_and(|(old, new)| *old == LocalTime { tzdb: old.tzdb.clone(), ..new.clone() });
+        if !waits(&gift) || gift.send_at != command.from || !is_same {
+            return Ok(Answered::now(false));
+        }
+        // An unpaid gift has no send trigger yet.
+        if gift.state() == State::Reserved {
+            let reschedule = Reschedule {
+                namespace: cx.namespace().to_owned(),
+                id: gift.send_trigger.clone(),
+                when: Some(When::At(command.to)),
+                local: command.local.clone(),
+                ..Reschedule::default()
+            };
+            if cx.reschedule(reschedule)?.is_err() {
+                return Ok(Answered::now(false));
+            }
+        }
+        (gift.send_at, gift.local) = (command.to, command.local);
+        add_event(cx, &mut gift, "moved, because the rules of its time zone have changed");
+        save(cx, &mut gift)?;
+        Ok(Answered::now(true))
+    }
+}
+
+/// An unsent gift that has a local time.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LocalGift {
+    pub namespace: String,
+    pub id: String,
+    /// The timestamp that the local time was resolved to, in milliseconds.
+    pub send_at: u64,
+    pub local: LocalTime,
+}
+
+/// Scans the next `rows_max` gifts of all namespaces. Returns the unsent ones that have a local time, and the key to
+/// continue at if there may be more.
+pub fn local_gifts(
+    rows: &dyn Read,
+    from: Option<&[u8]>,
+    rows_max: usize,
+) -> Result<(Vec<LocalGift>, Option<Vec<u8>>), StoreError> {
+    let (gifts, next) = stored::page::<Gift>(rows, "gift", keys::GIFT, from, rows_max)?;
+    let waiting = gifts.into_iter().filter(|(_, gift)| waits(gift));
+    let local = |(namespace, gift): (String, Gift)| {
+        Some(LocalGift { namespace, id: gift.id, send_at: gift.send_at, local: gift.local? })
+    };
+    Ok((waiting.filter_map(local).collect(), next))
+}
+
+fn waits(gift: &Gift) -> bool {
+    matches!(gift.state(), State::PendingPayment | State::Reserved)
+}

@@ -1,0 +1,169 @@
+//! The housekeeping of a sale, which one trigger at a time drives.
+//!
+//! At the opening it admits the first users. From a day after closing it deletes places, and later the orders that are
+//! past their retention, a few in each step.
+
+use std::ops::ControlFlow;
+
+use scheduler::domain::DomainError;
+use scheduler::lane::Generation;
+use scheduler::store::Read;
+
+use super::command::{Kind, Tend};
+use super::line_record::{Place, PlaceState};
+use super::record::{Order, OrderState, Sale};
+use super::{departures, line, read, timer, voucher};
+use crate::context::Context;
+use crate::triggers::{self, Named, Purpose};
+use crate::{keys, payment, stored, subject};
+
+/// The default retention of orders: five years.
+pub const KEEP_DAYS: u32 = 1_827;
+const DAY_MS: u64 = 86_400_000;
+/// The longest pause between steps. A sale may close later than a trigger can be scheduled.
+const YEAR_MS: u64 = 365 * DAY_MS;
+const PLACES_PER_STEP: usize = 100;
+/// Each order has up to 14 rows.
+const ORDERS_PER_STEP: usize = 10;
+/// The most rows that one step deletes from each table of an order's history.
+const HISTORY_PER_STEP: usize = 50;
+
+/// Writes a changed sale, admits users if there is room, and reschedules its housekeeping.
+pub(super) fn save(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale) -> Result<(), DomainError> {
+    triggers::drop_quietly(cx, &sale.timer)?;
+    line::refill(cx, &sale)?;
+    // Users may still wait in a line that was removed.
+    let has_line = sale.line.is_some() || line::counters(cx, cx.namespace(), &sale.id)?.waiting() > 0;
+    let opens_later = has_line && cx.now().as_millis() < sale.opens_at;
+    let due = if opens_later { sale.opens_at } else { sweeps_from(&sale) };
+    schedule_next(cx, &mut sale, due, Tend::default())
+}
+
+fn sweeps_from(sale: &Sale) -> u64 {
+    sale.closes_at.saturating_add(DAY_MS)
+}
+
+fn schedule_next(
+    cx: &mut Context<'_, '_, '_, '_>,
+    sale: &mut Sale,
+    due: u64,
+    progress: Tend,
+) -> Result<(), DomainError> {
+    let command = Kind::Tend(Tend { sale: sale.id.clone(), version: sale.version, ..progress });
+    let due = due.min(cx.now().as_millis() + YEAR_MS);
+    sale.timer = timer::set(cx, &subject::of_sale(&sale.id), Purpose::Tend, due, command)?;
+    cx.put(&keys::sale(cx.namespace(), &sale.id), sale)
+}
+
+pub(super) fn run(cx: &mut Context<'_, '_, '_, '_>, mut sale: Sale, mut progress: Tend) -> Result<(), DomainError> {
+    let now = cx.now().as_millis();
+    if progress.version != sale.version {
+        // The sale was changed after this trigger had fired, and has a newer trigger.
+        return Ok(());
+    }
+    if now < sweeps_from(&sale) {
+        return save(cx, sale);
+    }
+    if sweep_places(cx, &sale, &mut progress)? || departures::sweep(cx, &sale.id)? {
+        return schedule_next(cx, &mut sale, now, progress);
+    }
+    let keep_ms = u64::from(if sale.keep_days == 0 { KEEP_DAYS } else { sale.keep_days }) * DAY_MS;
+    let earliest = sale.closes_at + keep_ms;
+    if now < earliest {
+        return schedule_next(cx, &mut sale, earliest, Tend::default());
+    }
+    let orders = read::orders(cx, cx.namespace(), &sale.id, &progress.after_order, ORDERS_PER_STEP)?;
+    let has_more = orders.len() == ORDERS_PER_STEP;
+    for order in orders {
+        let id = order.id.clone();
+        if !sweep_order(cx, order, keep_ms)? {
+            return schedule_next(cx, &mut sale, now, progress);
+        }
+        progress.after_order = id;
+    }
+    if has_more {
+        schedule_next(cx, &mut sale, now, progress)
+    } else {
+        schedule_next(cx, &mut sale, now + YEAR_MS, Tend::default())
+    }
+}
+
+/// Deletes some places, and returns whether there were any.
+fn sweep_places(cx: &mut Context<'_, '_, '_, '_>, sale: &Sale, progress: &mut Tend) -> Result<bool, DomainError> {
+    let namespace = cx.namespace();
+    let from = [keys::place(namespace, &sale.id, &progress.after_user), vec![0]].concat();
+    let (_, to) = keys::within_sale(keys::PLACE, namespace, &sale.id);
+    let places: Vec<Place> = stored::scan(cx, "place", &from, &to, PLACES_PER_STEP)?;
+    let Some(last) = places.last() else { return Ok(false) };
+    progress.after_user.clone_from(&last.user);
+    let mut line = line::counters(cx, namespace, &sale.id)?;
+    line.clear();
+    for place in &places {
+        if place.state() == PlaceState::Active {
+            line.count_end(cx.now());
+        }
+        cx.delete(&keys::place(namespace, &sale.id, &place.user))?;
+    }
+    cx.put(&keys::line(namespace, &sale.id), &line)?;
+    Ok(true)
+}
+
+/// Deletes an order that is old enough and settled. Its units and seats stay sold. Returns false if its history needs
+/// another step.
+fn sweep_order(cx: &mut Context<'_, '_, '_, '_>, mut order: Order, keep_ms: u64) -> Result<bool, DomainError> {
+    let namespace = cx.namespace();
+    let ended = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed, u64::max);
+    // The balance of an expired gift card can still be claimed.
+    let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked == 0 && voucher.balance_won() > 0);
+    let keep_ms = if has_balance { keep_ms.max(u64::from(KEEP_DAYS) * DAY_MS) } else { keep_ms };
+    let is_owed = payment::get(cx, namespace, &order.subject())?.is_some_and(|payment| payment.is_refunding());
+    if cx.now().as_millis() < ended.saturating_add(keep_ms)
+        || is_owed
+        || order.attention
+        || order.state() == OrderState::Pending
+    {
+        return Ok(true);
+    }
+    if !sweep_history(cx, &order)? {
+        return Ok(false);
+    }
+    voucher::forget(cx, &mut order)?;
+    payment::archive(cx, &order.subject())?;
+    cx.delete(&keys::buyer(namespace, &order.sale, &order.pool(), &order.user))?;
+    cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.made)))?;
+    cx.delete(&keys::order(namespace, &order.sale, &order.id))?;
+    Ok(true)
+}
+
+/// Deletes some of an order's requests and archived uses. Returns whether none is left.
+fn sweep_history(cx: &mut Context<'_, '_, '_, '_>, order: &Order) -> Result<bool, DomainError> {
+    for table in [keys::REQUEST, keys::VOUCHER_REQUEST, keys::VOUCHER_USE] {
+        let (from, to) = keys::within_sale(table, cx.namespace(), &order.subject());
+        let mut found = Vec::new();
+        cx.scan(&from, &to, &mut |key, _| {
+            found.push(key.to_vec());
+            if found.len() < HISTORY_PER_STEP { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        found.iter().try_for_each(|key| cx.delete(key))?;
+        if found.len() == HISTORY_PER_STEP {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Handles the dead letter of a sale's trigger. Work that the whole line depends on is done at once. The end of a
+/// single place is left for an operator to requeue, because only its payload names the user.
+pub(crate) fn timer_dead_lettered(
+    cx: &mut Context<'_, '_, '_, '_>,
+    id: &str,
+    trigger: &Named,
+) -> Result<(), DomainError> {
+    let Some((sale, _)) = subject::order_of(&trigger.subject) else { return Ok(()) };
+    let Some(sale) = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))? else { return Ok(()) };
+    match trigger.purpose {
+        Purpose::Offer => line::end_offers(cx, &sale),
+        Purpose::Tend if sale.timer == id => save(cx, sale),
+        _ => Ok(()),
+    }
+}

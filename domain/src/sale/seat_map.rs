@@ -1,0 +1,94 @@
+//! The seat map of an item: blocks of rows, and the names of seats.
+//!
+//! `A-3-12` is section A, row 3, seat 12. A block without rows has names like `A-12`, and one without a section `12`.
+
+use std::ops::RangeInclusive;
+
+/// Rows of equal length in one section.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Block {
+    /// Empty: seats have only numbers.
+    #[prost(string, tag = "1")]
+    pub section: String,
+    /// The number of rows; 0: seat names have no row.
+    #[prost(uint32, tag = "2")]
+    pub rows: u32,
+    /// Seats are numbered from 1 in each row.
+    #[prost(uint32, tag = "3")]
+    pub seats_per_row: u32,
+    /// The number of the first row; 0 without rows.
+    #[prost(uint32, tag = "4")]
+    pub first_row: u32,
+}
+
+/// A parsed seat name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct SeatName<'a> {
+    pub section: &'a str,
+    /// 0: none.
+    pub row: u32,
+    pub seat: u32,
+}
+
+impl SeatName<'_> {
+    /// Parses a name. Only one spelling is accepted for each seat, because the name is its key.
+    pub fn parse(name: &str) -> Option<SeatName<'_>> {
+        let number = |text: &str| text.parse().ok().filter(|_| !text.starts_with(['0', '+']));
+        let Some((section, rest)) = name.split_once('-') else {
+            return Some(SeatName { section: "", row: 0, seat: number(name)? });
+        };
+        let (row, seat) = match rest.split_once('-') {
+            Some((row, seat)) => (number(row)?, number(seat)?),
+            None => (0, number(rest)?),
+        };
+        (!section.is_empty()).then_some(SeatName { section, row, seat })
+    }
+}
+
+impl Block {
+    /// Returns the number of seats.
+    pub fn count(&self) -> u64 {
+        u64::from(self.rows.max(1)) * u64::from(self.seats_per_row)
+    }
+
+    /// Returns the names of its seats, row by row.
+    pub fn names(&self) -> impl Iterator<Item = String> + '_ {
+        self.row_numbers().flat_map(move |row| (1..=self.seats_per_row).map(move |seat| self.name(row, seat)))
+    }
+
+    /// Returns the name of the first seat.
+    pub(super) fn first_seat(&self) -> String {
+        self.name(self.first_row, 1)
+    }
+
+    fn name(&self, row: u32, seat: u32) -> String {
+        match (self.section.as_str(), row) {
+            ("", _) => seat.to_string(),
+            (section, 0) => format!("{section}-{seat}"),
+            (section, row) => format!("{section}-{row}-{seat}"),
+        }
+    }
+
+    /// Returns the index of a seat in the block, counted row by row from 0.
+    pub(super) fn index_of(&self, name: SeatName<'_>) -> Option<usize> {
+        let is_here =
+            self.section == name.section && self.row_numbers().contains(&name.row) && name.seat <= self.seats_per_row;
+        is_here.then(|| ((name.row - self.first_row) * self.seats_per_row + name.seat - 1) as usize)
+    }
+
+    /// Returns the number of rows that both blocks have.
+    pub(super) fn shared_rows(&self, other: &Block) -> u32 {
+        let last = *self.row_numbers().end().min(other.row_numbers().end());
+        if self.section == other.section { (last + 1).saturating_sub(self.first_row.max(other.first_row)) } else { 0 }
+    }
+
+    /// Returns whether `blocks`, which must share no rows, contain all seats of this block.
+    pub(super) fn is_within(&self, blocks: &[Block]) -> bool {
+        let wide_enough = blocks.iter().filter(|block| block.seats_per_row >= self.seats_per_row);
+        wide_enough.map(|block| block.shared_rows(self)).sum::<u32>() == self.rows.max(1)
+    }
+
+    fn row_numbers(&self) -> RangeInclusive<u32> {
+        self.first_row..=self.first_row + self.rows.saturating_sub(1)
+    }
+}

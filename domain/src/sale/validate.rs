@@ -1,0 +1,196 @@
+//! Validation of sales and orders. The server checks before it proposes, and apply checks again.
+
+use std::ops::RangeInclusive;
+
+use super::command::PlaceOrder;
+use super::line_record::LineTerms;
+use super::record::{Item, Sale};
+use super::show;
+use crate::refusal::Refusal;
+use crate::user_id::check_user;
+
+/// The most items in a sale.
+const ITEMS_MAX: usize = 64;
+/// The most units of an item.
+const STOCK_MAX: u32 = 10_000_000;
+/// The highest limit of units per user.
+const USER_LIMIT_MAX: u32 = 100;
+/// The most units in an order.
+const UNITS_MAX: u32 = 10;
+/// The highest price of a unit, in won.
+const PRICE_MAX: u64 = 10_000_000;
+/// The bounds of a hold, in milliseconds.
+const PAY_WITHIN: RangeInclusive<u64> = 10_000..=86_400_000;
+/// The most blocks of seats in an item.
+const BLOCKS_MAX: usize = 500;
+/// The most seats in an item.
+const SEATS_MAX: u32 = 100_000;
+/// The longest validity of a voucher.
+const VALID_DAYS_MAX: u32 = 3_650;
+
+/// Validates the id of a sale. `field` is its name in the request.
+pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
+    text(field, id, 1, 24, b"_-", "1 to 24 characters of [A-Za-z0-9_-]")
+}
+
+/// Validates a sale and its items.
+pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
+    check_id("sale.id", &sale.id)?;
+    require(sale.opens_at != 0, "sale.opens_at", || "a moment, or opens_at_local".into())?;
+    require(sale.closes_at != 0, "sale.closes_at", || "a moment, or closes_at_local".into())?;
+    require(sale.closes_at > sale.opens_at, "sale.closes_at", || "a moment after opens_at".into())?;
+    let keep = sale.keep_days;
+    require(keep == 0 || (30..=36_500).contains(&keep), "sale.keep_days", || format!("30 to 36,500, got {keep}"))?;
+    require(crate::text::fits(&sale.title, 100), "sale.title", || "at most 100 characters".into())?;
+    sale.line.iter().try_for_each(check_line)?;
+    let count = items.len();
+    require((1..=ITEMS_MAX).contains(&count), "sale.items", || format!("1 to {ITEMS_MAX} items, got {count}"))?;
+    for (place, item) in items.iter().enumerate() {
+        let field = |name: &str| format!("sale.items[{place}].{name}");
+        text(&field("id"), &item.id, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
+        let is_first = !items[..place].iter().any(|other| other.id == item.id);
+        require(is_first, &field("id"), || format!("every id once, got {:?} again", item.id))?;
+        require(crate::text::fits(&item.name, 100), &field("name"), || "at most 100 characters".into())?;
+        check_seats(item, &field("seats"))?;
+        check_terms(item, &field(""))?;
+        require(item.stock <= STOCK_MAX, &field("stock"), || format!("0 to 10,000,000, got {}", item.stock))?;
+        let limit = item.user_limit;
+        require((1..=USER_LIMIT_MAX).contains(&limit), &field("user_limit"), || format!("1 to 100, got {limit}"))?;
+        let days = item.valid_days;
+        require(days <= VALID_DAYS_MAX, &field("valid_days"), || format!("1 to 3,650, got {days}"))?;
+        let one = (days == 0) != (item.valid_until == 0);
+        require(one, &field("valid_until"), || "either valid_days or a moment until which vouchers are valid".into())?;
+        check_end(sale.closes_at, item, &field("valid_until"))?;
+        let (won, within) = (item.price_won, item.pay_within);
+        require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))?;
+        let fits = if won == 0 { within == 0 } else { PAY_WITHIN.contains(&within) };
+        require(fits, &field("pay_within"), || "10 seconds to a day, and nothing without a price".into())?;
+        check_topic(&field("topic"), &item.topic)?;
+        check_approval(item, &field(""))?;
+        if !item.show.is_empty() {
+            text(&field("show"), &item.show, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
+        }
+    }
+    show::check(items, SEATS_MAX)
+}
+
+fn check_topic(field: &str, topic: &str) -> Result<(), Refusal> {
+    text(field, topic, 0, 64, b"_.-", "1 to 64 characters of [A-Za-z0-9_.-]")?;
+    let is_ours = ["bosingak.", "payment.", "gift.", "notify."].iter().any(|ours| topic.starts_with(ours));
+    require(!is_ours, field, || "one that does not begin with bosingak., payment., gift. or notify.".into())
+}
+
+/// `prefix` is the path of the item in the request.
+fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
+    let (field, topic) = (|name: &str| format!("{prefix}{name}"), &item.approval_topic);
+    check_topic(&field("approval_topic"), topic)?;
+    require(topic.is_empty() || *topic != item.topic, &field("approval_topic"), || {
+        "another one than topic: accepting a notification would approve the order".into()
+    })?;
+    let has_own_hold = !topic.is_empty() && item.price_won == 0;
+    let fits = if has_own_hold { PAY_WITHIN.contains(&item.approve_within) } else { item.approve_within == 0 };
+    require(fits, &field("approve_within"), || {
+        "10 seconds to a day, and only with approval_topic and without a price".into()
+    })
+}
+
+fn check_line(line: &LineTerms) -> Result<(), Refusal> {
+    within("sale.line.active_max", line.active_max, 1..=1_000_000)?;
+    within("sale.line.waiting_max", line.waiting_max, 1..=10_000_000)?;
+    require(PAY_WITHIN.contains(&line.active_for), "sale.line.active_for", || "10 seconds to a day".into())
+}
+
+fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
+    let blocks = &item.seats;
+    require(blocks.len() <= BLOCKS_MAX, field, || format!("at most {BLOCKS_MAX} blocks, got {}", blocks.len()))?;
+    for (place, block) in blocks.iter().enumerate() {
+        let field = |name: &str| format!("{field}[{place}].{name}");
+        // Not `is_alphanumeric`: its answers change with the version of Unicode, and replicas of two builds must agree.
+        let is_plain =
+            block.section.chars().all(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '가'..='힣'));
+        let fits = is_plain && block.section.chars().count() <= 16 && (block.rows == 0 || !block.section.is_empty());
+        require(fits, &field("section"), || {
+            "1 to 16 Latin or Korean letters, digits or _; it may be empty without rows".into()
+        })?;
+        within(&field("rows"), block.rows, 0..=SEATS_MAX)?;
+        within(&field("seats_per_row"), block.seats_per_row, 1..=SEATS_MAX)?;
+        require(block.rows > 0 || block.first_row == 0, &field("first_row"), || {
+            "nothing in a block without rows".into()
+        })?;
+        within(&field("first_row"), block.first_row, u32::from(block.rows > 0)..=SEATS_MAX)?;
+        let is_new = blocks[..place].iter().all(|other| other.shared_rows(block) == 0);
+        require(is_new, &field("first_row"), || {
+            format!("rows that no other block of section {:?} has", block.section)
+        })?;
+    }
+    let count: u64 = blocks.iter().map(|block| block.count()).sum();
+    require(count <= SEATS_MAX.into(), field, || format!("at most 100,000 seats, got {count}"))?;
+    require(count == 0 || count == u64::from(item.stock), field, || format!("as many as the stock, got {count}"))
+}
+
+/// `prefix` is the path of the item in the request.
+fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
+    let (field, steps) = (|name: &str| format!("{prefix}{name}"), &item.refund_steps);
+    require(steps.is_empty() || item.starts_at != 0, &field("starts_at"), || {
+        "a moment: refund steps count back from it".into()
+    })?;
+    let lasts = item.valid_until == 0 || item.valid_until > item.starts_at;
+    require(lasts, &field("valid_until"), || "a moment after starts_at".into())?;
+    let is_ordered = steps.len() <= 16 && steps.is_sorted_by(|one, next| one.days_before > next.days_before);
+    require(is_ordered, &field("refund_steps"), || "at most 16 steps, each for another day".into())?;
+    for step in steps {
+        require(step.percent <= 100, &field("refund_steps"), || format!("0 to 100 percent, got {}", step.percent))?;
+    }
+    if let Some(cancel) = &item.cancel {
+        require(item.card.is_none(), &field("cancel_terms"), || "none for a gift card, which has its own".into())?;
+        within(&field("cancel_terms.free_days"), cancel.free_days.unwrap_or_default(), 0..=365)?;
+        require(cancel.fee_won <= item.price_won, &field("cancel_terms.fee_won"), || {
+            format!("at most the price, {}, got {}", item.price_won, cancel.fee_won)
+        })?;
+    }
+    let Some(card) = &item.card else { return Ok(()) };
+    require(item.show.is_empty(), &field("show"), || "none for a gift card".into())?;
+    require(item.price_won > 0, &field("price_won"), || "a price: it is the balance of the gift card".into())?;
+    require(item.seats.is_empty() && item.starts_at == 0, &field("gift_card"), || {
+        "neither seats nor starts_at beside it".into()
+    })?;
+    within(&field("gift_card.spent_percent"), card.spent_percent, 0..=100)?;
+    within(&field("gift_card.expired_percent"), card.expired_percent, 0..=100)
+}
+
+/// Rejects a closing time that would allow vouchers to be issued after their expiry.
+pub(super) fn check_end(closes_at: u64, item: &Item, field: &str) -> Result<(), Refusal> {
+    let usable = item.valid_until == 0 || item.valid_until >= closes_at;
+    require(usable, field, || format!("vouchers of {:?} to be valid at least until the sale closes", item.id))
+}
+
+/// Validates an order.
+pub fn check_order(order: &PlaceOrder) -> Result<(), Refusal> {
+    check_id("sale_id", &order.sale)?;
+    text("id", &order.id, 6, 36, b"_-", "6 to 36 characters of [A-Za-z0-9_-]")?;
+    text("item_id", &order.item, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
+    check_user("user_id", &order.user)?;
+    let (units, seats) = (order.units, &order.seats);
+    require(crate::text::fits(&order.given_by, 64), "given_by", || "at most 64 characters".into())?;
+    require(seats.len() <= UNITS_MAX as usize, "seats", || format!("at most {UNITS_MAX}, got {}", seats.len()))?;
+    for (place, seat) in seats.iter().enumerate() {
+        require(seat.len() <= 64, "seats", || "names such as A-3-12".into())?;
+        require(!seats[..place].contains(seat), "seats", || format!("every seat once, got {seat:?} again"))?;
+    }
+    let fits = seats.is_empty() || seats.len() == units as usize;
+    require(fits, "units", || format!("{}, the number of seats, got {units}", seats.len()))?;
+    require((1..=UNITS_MAX).contains(&units), "units", || format!("1 to {UNITS_MAX}, got {units}"))
+}
+
+fn text(field: &str, text: &str, min: usize, max: usize, others: &[u8], expected: &str) -> Result<(), Refusal> {
+    let allowed = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || others.contains(&byte));
+    require(allowed && (min..=max).contains(&text.len()), field, || expected.to_owned())
+}
+
+fn within(field: &str, number: u32, range: RangeInclusive<u32>) -> Result<(), Refusal> {
+    require(range.contains(&number), field, || format!("{} to {}, got {number}", range.start(), range.end()))
+}
+
+fn require(holds: bool, field: &str, expected: impl FnOnce() -> String) -> Result<(), Refusal> {
+    if holds { Ok(()) } else { Err(Refusal::invalid(field, expected())) }
+}

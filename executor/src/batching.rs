@@ -1,0 +1,164 @@
+//! Batches requests that are made at nearly the same time into one call. At the midnight peak, one call carries dozens.
+//!
+//! The first request is sent at once. Requests that arrive within [`INTERVAL`] of a call wait for the next one.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep_until};
+
+use crate::pace::Pace;
+
+/// The minimum time between two calls.
+const APART: Duration = Duration::from_millis(20);
+/// The default limit of items in one call. If a call gets no response, each of its items has to be looked up.
+const TOGETHER_MAX: usize = 100;
+
+/// A queued item, with the channel for its result. If it is dropped without a result, the outcome is unknown.
+#[derive(Debug)]
+pub(crate) struct Waiting<I, A> {
+    pub(crate) item: I,
+    pub(crate) answer: oneshot::Sender<A>,
+}
+
+/// A queue of items that wait for the next call. Clones share the queue.
+#[derive(Debug)]
+pub(crate) struct Gathered<I, A> {
+    state: Arc<Mutex<State<I, A>>>,
+    pace: Pace,
+    together_max: usize,
+}
+
+#[derive(Debug)]
+struct State<I, A> {
+    waiting: Vec<Waiting<I, A>>,
+    /// The earliest time of the next call.
+    next_call: Option<Instant>,
+    /// Whether a task is serving the queue.
+    is_served: bool,
+}
+
+impl<I, A> Default for Gathered<I, A> {
+    fn default() -> Self {
+        Gathered::paced(Pace::default(), TOGETHER_MAX)
+    }
+}
+
+impl<I, A> Gathered<I, A> {
+    /// Creates a queue whose calls also wait for `pace`. A batch keeps growing during that wait.
+    pub(crate) fn paced(pace: Pace, together_max: usize) -> Self {
+        let state = State { waiting: Vec::new(), next_call: None, is_served: false };
+        Gathered { state: Arc::new(Mutex::new(state)), pace, together_max }
+    }
+}
+
+impl<I, A> Clone for Gathered<I, A> {
+    fn clone(&self) -> Self {
+        Gathered { state: self.state.clone(), pace: self.pace.clone(), together_max: self.together_max }
+    }
+}
+
+impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
+    fn state(&self) -> MutexGuard<'_, State<I, A>> {
+        // No code under this lock can leave the state inconsistent.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds an item to the next batch. `call` must answer the items of a batch and end by itself. Returns `None` if it
+    /// gave this item no answer.
+    pub(crate) async fn ask<C, F>(&self, item: I, call: C) -> Option<A>
+    where
+        C: Fn(Vec<Waiting<I, A>>) -> F + Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let (answer, told) = oneshot::channel();
+        let is_served = {
+            let mut state = self.state();
+            state.waiting.push(Waiting { item, answer });
+            std::mem::replace(&mut state.is_served, true)
+        };
+        if !is_served {
+            tokio::spawn(self.clone().serve(call));
+        }
+        told.await.ok()
+    }
+
+    /// Makes calls until the queue is empty.
+    async fn serve<C, F>(self, call: C)
+    where
+        C: Fn(Vec<Waiting<I, A>>) -> F,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        loop {
+            let next_call = self.state().next_call;
+            if let Some(at) = next_call.filter(|at| *at > Instant::now()) {
+                sleep_until(at).await;
+            }
+            if !self.keeps_serving() {
+                return;
+            }
+            self.pace.turn().await;
+            let together: Vec<Waiting<I, A>> = {
+                let mut state = self.state();
+                // Skip items whose caller has gone: it may have reported another outcome since.
+                state.waiting.retain(|waiting| !waiting.answer.is_closed());
+                state.next_call = Some(Instant::now() + APART);
+                let together = state.waiting.len().min(self.together_max);
+                state.waiting.drain(..together).collect()
+            };
+            if !together.is_empty() {
+                tokio::spawn(call(together));
+            }
+        }
+    }
+
+    /// Returns whether an item waits. If none does, the next one starts a new task.
+    fn keeps_serving(&self) -> bool {
+        let mut state = self.state();
+        state.is_served = !state.waiting.is_empty();
+        state.is_served
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::join_all;
+
+    use super::*;
+
+    /// Responds to each number with the size of its batch, but not to multiples of ten.
+    async fn count(together: Vec<Waiting<usize, usize>>) {
+        let number = together.len();
+        for one in together.into_iter().filter(|one| one.item % 10 != 0) {
+            one.answer.send(number).expect("somebody waits");
+        }
+    }
+
+    /// Fails if the first item waits for others, if the others go one by one, or if an item gets the wrong result.
+    #[tokio::test(start_paused = true)]
+    async fn the_first_goes_alone_and_the_rest_together() {
+        let queue = Gathered::default();
+        let began = Instant::now();
+        assert_eq!(queue.ask(1, count).await, Some(1));
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        let answers = join_all((1..=150).map(|number| queue.ask(number, count))).await;
+        for (number, answer) in (1..).zip(answers) {
+            let expected = if number <= 100 { 100 } else { 50 };
+            assert_eq!(answer, (number % 10 != 0).then_some(expected), "{number}");
+        }
+        assert_eq!(began.elapsed(), 2 * APART);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_grows_while_it_waits_for_the_pace() {
+        let (queue, began) = (Gathered::paced(Pace::new(Some(1)), 500), Instant::now());
+        assert_eq!(queue.ask(1, count).await, Some(1));
+        let spread = (1..=200).map(async |number| {
+            tokio::time::sleep(Duration::from_millis(4 * number)).await;
+            queue.ask(1, count).await
+        });
+        assert_eq!(join_all(spread).await, [Some(200); 200]);
+        assert_eq!(began.elapsed(), Duration::from_secs(1));
+    }
+}

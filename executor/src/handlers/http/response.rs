@@ -1,0 +1,143 @@
+//! Maps an HTTP response to a redirect or an outcome.
+
+use std::time::SystemTime;
+
+use reqwest::header::{HeaderMap, LOCATION};
+use reqwest::{Response, StatusCode, Url};
+
+use crate::delivery::Delivery;
+use crate::handlers::snooze_delay;
+use crate::outbound::retry_after_or_zero;
+use crate::outcome::Outcome;
+
+/// The number of bytes of a response body that are read for the error text.
+const ANSWER_BYTES_MAX: usize = 512;
+
+/// The decision about a redirect.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Redirect {
+    /// The response is not a redirect.
+    None,
+    /// Send the same request to this URL.
+    Follow(Url),
+    /// The redirect is not followed, for this reason.
+    Refuse(String),
+}
+
+/// Decides whether to follow a redirect. The request keeps its method and body: 307 and 308 require that, and 301 and
+/// 302 allow it (RFC 9110, 15.4). A 303 asks for a GET, which would carry no payload, and whose 200 would be mistaken
+/// for success.
+///
+/// Only a redirect to the same resource is followed. Any other page, such as a login form, may respond with 200 too.
+pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> Redirect {
+    if !status.is_redirection() {
+        return Redirect::None;
+    }
+    let refuse = |why: &str| Redirect::Refuse(format!("HTTP {status}: {why}"));
+    if !matches!(status.as_u16(), 301 | 302 | 307 | 308) {
+        return refuse("2xx expected from a receiver that has done the work");
+    }
+    let location = headers.get(LOCATION).and_then(|location| location.to_str().ok());
+    let Some(mut to) = location.and_then(|location| from.join(location).ok()) else {
+        return refuse("it does not say where to");
+    };
+    let same_server = (from.host(), from.port()) == (to.host(), to.port());
+    let upgraded = same_server && (from.scheme(), to.scheme()) == ("http", "https");
+    if from.origin() != to.origin() && !upgraded {
+        // The rest of the URL is left out, because it may contain a secret.
+        let place = to.origin().ascii_serialization();
+        return refuse(&format!("not followed to {place}, which is another server; post to its URL if that is right"));
+    }
+    if from.path().trim_end_matches('/') != to.path().trim_end_matches('/') || from.query() != to.query() {
+        // The query is left out, because it may contain a secret.
+        let path = to.path();
+        return refuse(&format!(
+            "not followed to {path}, which has another path or query; check the URL and the login"
+        ));
+    }
+    if to.username().is_empty() && to.password().is_none() {
+        // These fail only for a URL without a host.
+        let _ = to.set_username(from.username());
+        let _ = to.set_password(from.password());
+    }
+    Redirect::Follow(to)
+}
+
+/// Returns the outcome for a response that is not a redirect.
+pub(super) async fn outcome(delivery: &Delivery, response: Response) -> Outcome {
+    let status = response.status();
+    if status.is_success() {
+        return Outcome::Success;
+    }
+    let after = retry_after_or_zero(response.headers(), SystemTime::now());
+    let said = beginning(response).await;
+    let error = match said.trim() {
+        "" => format!("HTTP {status}"),
+        said => format!("HTTP {status}: {said}"),
+    };
+    match after {
+        Some(after) if status == StatusCode::TOO_MANY_REQUESTS => delivery.snooze(snooze_delay(after), error),
+        _ if may_pass(status) => Outcome::Retry { error, after: after.filter(|after| !after.is_zero()) },
+        _ => Outcome::Fail { error },
+    }
+}
+
+/// Returns whether the status describes the receiver rather than the work: it is busy, or not set up for such a request
+/// yet.
+fn may_pass(status: StatusCode) -> bool {
+    let busy = status.is_server_error() || matches!(status.as_u16(), 408 | 425 | 429);
+    busy || matches!(status.as_u16(), 401 | 403 | 404 | 405 | 407 | 413 | 415 | 421 | 422)
+}
+
+async fn beginning(mut response: Response) -> String {
+    let mut bytes = Vec::new();
+    while bytes.len() < ANSWER_BYTES_MAX {
+        match response.chunk().await {
+            Ok(Some(chunk)) => bytes.extend_from_slice(&chunk),
+            Ok(None) | Err(_) => break,
+        }
+    }
+    bytes.truncate(ANSWER_BYTES_MAX);
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redirects_change_only_a_trailing_slash_or_the_scheme() {
+        let from = "http://me:hush@shop.example/orders";
+        for (status, location, expected) in [
+            (200, "/orders/", "none"),
+            (307, "/orders/", "http://me:hush@shop.example/orders/"),
+            (308, "http://shop.example/orders/", "http://me:hush@shop.example/orders/"),
+            (301, "https://shop.example/orders", "https://me:hush@shop.example/orders"),
+            (302, "//shop.example:80/orders/", "http://me:hush@shop.example/orders/"),
+            (302, "/login?next=%2Forders&token=hush", "not followed to /login, which has another path or query"),
+            (307, "/orders?login=1", "not followed to /orders, which has another path or query"),
+            (301, "https://shop.example/", "not followed to /, which has another path or query"),
+            (301, "https://shop.example:8443/orders", "not followed to https://shop.example:8443, which is another"),
+            (302, "https://login.example/?token=hush", "not followed to https://login.example, which is another"),
+            (307, "http://shop.example:8080/orders", "not followed to http://shop.example:8080, which is another"),
+            (307, "ftp://shop.example/orders", "not followed to ftp://shop.example, which is another"),
+            (303, "/orders/42", "HTTP 303 See Other: 2xx expected"),
+            (304, "/orders/", "HTTP 304 Not Modified: 2xx expected"),
+            (302, "http://[", "it does not say where to"),
+        ] {
+            let headers = HeaderMap::from_iter([(LOCATION, location.parse().expect("a value"))]);
+            let status = StatusCode::from_u16(status).expect("a status");
+            let told = match redirect(&from.parse().expect("a URL"), status, &headers) {
+                Redirect::None => "none".to_owned(),
+                Redirect::Follow(to) => to.to_string(),
+                Redirect::Refuse(why) => why,
+            };
+            assert!(told.contains(expected), "{status} {location}: {told}");
+            assert!(told.starts_with("http") || !told.contains("hush"), "{told}");
+        }
+        let secure = "https://shop.example/orders".parse().expect("a URL");
+        let headers = HeaderMap::from_iter([(LOCATION, "http://shop.example/orders".parse().expect("a value"))]);
+        let told = redirect(&secure, StatusCode::PERMANENT_REDIRECT, &headers);
+        assert!(matches!(told, Redirect::Refuse(_)), "in the clear: {told:?}");
+    }
+}

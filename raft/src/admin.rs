@@ -1,0 +1,84 @@
+//! Admin requests between nodes (`Order` in `peer.proto`), and the conversion between their replies and errors.
+
+use std::sync::Arc;
+
+use crate::balance;
+use crate::error::{CallError, ChangeError};
+use crate::group::Leader;
+use crate::host::NodeInner;
+use crate::membership;
+use crate::types::Member;
+use crate::wire::order::Order;
+use crate::wire::order_reply::Result as Kind;
+use crate::wire::{self, OrderReply};
+
+fn reply(kind: Kind, reason: impl ToString) -> OrderReply {
+    OrderReply { result: kind.into(), reason: reason.to_string(), leader: None }
+}
+
+/// Handles an admin request.
+pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, order: Order) -> OrderReply {
+    let Some(group) = node.groups.get(partition as usize).cloned() else {
+        return reply(Kind::Refused, format!("there is no partition {partition} here"));
+    };
+    let yes_no = |yes: bool| reply(if yes { Kind::Ok } else { Kind::No }, "");
+    match order {
+        Order::Heard(replica) => yes_no(node.identity.has_heard(replica)),
+        Order::MayLead(_) => {
+            yes_no(!node.avoids_leadership() && group.replica().is_ok_and(|replica| replica.may_be_elected()))
+        }
+        Order::Create(replica) => match node.create(&group, replica).await {
+            Ok(()) => reply(Kind::Ok, ""),
+            Err(e) => reply(Kind::Refused, e),
+        },
+        Order::Destroy(replica) => match node.destroy(&group, replica).await {
+            Ok(()) => reply(Kind::Ok, ""),
+            Err(e) => reply(Kind::Refused, e),
+        },
+        Order::Add(member) => into_reply(membership::add(&node, &group, member.into()).await),
+        Order::Remove(id) => into_reply(membership::remove(&node, &group, id).await),
+        Order::Here(member) => {
+            node.note_address(member.into());
+            let here = node.config.announce.then(|| node.config.member.clone().into());
+            OrderReply { leader: here, ..reply(Kind::Ok, "") }
+        }
+        Order::MaySkip(entry) => {
+            group.skipped.check(entry.index, entry.digest).map_or_else(|reason| reply(Kind::Refused, reason), yes_no)
+        }
+        Order::Skip(entry) => into_reply(crate::skip::record(&node, &group, entry).map_err(ChangeError::Refused)),
+        Order::HasSkipped(entry) => yes_no(group.skipped.contains(entry.index, entry.digest)),
+        Order::Transfer(to) => into_reply(balance::transfer(&group, to).await),
+    }
+}
+
+fn into_reply(outcome: Result<(), ChangeError>) -> OrderReply {
+    match outcome {
+        Ok(()) => reply(Kind::Ok, ""),
+        Err(ChangeError::NotLeader { leader }) => OrderReply {
+            leader: leader.map(|l| wire::Member { node: l.node, endpoint: l.endpoint, peer_endpoint: l.peer_endpoint }),
+            ..reply(Kind::NotLeader, "")
+        },
+        Err(ChangeError::Busy) => reply(Kind::Busy, ""),
+        Err(ChangeError::UnknownNode(node)) => reply(Kind::UnknownNode, node),
+        Err(ChangeError::Refused(reason)) => reply(Kind::Refused, reason),
+        Err(ChangeError::TimedOut(reason)) => reply(Kind::TimedOut, reason),
+        Err(ChangeError::Unavailable(reason)) => reply(Kind::Unavailable, reason),
+    }
+}
+
+/// Converts a reply back into the result that the peer had.
+pub(crate) fn outcome(reply: Result<OrderReply, CallError>) -> Result<(), ChangeError> {
+    let reply = reply.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
+    match Kind::try_from(reply.result) {
+        Ok(Kind::Ok) => Ok(()),
+        Ok(Kind::NotLeader) => {
+            Err(ChangeError::NotLeader { leader: reply.leader.map(|m| Leader::from(Member::from(m))) })
+        }
+        Ok(Kind::Busy) => Err(ChangeError::Busy),
+        Ok(Kind::UnknownNode) => Err(ChangeError::UnknownNode(reply.reason.parse().unwrap_or(0))),
+        Ok(Kind::TimedOut) => Err(ChangeError::TimedOut(reply.reason)),
+        Ok(Kind::Unavailable) => Err(ChangeError::Unavailable(reply.reason)),
+        Ok(Kind::No | Kind::Refused) => Err(ChangeError::Refused(reply.reason)),
+        Err(_) => Err(ChangeError::Refused(format!("unknown reply kind {}", reply.result))),
+    }
+}
