@@ -8,12 +8,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use node::replica::feed::Feed;
+use node::replica::machine::Adapter;
+use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{Batch, Committed, StateMachine, Store, StoreConfig};
 use scheduler::command::{Command, Entry, Kind, Schedule, When};
-use server::feed::Feed;
-use server::machine::Adapter;
-use server::recount::Recounter;
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;

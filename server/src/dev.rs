@@ -2,14 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
+use node::Node;
+use node::config::{Config, MemberAddress, Origin, Values};
+use node::security::vault::Vault;
+use node::time::clock::{Clock, machine_time};
 use tls::folder::{Folder, KEYS, OPERATOR, TLS_FILES};
 
-use crate::clock::{Clock, machine_time};
-use crate::config::{Config, MemberAddress, Origin, Values};
-use crate::node::Node;
-use crate::start::Listeners;
-use crate::start::Server;
-use crate::vault::Vault;
+use crate::start::{Listeners, Server};
 
 /// What `bosingakd dev` was asked for.
 #[derive(Clone, Debug)]

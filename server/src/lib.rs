@@ -1,104 +1,40 @@
-//! The service: gRPC and HTTP/JSON in front, the composed state machine behind, and the clock.
+//! The program `bosingakd`. This crate composes the layers below it, and has the operator's calls and offline commands.
+//!
+//! | crate | job |
+//! |---|---|
+//! | `node` | replicas, leaders and cluster state |
+//! | `rpc` | the path from the socket to a handler |
+//! | `scheduling` | handlers for triggers, executors, topics and series |
+//! | `commerce` | handlers for gifts, sales, payments and users |
+//!
+//! # Invariants
+//!
+//! - The layers export routers and boxed futures. An `async fn` is compiled in the crate that awaits it, so exporting one
+//!   would compile it again here.
+//! - A node stops in this order: it transfers leadership, rejects new commands, finishes its calls, and closes the log.
+//!
+//! # Modules, in reading order
+//!
+//! - [`start`]: starts and stops a server. [`dev`] starts several in one process.
+//! - `router`: the routes of the client port. `reflection` describes them.
+//! - `admin_port`, `scrape`: health checks and metrics.
+//! - `admin`: the calls about the cluster.
+//! - `backup`, [`verify`], [`restore`]: backups, and the offline commands.
+//! - [`logs`], [`signals`], [`systemd`]: the process and its environment.
 
-mod accept;
-pub mod address;
-pub mod address_limit;
-pub mod admin;
-pub mod alarms;
-pub mod alerts;
-mod answers;
-mod audit;
-pub mod backlog;
+mod admin;
+mod admin_port;
 mod backup;
-mod bulk;
-pub mod call;
-mod calls;
-pub mod canary;
-pub mod canary_topic;
-pub mod changes;
-pub mod clock;
-pub mod cluster;
-mod codes;
-pub mod commerce;
-pub mod common_level;
-pub mod config;
-pub mod convert;
-pub mod customers;
 pub mod dev;
-pub mod disk;
-pub mod dispatch;
-pub mod error;
-pub mod feed;
-pub mod fences;
-pub mod forward;
 #[cfg(any(test, feature = "fuzzing"))]
 #[doc(hidden)]
 pub mod fuzzing;
-pub mod gateway;
-pub mod gauges;
-pub mod gift;
-pub mod grpc;
-mod gzip;
-mod hex;
-pub mod http;
-mod intake;
-pub mod internal;
-pub mod keys;
-pub mod late;
-pub mod lateness;
-pub mod leader_clock;
-pub mod levels;
-mod limit;
-pub mod local_time;
 pub mod logs;
-pub mod machine;
-pub mod metrics;
-pub mod namespaces;
-pub mod node;
-pub mod notification;
-pub mod pagination;
-pub mod partition;
-pub mod payment;
-pub mod peers;
-mod ports;
-pub mod preflight;
-pub mod product;
-pub mod proposer;
-pub mod quota;
-mod read_index;
-pub mod reasons;
-pub mod records;
-pub mod recount;
 mod reflection;
-mod remote;
-mod reserved_topics;
 pub mod restore;
-pub mod routing;
-mod sale;
-pub mod scheduling;
+pub mod router;
 pub mod scrape;
-pub mod sealing;
-pub mod secure;
-pub mod series;
-pub mod services;
-pub mod session_token;
-mod settings;
-pub mod shares;
-pub mod shop;
 pub mod signals;
-mod skip;
 pub mod start;
-pub mod status;
 pub mod systemd;
-pub mod tasks;
-mod text;
-mod trace;
-pub mod user_rates;
-mod users;
-pub mod validate;
-pub mod vault;
 pub mod verify;
-mod wallet;
-pub mod warnings;
-pub mod work;
-mod zone_moves;

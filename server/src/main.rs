@@ -5,14 +5,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use server::clock::Clock;
-use server::config::{self, Config, Origin, Values};
+use node::config::{self, Config, Origin, Values};
+use node::security::preflight;
+use node::time::clock::Clock;
 use server::dev::{Cluster, Options};
+use server::logs;
 use server::signals::Signals;
-use server::start::Addresses;
-use server::start::Listeners;
-use server::start::Server;
-use server::{logs, preflight};
+use server::start::{Addresses, Listeners, Server};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -210,7 +209,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             preflight::files(&config)?;
             // Only a warning here: the check may run in another directory, or on another machine, than the node.
             let founding = preflight::founding(&config).err().map(|error| error.to_string());
-            for warning in server::warnings::of_config(&config).into_iter().chain(founding) {
+            for warning in node::health::warnings::of_config(&config).into_iter().chain(founding) {
                 eprintln!("bosingakd: warning: {warning}");
             }
             say("ok");

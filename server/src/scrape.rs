@@ -1,18 +1,17 @@
 //! Figures that are read when Prometheus asks for them: of one node, and only while they mean something.
 //!
-//! What the recorder of [`crate::metrics`] was told once it tells for ever, for the whole process. A partition that moves to
+//! What the recorder of [`node::metrics`] was told once it tells for ever, for the whole process. A partition that moves to
 //! another node would leave its last figures behind, and the nodes of `bosingakd dev` would overwrite each other's.
 
+use commerce::Commerce;
+use node::leadership::canary;
+use node::metrics::gauges::Page;
+use node::partition::Partition;
+use node::{Node, metrics as m};
 use scheduler::read;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
-
-use crate::canary;
-use crate::gauges::Page;
-use crate::metrics as m;
-use crate::node::Node;
-use crate::partition::Partition;
-use crate::{remote, sale, wallet};
+use scheduling::Scheduling;
 
 /// The figures of a node, in the text format of Prometheus.
 pub async fn page(node: &Node) -> String {
@@ -25,17 +24,9 @@ pub async fn page(node: &Node) -> String {
     forecast(&mut page, &led, node.clock().wall());
     dead_letters(&mut page, &led);
     process(&mut page);
-    crate::work::delivery_metrics(&mut page, node).await;
-    crate::work::figures(&mut page, node).await;
-    crate::gift::figures(&mut page, node);
-    sale::figures(&mut page, &led);
-    sale::attention(&mut page, &led);
-    sale::payments(&mut page, &led);
-    sale::readiness(&mut page, node).await;
+    Scheduling::write_metrics(&mut page, node, &led).await;
+    Commerce::write_metrics(&mut page, node, &led).await;
     crate::backup::age(&mut page, node);
-    wallet::figures(&mut page, &led);
-    remote::figures(&mut page, &led);
-    crate::series::figures(&mut page, &led);
     page.into_text()
 }
 

@@ -2,16 +2,16 @@
 
 use std::net::SocketAddr;
 
+use commerce::Commerce;
+use node::config::{Config, MemberAddress};
+use node::time::clock::Clock;
+use node::{Node, tasks};
+use scheduling::Scheduling;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::clock::Clock;
-use crate::commerce::Commerce;
-use crate::config::{Config, MemberAddress};
-use crate::node::Node;
-use crate::scheduling::Scheduling;
-use crate::{admin, grpc, tasks};
+use crate::{admin_port, router};
 
 /// The ports of a node, bound before anything else so that port 0 becomes a number that others can be told.
 pub struct Listeners {
@@ -85,7 +85,7 @@ impl Server {
     ///
     /// The data directory is another's or damaged, a port does not work, or the founding members cannot be reached.
     pub async fn start(config: Config, listeners: Listeners, clock: Clock) -> anyhow::Result<Server> {
-        let metrics = crate::metrics::install(&config.cluster, config.node).map_err(anyhow::Error::msg)?;
+        let metrics = node::metrics::install(&config.cluster, config.node).map_err(anyhow::Error::msg)?;
         let addresses = listeners.addresses()?;
         let me = raft::Member {
             node: config.node,
@@ -101,9 +101,9 @@ impl Server {
             working.0.spawn(working.1.clone().run_until_cancelled_owned(task));
         }
         let sockets = TaskTracker::new();
-        let router = grpc::router(&node, &scheduling, &commerce, metrics.clone(), sockets.clone());
-        serving.0.spawn(grpc::serve(node.clone(), router, listeners.client, sockets, serving.1.clone()));
-        serving.0.spawn(admin::serve(node.clone(), listeners.admin, metrics, serving.1.clone()));
+        let router = router::router(&node, &scheduling, &commerce, metrics.clone(), sockets.clone());
+        serving.0.spawn(router::serve(node.clone(), router, listeners.client, sockets, serving.1.clone()));
+        serving.0.spawn(admin_port::serve(node.clone(), listeners.admin, metrics, serving.1.clone()));
 
         let server = Server { node: node.clone(), commerce, addresses, serving, working };
         if !node.config().join {

@@ -13,6 +13,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use files::{packed, tree, unpack};
+use node::replica::feed::Feed;
+use node::replica::machine::{Adapter, Answers, Rows};
+use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{Checkpoints, Config, Member, Node, Timing};
 use scheduler::command::*;
@@ -20,9 +23,6 @@ use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::read::{self, ListQuery, TriggerView};
 use scheduler::reply::{Outcome, Reply};
 use scheduler::run_codec::{self, Success};
-use server::feed::Feed;
-use server::machine::{Adapter, Answers, Rows};
-use server::recount::Recounter;
 use server::verify::verify;
 use tokio::net::TcpListener;
 

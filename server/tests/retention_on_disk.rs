@@ -5,15 +5,15 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use bytes::Bytes;
+use node::replica::feed::Feed;
+use node::replica::machine::{Adapter, Rows};
+use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{Batch, Committed, StateMachine, Store, StoreConfig};
 use scheduler::command::{Cancel, Command, CompleteRun, Entry, Kind, RaiseFloor, Schedule, Token, When};
 use scheduler::lane::{Class, Generation, LaneId, TopicId};
 use scheduler::read;
 use scheduler::reply::{Refusal, Reply};
-use server::feed::Feed;
-use server::machine::{Adapter, Rows};
-use server::recount::Recounter;
 use tempfile::TempDir;
 
 const DAY_MS: u64 = 86_400_000;

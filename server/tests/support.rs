@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
+use node::config::Config;
+use node::time::clock::Clock;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
-use server::clock::Clock;
-use server::config::Config;
-use server::start::Listeners;
-use server::start::Server;
+use server::start::{Listeners, Server};
 use tokio::sync::mpsc;
 use tonic::Streaming;
 use tonic::transport::Channel;
@@ -210,7 +209,7 @@ pub fn schedule(id: &str, topic: &str, when: v1::when::When) -> v1::ScheduleRequ
 /// The reason a call was refused with.
 pub fn reason<T: std::fmt::Debug>(result: Result<T, tonic::Status>) -> (tonic::Code, String) {
     let status = result.expect_err("refused");
-    let reason = server::status::reason_of(&status).unwrap_or_else(|| panic!("no reason in {status:?}"));
+    let reason = node::wire::status::reason_of(&status).unwrap_or_else(|| panic!("no reason in {status:?}"));
     (status.code(), reason)
 }
 

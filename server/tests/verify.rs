@@ -8,6 +8,10 @@ use std::process::Command as Process;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use node::replica::feed::Feed;
+use node::replica::machine::{Adapter, Answers, Rows};
+use node::replica::recount::Recounter;
+use node::time::clock::Clock;
 use prost::Message;
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
@@ -17,12 +21,7 @@ use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::read;
 use scheduler::reply::Reply;
 use scheduler::run_codec::{self, Success};
-use server::clock::Clock;
-use server::feed::Feed;
-use server::machine::{Adapter, Answers, Rows};
-use server::recount::Recounter;
-use server::start::Listeners;
-use server::start::Server;
+use server::start::{Listeners, Server};
 use server::verify::{Error, verify};
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -388,7 +387,7 @@ async fn a_damaged_row_is_never_answered() {
 async fn a_server_that_reads_a_damaged_row_stops_the_replica() {
     let dir = directory().await;
     damage_tables(dir.path());
-    let mut config = server::config::Config::for_tests(dir.path().to_owned());
+    let mut config = node::config::Config::for_tests(dir.path().to_owned());
     (config.cluster, config.node, config.partitions, config.canary_interval) = ("test".into(), 1, PARTITIONS, None);
     let listeners = Listeners::bind(&config).await.unwrap();
     let Ok(server) = Server::start(config, listeners, Clock::real()).await else {

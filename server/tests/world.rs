@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
+use node::config::Config;
+use node::time::clock::Clock;
 use prost::Message;
 use proto::admin::v1 as admin;
 use proto::gift::v1 as gift;
@@ -16,8 +18,6 @@ use proto::product::v1 as product;
 use proto::product::v1::product_service_client::ProductServiceClient;
 use proto::v1;
 use scheduler::time::Timestamp;
-use server::clock::Clock;
-use server::config::Config;
 use tonic::Code;
 use tonic::transport::Channel;
 

@@ -2,19 +2,18 @@
 
 use std::path::{Path, PathBuf};
 
+use node::config::{Config, MemberAddress};
+use node::time::clock::Clock;
 use proto::gift::v1 as gift;
 use proto::series::v1 as series;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::{admin, v1};
 use scheduler::time::Timestamp;
-use server::clock::Clock;
-use server::config::{Config, MemberAddress};
+use server::start::{Listeners, Server};
 use tonic::transport::Channel;
 
 use crate::support::{channel, schedule, until, within};
 use crate::world::{World, on, wish};
-use server::start::Listeners;
-use server::start::Server;
 
 const VANCOUVER: &str = "America/Vancouver";
 const MORNING: &str = "2027-01-15T09:00";

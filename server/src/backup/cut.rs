@@ -1,20 +1,20 @@
 //! Checkpoints of all partitions that agree with each other.
 //!
-//! Only steps connect partitions ([`crate::remote`]). No step is applied from before the replicas catch up until after the last
+//! Only steps connect partitions ([`commerce::steps`]). No step is applied from before the replicas catch up until after the last
 //! checkpoint. So a debit in the backup has its order, and a paid order has its debit.
 
 use std::time::{Duration, Instant};
 
 use futures::future::{join_all, try_join_all};
+use node::call::Call;
+use node::error::Error;
+use node::partition::Partition;
 use proto::admin::v1::FencePartitionRequest;
 use proto::admin::v1::fence_partition_request::Action;
 use raft::backup::Checkpoint;
+use rpc::calls::Anywhere;
 
-use crate::call::Call;
-use crate::calls::Anywhere;
-use crate::error::Error;
-use crate::partition::Partition;
-use crate::services::admin::AdminHandler;
+use crate::admin::AdminHandler;
 
 /// How long a leader may take to answer, a replica to catch up, and an election to end.
 const PATIENCE: Duration = Duration::from_secs(10);

@@ -1,13 +1,13 @@
 //! The leaders' part in a backup: they hold the steps that other partitions send them.
 
 use domain::recovery::Command;
+use node::call::Call;
+use node::error::Error;
 use proto::admin::v1::fence_partition_request::Action;
 use proto::admin::v1::{FencePartitionRequest, FencePartitionResponse};
+use rpc::calls::Anywhere;
 
-use crate::call::Call;
-use crate::calls::Anywhere;
-use crate::error::Error;
-use crate::services::admin::AdminHandler;
+use crate::admin::AdminHandler;
 
 impl Anywhere<FencePartitionRequest> for AdminHandler {
     async fn anywhere(

@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use domain::{ledger, recovery};
+use node::Node;
+use node::replica::machine::Rows;
+use node::security::vault::Vault;
 use raft::backup::{Checkpoint, PARTITIONS};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-
-use crate::hex;
-use crate::machine::Rows;
-use crate::node::Node;
-use crate::vault::Vault;
 
 pub(crate) const NAME: &str = "BACKUP.json";
 
@@ -79,14 +77,14 @@ impl Manifest {
     pub fn text(&self) -> serde_json::Result<String> {
         let text = serde_json::to_string_pretty(self)? + "\n";
         // The checksum is the first field.
-        Ok(text.replacen("\"\"", &format!("\"{}\"", hex::encode(&Sha256::digest(&text))), 1))
+        Ok(text.replacen("\"\"", &format!("\"{}\"", hex::encode(Sha256::digest(&text))), 1))
     }
 
     /// Reads the content of the file. The error says how it is damaged.
     pub fn parse(bytes: &[u8]) -> Result<Manifest, String> {
         let manifest: Manifest = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         let text = String::from_utf8_lossy(bytes).replacen(&manifest.checksum, "", 1);
-        match hex::encode(&Sha256::digest(text)) == manifest.checksum {
+        match hex::encode(Sha256::digest(text)) == manifest.checksum {
             true => Ok(manifest),
             false => Err("its checksum is wrong".into()),
         }

@@ -7,18 +7,18 @@ mod stream;
 
 use domain::Business;
 use domain::recovery::{self, Command, Recovery};
+use node::Node;
+use node::error::Error;
+use node::metrics::gauges::Page;
+use node::partition::Partition;
+use node::partition::commands::wrapped;
+use node::validate::{DEFAULT_NAMESPACE, Violations};
+use node::wire::moment_of;
 use proto::admin::v1::{RecordBackupRequest, RecordBackupResponse};
+use rpc::calls::{At, Lead};
 use scheduler::time::Timestamp;
 
-use crate::calls::{At, Lead};
-use crate::convert::moment_of;
-use crate::error::Error;
-use crate::gauges::Page;
-use crate::node::Node;
-use crate::partition::Partition;
-use crate::partition::commands::wrapped;
-use crate::services::admin::AdminHandler;
-use crate::validate::{DEFAULT_NAMESPACE, Violations};
+use crate::admin::AdminHandler;
 
 const AGE: &str = "bosingak_backup_age_seconds";
 

@@ -4,9 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use node::error::Error;
+use node::wire::moment;
 use proto::admin::v1::backup_response::Part;
 use proto::admin::v1::recovery_service_server::RecoveryService;
 use proto::admin::v1::{BackupChunk, BackupManifest, BackupRequest, BackupResponse};
+use rpc::calls::Answers;
 use scheduler::time::Timestamp;
 use sha2::{Digest, Sha256};
 use tokio::io::AsyncReadExt;
@@ -16,11 +19,7 @@ use tonic::{Request, Response, Status};
 
 use super::cut::{self, failed};
 use super::manifest::{self, Manifest};
-use crate::calls::Answers;
-use crate::convert::moment;
-use crate::error::Error;
-use crate::hex;
-use crate::services::admin::AdminHandler;
+use crate::admin::AdminHandler;
 
 const CHUNK_BYTES: usize = 1 << 20;
 /// Checkpoints keep old files on the disk, so a caller that stops reading is dropped.

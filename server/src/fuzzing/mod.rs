@@ -2,17 +2,17 @@
 //!
 //! Only in this crate's own tests and with the feature `fuzzing`, which the workspace's own build never has.
 
-mod requests;
 #[cfg(test)]
 mod tests;
+
+mod requests;
 
 use std::sync::LazyLock;
 
 use fuzz::Target;
-
-use crate::config::units::{format_duration, format_size, parse_duration, parse_size};
-use crate::config::{Config, Values};
-use crate::local_time::Zones;
+use node::config::units::{format_duration, format_size, parse_duration, parse_size};
+use node::config::{Config, Values};
+use node::time::zones::Zones;
 
 /// Every target of this crate.
 pub const TARGETS: &[Target] = &[REQUESTS, READS, LOCAL_TIME, CONFIG, UNITS];

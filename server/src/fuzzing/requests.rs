@@ -3,6 +3,10 @@
 use std::sync::LazyLock;
 
 use bytes::Bytes;
+use node::error::Error;
+use node::replica::routing;
+use node::validate::Violations;
+use node::wire::{self, Range};
 use prost::Message;
 use proto::admin::v1 as admin;
 use proto::v1;
@@ -16,16 +20,13 @@ use scheduler::read::{self, Cursor, ListQuery};
 use scheduler::record;
 use scheduler::reply::{Refusal, Reply};
 use scheduler::time::{Delay, Timestamp};
+use scheduling::convert;
+use scheduling::executors::service::hello_of;
+use scheduling::triggers::dead_letters::{bytes_of, position_of};
+use scheduling::triggers::list::{PageToken, query_of};
+use scheduling::triggers::watch::{cursor_text, parse_cursor};
 
 use super::ZONES;
-use crate::convert::{self, Range};
-use crate::error::Error;
-use crate::routing;
-use crate::services::dead_letters::{bytes_of, position_of};
-use crate::services::executor::hello_of;
-use crate::services::list::{PageToken, query_of};
-use crate::services::watch::{cursor_text, parse_cursor};
-use crate::validate::Violations;
 
 /// Time of the entry that a command gets into.
 const NOW: u64 = 1_800_000_000_000;
@@ -120,12 +121,12 @@ fn topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
     let before = record::default_settings();
     let settings = told(convert::topic_settings(&before, &request.limits.unwrap_or_default()))?;
     for partition in 0..PARTITIONS {
-        let share = crate::shares::share_of(&settings, partition, PARTITIONS);
+        let share = node::cluster::shares::share_of(&settings, partition, PARTITIONS);
         let command =
             SetTopic { namespace: namespace.clone(), topic: request.name.clone(), version: 1, settings: Some(share) };
         applied(Kind::SetTopic(command));
     }
-    let settings = Some(crate::shares::share_of(&settings, 0, PARTITIONS));
+    let settings = Some(node::cluster::shares::share_of(&settings, 0, PARTITIONS));
     Some(Kind::SetTopic(SetTopic { namespace, topic: request.name, version: 1, settings }))
 }
 
@@ -173,7 +174,7 @@ pub(super) fn reads(input: &[u8]) -> bool {
         3 => message::<v1::ForecastRequest>(bytes).is_some_and(forecast),
         4 => message::<admin::AdvanceClockRequest>(bytes).is_some(),
         _ => {
-            let ages = crate::peers::canaries_of(bytes).inspect(|(_, age)| assert!(age.as_millis() <= u32::MAX.into()));
+            let ages = node::peers::canaries_of(bytes).inspect(|(_, age)| assert!(age.as_millis() <= u32::MAX.into()));
             ages.count() == bytes.len() / 8
         }
     }
@@ -253,9 +254,9 @@ fn watch(request: v1::WatchRequest) -> bool {
 fn forecast(request: v1::ForecastRequest) -> bool {
     let mut v = Violations::new();
     let any = Range(1, u64::MAX);
-    let step = request.step.map(|step| convert::delay_of(&mut v, "step", &step, any));
+    let step = request.step.map(|step| wire::delay_of(&mut v, "step", &step, any));
     let step = step.unwrap_or(Delay::from_millis(60_000));
-    let span = request.span.map(|span| convert::delay_of(&mut v, "span", &span, any));
+    let span = request.span.map(|span| wire::delay_of(&mut v, "span", &span, any));
     let span = span.unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(60)));
     if told(v.finish(())).is_none() {
         return false;

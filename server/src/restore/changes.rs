@@ -5,6 +5,9 @@ use std::ops::ControlFlow;
 
 use domain::recovery::{self, Recovery};
 use domain::sale::{self, Sale, Sales};
+use node::cluster::shares::share_of;
+use node::partition::commands::wrapped;
+use node::validate::DEFAULT_NAMESPACE;
 use scheduler::command::{Kind, Pause, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::time::Timestamp;
@@ -13,9 +16,6 @@ use super::Error;
 use super::replica::Replica;
 use super::report::ClosedSale;
 use crate::backup::manifest::rfc3339;
-use crate::partition::commands::wrapped;
-use crate::shares::share_of;
-use crate::validate::DEFAULT_NAMESPACE;
 
 const EVERYTHING: &str = "*";
 

@@ -5,12 +5,12 @@ use std::ops::ControlFlow;
 use domain::gift::Gift;
 use domain::sale::Order;
 use domain::{keys, recovery};
+use node::config::Config;
+use node::security::vault::Vault;
 
 use super::Error;
 use super::replica::Replica;
 use crate::backup::manifest::{Manifest, fingerprint};
-use crate::config::Config;
-use crate::vault::Vault;
 
 /// A backup names its key.
 pub(super) fn check_fingerprint(config: &Config, manifest: &Manifest) -> Result<(), Error> {
@@ -39,7 +39,7 @@ pub(super) fn check_secrets(config: &Config, replicas: &[Replica]) -> Result<(),
             open(&["link", &namespace, &gift.id], gift.draw.as_ref().and_then(|draw| draw.link.as_ref()))
         })?;
         recovery::each(&replica.rows(), keys::ORDER, |namespace, order: Order| {
-            let names = crate::sale::names_of_code(&namespace, &order.sale, &order.id);
+            let names = commerce::sale::names_of_code(&namespace, &order.sale, &order.id);
             open(&names, order.vouchers.first().and_then(|voucher| voucher.code.as_ref()))
         })?;
     }

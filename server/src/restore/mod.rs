@@ -8,13 +8,13 @@ mod sources;
 
 use std::path::PathBuf;
 
+use node::config::Config;
 use raft::restore::Target;
 use scheduler::time::Timestamp;
 
 pub use report::Report;
 
 use crate::backup::manifest::rfc3339;
-use crate::config::Config;
 use replica::Replica;
 use sources::Sources;
 
@@ -43,7 +43,7 @@ impl Error {
         match self {
             Error::Failed(_) => 1,
             Error::Refused(_) => 2,
-            Error::GiftKey(_) => crate::config::Error::EXIT_CODE,
+            Error::GiftKey(_) => node::config::Error::EXIT_CODE,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use domain::Domains;
+use node::replica::machine::{self, Rows};
 use prost::Message;
 use raft::restore::Source;
 use raft::{Batch, Store};
@@ -14,7 +15,6 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_CORRECTED;
 
 use super::Error;
-use crate::machine::{self, Rows};
 
 pub(super) struct Replica {
     pub partition: u32,

@@ -2,12 +2,12 @@
 
 use std::fmt;
 
+use node::config::Config;
 use serde::Serialize;
 
 use super::replica::Replica;
 use super::sources::Sources;
 use crate::backup::manifest::rfc3339;
-use crate::config::Config;
 
 /// What was restored.
 #[derive(Debug, Serialize)]

@@ -4,14 +4,13 @@ use std::fs;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
+use node::replica::machine::Rows;
 use raft::verify::{Damage, Finding, Partition};
 use scheduler::machine::FEATURE_LEVEL;
 use sha2::{Digest, Sha256};
 
 use super::{Error, Report};
 use crate::backup::manifest::{self, Accounts, Manifest, NAME};
-use crate::hex;
-use crate::machine::Rows;
 
 /// Whether a backup was at least begun in this directory.
 pub(super) fn is_in(dir: &Path) -> bool {

@@ -12,13 +12,13 @@ mod work;
 
 use std::path::PathBuf;
 
+use node::config::{Origin, Values};
 use proto::payment::v1::PaymentOutcome;
 use proto::payment::v1::payment_outcome::Kind as Paid;
 use proto::v1::Success;
 use proto::v1::delivery_outcome::Outcome;
 use reqwest::Method;
 use serde_json::{Value, json};
-use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 use sha2::{Digest, Sha256};
 use tonic::Request;
@@ -73,7 +73,7 @@ impl Guarded {
         let guarded = Guarded { cluster, http: reqwest::Client::new(), dir };
         let partitions = || guarded.cluster.servers().iter().flat_map(|server| server.node().partitions());
         let is_upgraded =
-            |partition: &server::partition::Partition| partition.proposer().is_leading() && partition.writes_at() >= 2;
+            |partition: &node::partition::Partition| partition.proposer().is_leading() && partition.writes_at() >= 2;
         until(async || (partitions().filter(|partition| is_upgraded(partition)).count() == 3).then_some(())).await;
         guarded.ok("app.s", "PUT sales/spring", crate::sale::open(1_000)).await;
         guarded

@@ -1,6 +1,7 @@
 //! The leaders delete ended gifts once an operator sets a retention, and an erasure reaches many gifts.
 
-use proto::gift::v1::{self as gift, GiftState};
+use proto::gift::v1 as gift;
+use proto::gift::v1::GiftState;
 use proto::payment::v1::GetPaymentRequest;
 use proto::payment::v1::payment_outcome::Kind as Paid;
 use proto::payment::v1::payment_service_client::PaymentServiceClient;
@@ -50,7 +51,7 @@ async fn ended_gifts_are_deleted_once_a_retention_is_set() {
 
     assert_eq!(world.reconciled().await, before);
     assert_eq!(reason(open(&world, &token).await).1, "NOT_FOUND");
-    let links = |partition: &server::partition::Partition| {
+    let links = |partition: &node::partition::Partition| {
         let mut count = 0;
         let mut visit = |_: &[u8], _: &[u8]| {
             count += 1;
@@ -75,7 +76,7 @@ async fn an_erasure_takes_as_many_steps_as_it_needs() {
     let partitions = world.one.server.node().partitions().len() as u32;
     let ids = (0..).map(|number| format!("gift-{number}"));
     let ids: Vec<String> =
-        ids.filter(|id| server::routing::partition("default", id, partitions) == 0).take(105).collect();
+        ids.filter(|id| node::replica::routing::partition("default", id, partitions) == 0).take(105).collect();
     world.script.lock().expect("not poisoned").payments.extend(ids.iter().map(|id| (id.clone(), Paid::Declined)));
     let reserve = async |id: &String| {
         world.gifts().reserve(wish(id)).await.expect("reserved");

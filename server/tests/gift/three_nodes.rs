@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use node::config::{Origin, Values};
 use proto::gift::v1 as gift;
 use proto::gift::v1::gift_service_client::GiftServiceClient;
 use proto::product::v1 as product;
 use proto::product::v1::product_service_client::ProductServiceClient;
-use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 use tonic::{Code, Request};
 

@@ -161,12 +161,12 @@ async fn a_thousand_equal_errors_are_two_alerts_ten_minutes_apart() {
         })
         .await
     };
-    tracing::subscriber::with_default(tracing_subscriber::registry().with(server::alerts::LoggedErrors), || {
+    tracing::subscriber::with_default(tracing_subscriber::registry().with(server::logs::alerts::LoggedErrors), || {
         (0..1_000).for_each(|number| tracing::error!(target: "server::test", number, "it broke"));
     });
     alerts("it broke", 1).await;
     world.advance(599).await;
-    server::alerts::raise("other", "another kind");
+    node::alerts::raise("other", "another kind");
     alerts("another kind", 1).await;
     world.advance(1).await;
     let [first, second] = alerts("it broke", 2).await.try_into().unwrap();

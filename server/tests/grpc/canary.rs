@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
+use node::leadership::canary::{NAMESPACE, TOPIC};
+use node::partition::Partition;
+use node::replica::change_buffer::Changed;
+use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::v1;
 use proto::v1::topic_service_client::TopicServiceClient;
 use raft::ReadRows;
 use scheduler::command::{Kind, SetTopic};
 use scheduler::read::{self, ListQuery};
-use server::canary::{NAMESPACE, TOPIC};
-use server::changes::Changed;
-use server::clock::Clock;
-use server::partition::Partition;
 use tonic::Code;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::v1;
 use proto::v1::topic_service_client::TopicServiceClient;
 use scheduler::time::Timestamp;
-use server::clock::Clock;
 
 use crate::support::{One, Work, after, reason, success, until, within};
 

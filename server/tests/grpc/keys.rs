@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use client::{Client, Error, Reason};
+use node::config::{Origin, Values};
 use proto::v1;
-use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 use sha2::{Digest, Sha256};
 use tonic_health::pb::HealthCheckRequest;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use crate::support::{One, Work, after, outcome, reason, schedule, success, until, within, year_ahead};
 use proto::v1;
 use tonic::Code;
+
+use crate::support::{One, Work, after, outcome, reason, schedule, success, until, within, year_ahead};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -121,7 +122,7 @@ async fn wrong_requests_are_refused_with_the_field() {
     for (request, field, expected) in cases {
         let status = client.schedule(request).await.expect_err(field);
         assert_eq!(status.code(), Code::InvalidArgument, "{field}");
-        assert_eq!(server::status::reason_of(&status).as_deref(), Some(expected), "{field}");
+        assert_eq!(node::wire::status::reason_of(&status).as_deref(), Some(expected), "{field}");
         let fields = status.get_details_bad_request().expect(field).field_violations;
         assert_eq!(fields.iter().map(|one| one.field.as_str()).collect::<Vec<_>>(), [field]);
     }
@@ -192,7 +193,7 @@ async fn a_failing_trigger_is_retried_and_ends_in_the_dead_letters() {
 async fn what_is_scheduled_as_a_term_begins_is_delivered() {
     for _ in 0..20 {
         let dir = tempfile::tempdir().expect("a directory");
-        let one = One::opening(dir, server::clock::Clock::real(), |_| {}).await;
+        let one = One::opening(dir, node::time::clock::Clock::real(), |_| {}).await;
         let mut client = one.scheduler();
         let request = after("first", "early", Duration::ZERO);
         let scheduled = until(async || client.schedule(request.clone()).await.ok()).await.into_inner();
@@ -229,7 +230,7 @@ async fn a_restart_keeps_what_was_acknowledged() {
     let scheduled = one.scheduler().schedule(after("kept", "t", HOUR)).await.expect("scheduled").into_inner();
     one.scheduler().schedule(after("due", "t", Duration::from_millis(1))).await.expect("scheduled");
     let dir = one.stop().await;
-    let one = One::open(dir, server::clock::Clock::real(), |_| {}).await;
+    let one = One::open(dir, node::time::clock::Clock::real(), |_| {}).await;
     let kept = get(&one, "kept").await;
     assert_eq!((kept.state(), kept.generation), (v1::TriggerState::Scheduled, scheduled.generation));
     let fired = until(async || {

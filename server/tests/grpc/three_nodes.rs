@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::support::{Work, after, channel, reason, success, until, within};
+use node::config::{Origin, Values};
 use prost::Message;
 use proto::admin::v1 as admin;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
@@ -11,10 +11,11 @@ use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
-use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 use tonic::Code;
 use tonic::transport::Channel;
+
+use crate::support::{Work, after, channel, reason, success, until, within};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 

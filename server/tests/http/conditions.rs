@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use client::{Client, Reason};
+use node::config::{Origin, Values};
 use proto::v1::{self, IfExists};
 use serde_json::{Value, json};
-use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 
 use crate::http::support::{Answer, Http, TRIGGERS};

@@ -208,7 +208,7 @@ async fn the_reasons_are_listed() {
     let found = http.get("/problems").await.json;
     let found: Vec<&str> =
         found["problems"].as_array().expect("a list").iter().map(|one| one["reason"].as_str().expect("text")).collect();
-    let expected: Vec<&str> = server::status::REASONS.iter().map(|(_, text, ..)| *text).collect();
+    let expected: Vec<&str> = node::wire::status::REASONS.iter().map(|(_, text, ..)| *text).collect();
     assert_eq!(found, expected);
     one.stop().await;
 }

@@ -9,7 +9,7 @@ use crate::http::support::{Http, with_json};
 use crate::support::within;
 use crate::world::{NOON_BEFORE, World};
 
-async fn start(change: impl FnOnce(&mut server::config::Config)) -> (World, Http) {
+async fn start(change: impl FnOnce(&mut node::config::Config)) -> (World, Http) {
     let world = World::open(tempfile::tempdir().expect("a directory"), NOON_BEFORE, change).await;
     let http = Http::of(&world.one).await;
     (world, http)

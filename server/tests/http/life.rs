@@ -1,5 +1,6 @@
 //! How the kept business came to be: gifts in every state, and triggers, topics, payments, news, shops and terminals beside them.
 
+use node::config::Config;
 use proto::gift::v1 as gift;
 use proto::gift::v1::GiftState;
 use proto::notification::v1::News;
@@ -7,7 +8,6 @@ use proto::payment::v1::payment_outcome::Kind;
 use proto::v1;
 use proto::v1::delivery_outcome::Outcome;
 use serde_json::{Value, json};
-use server::config::Config;
 
 use crate::http::support::{Http, TRIGGERS, Work, outcome, until, within};
 use crate::world::{NOON_BEFORE, World, any, on, party, wish};

@@ -237,7 +237,7 @@ async fn what_is_no_link_is_not_found() {
 #[tokio::test(flavor = "multi_thread")]
 async fn one_client_cannot_ask_without_end() {
     let start = async |trusted: Option<&str>| {
-        let networks = trusted.into_iter().filter_map(server::config::networks::parse).collect();
+        let networks = trusted.into_iter().filter_map(node::config::networks::parse).collect();
         let one = One::start_with(|config| {
             config.canary_interval = None;
             config.gift_page_rate = NonZeroU32::new(1);

@@ -191,7 +191,7 @@ async fn what_cannot_be_read_is_refused_with_the_path_of_the_field() {
         assert_eq!(refused.fields(), [field], "{body}: {refused:?}");
         assert!(refused.json["errors"][0]["expected"].as_str().expect("text").contains(said), "{body}: {refused:?}");
     }
-    let big = format!(r#"{{"payloadText":"{}"}}"#, "x".repeat(server::http::BODY_BYTES_MAX));
+    let big = format!(r#"{{"payloadText":"{}"}}"#, "x".repeat(rpc::http::BODY_BYTES_MAX));
     let refused = post(&big).await;
     assert_eq!((refused.reason(), refused.fields()), ((413, "INVALID_FIELD"), vec!["body"]));
     // Every character escaped, the largest payload still fits.

@@ -1,7 +1,7 @@
 //! Any node takes any call over HTTP too.
 
+use node::config::{Origin, Values};
 use serde_json::{Value, json};
-use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 
 use crate::http::gifts::{gift, with};

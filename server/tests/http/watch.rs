@@ -169,7 +169,7 @@ async fn watches_are_bounded_and_leave_nothing_behind() {
     let http = Http::of(&one).await;
     // Streams of one connection of HTTP/2, as many connections of HTTP/1.1 would be more than a process may have.
     let mut open = Vec::new();
-    for _ in 0..server::http::WATCHES_MAX {
+    for _ in 0..rpc::http::WATCHES_MAX {
         let mut channel = one.channel.clone();
         let request = tonic::codegen::http::Request::get(WATCH).body(tonic::body::Body::empty()).expect("a request");
         tower::ServiceExt::ready(&mut channel).await.expect("ready");

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use node::config::{Config, Origin, Values};
+use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::v1;
@@ -10,8 +12,6 @@ use proto::v1::namespace_service_client::NamespaceServiceClient;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
 use serde_json::json;
-use server::clock::Clock;
-use server::config::{Config, Origin, Values};
 use server::dev::{Cluster, Options};
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
@@ -59,7 +59,8 @@ async fn quota_to_the_last() {
     let mut namespaces = NamespaceServiceClient::new(one.channel.clone());
     namespaces.pause_namespace(v1::PauseNamespaceRequest::default()).await.unwrap();
     let one = One::open(one.stop().await, Clock::real(), four_quiet_partitions).await;
-    until(async || (server::quota::pending(one.server.node().partitions(), "default") == 100).then_some(())).await;
+    until(async || (node::cluster::quota::pending(one.server.node().partitions(), "default") == 100).then_some(()))
+        .await;
     for number in 0..8 {
         let refused = schedule(&one, after(&format!("anywhere-{number}"), "t", HOUR)).await;
         assert_eq!(exceeded(refused), "pending_max: 100 of 100");

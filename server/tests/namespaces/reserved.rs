@@ -88,7 +88,7 @@ async fn no_call_puts_work_on_a_topic_that_gifts_use() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sale_reserves_only_the_payment_topics() {
-    let one = crate::sale::start(server::clock::Clock::real()).await;
+    let one = crate::sale::start(node::time::clock::Clock::real()).await;
     let http = Http::of(&one).await;
     until(async || (http.put(&format!("{BASE}/sales/spring"), crate::sale::open(1)).await.status == 200).then_some(()))
         .await;

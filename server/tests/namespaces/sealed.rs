@@ -4,12 +4,12 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use node::security::payload_keys::Keyring;
 use proto::v1;
 use proto::v1::dead_letter_service_client::DeadLetterServiceClient;
 use proto::v1::namespace_service_client::NamespaceServiceClient;
 use scheduler::read;
 use scheduler::sealed::{is_sealed, plain_len};
-use server::sealing::Keyring;
 
 use super::{HOUR, update};
 use crate::support::{One, Work, after, reason, until, within};
@@ -92,7 +92,11 @@ async fn callers_and_executors_do_not_notice_sealing() {
 
     let sent = v1::ScheduleRequest { payload: PHONE.into(), ..after("batch", "t", HOUR) };
     let first = site.one.server.node().partitions()[0].read_local(|rows| read::first_reply(rows, "default", "batch"));
-    assert_ne!(first.unwrap().unwrap().0, server::convert::Sent::of(&sent).fingerprint(), "it would confirm a guess");
+    assert_ne!(
+        first.unwrap().unwrap().0,
+        scheduling::convert::Sent::of(&sent).fingerprint(),
+        "it would confirm a guess"
+    );
     for sealed in [true, false] {
         site.seal(sealed).await;
         for id in ["before", "sealed"] {
@@ -142,12 +146,16 @@ async fn work_without_its_key_waits_among_the_dead_letters() {
     site.write_key("b");
     assert!(site.get("w-0").await.unreadable);
     assert!(site.schedule("new", PHONE).await.unwrap_err().message().contains("is not the key"));
-    assert!(server::warnings::of(site.one.server.node(), Vec::new()).iter().any(|text| text.contains("default.key")));
+    assert!(
+        node::health::warnings::of(site.one.server.node(), Vec::new()).iter().any(|text| text.contains("default.key"))
+    );
 
     site.write_key("a");
     letters.requeue_dead_letter(v1::RequeueDeadLetterRequest { id: "w-0".into(), ..Default::default() }).await.unwrap();
     assert_eq!(work.deliveries().await[0].payload, PHONE);
-    assert!(server::warnings::of(site.one.server.node(), Vec::new()).iter().all(|text| !text.contains("default.key")));
+    assert!(
+        node::health::warnings::of(site.one.server.node(), Vec::new()).iter().all(|text| !text.contains("default.key"))
+    );
 
     // After a key is destroyed the namespace can go on with a new one.
     site.write_key("b");

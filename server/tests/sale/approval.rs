@@ -1,9 +1,9 @@
 //! An executor's outcome approves or rejects an order.
 
 use futures::future::select_all;
+use node::time::clock::Clock;
 use proto::v1::delivery_outcome::Outcome;
 use serde_json::json;
-use server::clock::Clock;
 
 use super::{SALES, open, start};
 use crate::http::support::Http;

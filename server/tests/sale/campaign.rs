@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use futures::future::join_all;
+use node::time::clock::Clock;
 use proto::sale::v1;
-use server::clock::Clock;
 
 use super::{Three, client, open, order, refused, start};
 use crate::http::support::Http;

@@ -1,16 +1,15 @@
 //! A follower whose clock is ahead reports the same states as the leader.
 
 use futures::future::try_join_all;
+use node::config::{Config, MemberAddress, Origin, Values};
+use node::time::clock::Clock;
 use scheduler::time::Delay;
 use serde_json::{Value, json};
-use server::clock::Clock;
-use server::config::{Config, MemberAddress, Origin, Values};
+use server::start::{Listeners, Server};
 
 use super::SALES;
 use crate::http::support::Http;
 use crate::support::{until, within};
-use server::start::Listeners;
-use server::start::Server;
 
 const DAY: Delay = Delay::from_secs(86_400);
 const BEHIND: Delay = Delay::from_secs(10 * 86_400);
@@ -18,7 +17,7 @@ const BEHIND: Delay = Delay::from_secs(10 * 86_400);
 /// Starts three nodes with one partition. Each has a clock of its own, which can be moved forward.
 async fn start(dir: &tempfile::TempDir) -> Vec<Server> {
     let key = dir.path().join("gift.key");
-    server::vault::Vault::open(&key, true).expect("a key");
+    node::security::vault::Vault::open(&key, true).expect("a key");
     let (mut nodes, mut members) = (Vec::new(), Vec::new());
     for node in 1..=3 {
         let mut values = Values::defaults();

@@ -1,9 +1,9 @@
 //! The dead letters of orders can be requeued and dropped, one by one and in bulk.
 
+use node::time::clock::Clock;
 use proto::v1;
 use proto::v1::delivery_outcome::Outcome;
 use serde_json::json;
-use server::clock::Clock;
 
 use super::{SALES, client, open, order, start};
 use crate::http::support::Http;

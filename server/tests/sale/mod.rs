@@ -14,10 +14,10 @@ mod selling;
 use client::retry::Policy;
 use client::{Client, Error};
 use futures::future::try_join_all;
+use node::config::{Origin, Values};
+use node::time::clock::Clock;
 use proto::sale::v1;
 use serde_json::{Value, json};
-use server::clock::Clock;
-use server::config::{Origin, Values};
 use server::dev::{Cluster, Options};
 
 use crate::http::support::Http;
@@ -29,7 +29,7 @@ pub const SALES: &str = "/v1/namespaces/default/sales";
 pub async fn start(clock: Clock) -> One {
     let dir = tempfile::tempdir().expect("a directory");
     let key = dir.path().join("gift.key");
-    server::vault::Vault::open(&key, true).expect("a key");
+    node::security::vault::Vault::open(&key, true).expect("a key");
     One::open(dir, clock, |config| {
         config.gift_key_file = Some(key);
         config.canary_interval = None;

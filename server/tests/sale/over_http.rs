@@ -1,8 +1,8 @@
 //! Declared calls over HTTP: what people write is taken, and what is wrong is named. Every answer is compared with the OpenAPI document.
 
+use node::time::clock::Clock;
 use reqwest::Method;
 use serde_json::{Value, json};
-use server::clock::Clock;
 
 use super::{SALES, open, start};
 use crate::http::support::{Http, with_json};

@@ -1,7 +1,7 @@
 //! Shows, quotes, an operator's changes and the history of vouchers, over HTTP.
 
+use node::time::clock::Clock;
 use serde_json::{Value, json};
-use server::clock::Clock;
 
 use super::{SALES, open};
 use crate::http::support::Http;
@@ -14,7 +14,7 @@ const ORDER: &str = "/v1/namespaces/default/sales/spring/orders/order-1";
 async fn bought(items: Value, mut order: Value) -> (One, Http, Value) {
     let dir = tempfile::tempdir().expect("a directory");
     let key = dir.path().join("gift.key");
-    server::vault::Vault::open(&key, true).expect("a key");
+    node::security::vault::Vault::open(&key, true).expect("a key");
     let one = One::open(dir, Clock::real(), |config| {
         (config.gift_key_file, config.wallet_enabled) = (Some(key), true);
     })

@@ -4,9 +4,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, SystemTime};
 
+use node::health::{alarms, warnings};
+use node::security::preflight;
 use prost::Message;
 use scheduler::time::Delay;
-use server::{alarms, preflight, warnings};
 use tls::{ApiKey, Authority};
 
 use super::{Files, Nodes, assert_says, pem};
@@ -68,7 +69,7 @@ async fn every_node_tells_of_files_that_differ_for_a_minute() {
         fs::set_permissions(files.folder.node(node).join("node.key"), fs::Permissions::from_mode(0o644)).unwrap();
     }
     let nodes = Nodes::start(&files, 3, &[]).await;
-    let all = |of: fn(&server::node::Node) -> Vec<String>, part: &str| -> Vec<String> {
+    let all = |of: fn(&node::Node) -> Vec<String>, part: &str| -> Vec<String> {
         nodes.servers.iter().flat_map(|server| of(server.node())).filter(|text| text.contains(part)).collect()
     };
     let advance = |seconds: u64| nodes.clock.advance_to(nodes.clock.wall().after(Delay::from_millis(seconds * 1_000)));
@@ -92,7 +93,7 @@ async fn every_node_tells_of_files_that_differ_for_a_minute() {
 /// Nodes of different builds exchange these bytes.
 #[test]
 fn a_report_keeps_its_bytes() {
-    let report = server::cluster::reports::Report {
+    let report = node::cluster::reports::Report {
         keys: "k".into(),
         gift_key: "g".into(),
         warnings: vec!["w".into()],
@@ -101,6 +102,6 @@ fn a_report_keeps_its_bytes() {
     assert_eq!(report.encode_to_vec(), b"\x0a\x01k\x12\x01g\x1a\x01w\x92\x03\x01z");
 }
 
-fn warnings(node: &server::node::Node) -> Vec<String> {
+fn warnings(node: &node::Node) -> Vec<String> {
     warnings::of(node, Vec::new())
 }

@@ -10,8 +10,9 @@ use std::sync::{Arc, Mutex};
 use std::time::SystemTime;
 
 use client::{Access, Builder, Client};
-use server::clock::Clock;
-use server::config::{Config, MemberAddress, Origin, Values};
+use node::config::{Config, MemberAddress, Origin, Values};
+use node::time::clock::Clock;
+use server::start::{Listeners, Server};
 use tls::folder::{Folder, GIFT_KEY, KEYS, OPERATOR, TLS_FILES};
 use tls::{Authority, Connector, Pair, Pem};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -19,8 +20,6 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::support::within;
-use server::start::Listeners;
-use server::start::Server;
 
 /// The files of three nodes, with a public certificate of another CA for `localhost`.
 struct Files {
@@ -59,7 +58,7 @@ impl Files {
     }
 
     /// As if the settings were in a file in the folder of the node.
-    fn config(&self, node: u64, settings: &[(&str, &str)]) -> Result<Config, server::config::Error> {
+    fn config(&self, node: u64, settings: &[(&str, &str)]) -> Result<Config, node::config::Error> {
         let (id, data) = (node.to_string(), self.path(&format!("data-{node}")).display().to_string());
         let usual = [
             ("node.id", id.as_str()),

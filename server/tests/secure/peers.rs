@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use hyper_util::rt::TokioIo;
+use node::security::tls::Tls;
 use raft::Transport;
-use server::secure::Tls;
 use tls::Connector;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;

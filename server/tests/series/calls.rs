@@ -1,13 +1,13 @@
 //! Series on nodes: with the Rust client and over HTTP.
 
 use client::Client;
+use node::time::clock::Clock;
 use proto::admin::v1::AdvanceClockRequest;
 use proto::admin::v1::advance_clock_request::Target;
 use proto::series::v1::{self, PreviewSeriesRequest, PutSeriesRequest};
 use proto::v1::{CancelRequest, ListRequest, PauseTopicRequest, ScheduleRequest, Trigger, TriggerFilter};
 use scheduler::time::Timestamp;
 use serde_json::json;
-use server::clock::Clock;
 
 use super::{job, ms};
 use crate::http::support::Http;
@@ -121,7 +121,7 @@ async fn a_series_lives_over_http() {
 
     let node = one.server.node();
     let partition = one.server.node().partition_of("default", "nightly");
-    assert!(!server::series::recalculate(node, partition, "default", "nightly").await.expect("calculated"));
+    assert!(!scheduling::series::recalculate(node, partition, "default", "nightly").await.expect("calculated"));
 
     assert_eq!(http.send(http.request(reqwest::Method::DELETE, &path)).await.json["deleted"], true);
     assert_eq!(http.get(&path).await.reason(), (404, "NOT_FOUND"));

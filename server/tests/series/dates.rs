@@ -1,10 +1,10 @@
 //! The calculation of dates alone.
 
+use node::error::Error;
+use node::time::zones::Zones;
 use proto::series::v1::Series;
 use proto::v1::LocalTimePolicy;
-use server::error::Error;
-use server::local_time::Zones;
-use server::series::{Calendar, Occurrence, settings};
+use scheduling::series::{Calendar, Occurrence, settings};
 
 use super::{job, ms};
 

@@ -2,13 +2,13 @@
 
 use domain::Reason;
 use domain::series::{self, Kind, Resume, State, Why};
+use node::time::zones::Zones;
 use proto::series::v1::{Missed, Overlap, Series};
 use proto::v1::LocalTimePolicy;
 use scheduler::command::{Cancel, Fail, Kind as Proposed, SetTopic, TopicSettings};
 use scheduler::record::default_settings;
 use scheduler::reply::Reply;
-use server::local_time::Zones;
-use server::series::{Calendar, plan};
+use scheduling::series::{Calendar, plan};
 
 use super::world::{NAMESPACE, World, at, report};
 use super::{job, ms};

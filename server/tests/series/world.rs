@@ -2,6 +2,7 @@
 
 use domain::series::{self, Command, Date, Exclude, Kind, Occur, Recurring, Series, Why};
 use domain::{Domains, Own, Refusal};
+use node::time::zones::Zones;
 use prost::Message;
 use proto::series::v1;
 use scheduler::command::{self, Business, Complete, Entry, Kind as Proposed, Report};
@@ -10,8 +11,7 @@ use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal as Refused, Reply};
-use server::local_time::Zones;
-use server::series::{Calendar, plan, settings};
+use scheduling::series::{Calendar, plan, settings};
 
 use super::ms;
 
@@ -43,7 +43,7 @@ pub fn report(trigger: &TriggerView) -> Option<Report> {
 
 fn body(kind: Kind) -> bytes::Bytes {
     let command = Command { series: "job".into(), kind: Some(kind) };
-    server::partition::commands::encode(domain::Kind::Own(Own::of::<Recurring>(&command)))
+    node::partition::commands::encode(domain::Kind::Own(Own::of::<Recurring>(&command)))
 }
 
 impl World {

@@ -14,9 +14,9 @@ use std::fs;
 use std::path::Path;
 
 use golden::Exchanges;
+use node::config::Config;
 use scheduler::time::Timestamp;
 use serde_json::Value;
-use server::config::Config;
 use server::restore::restore;
 use server::verify::{Error, verify};
 use tempfile::TempDir;

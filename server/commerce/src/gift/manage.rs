@@ -1,0 +1,177 @@
+//! What senders and operators do with gifts: look, change, take back, find out.
+
+use domain::gift::{self, Found, Gift};
+use domain::{Kind, Reason};
+use node::call::Call;
+use node::error::{Error, not_found};
+use node::partition::Partition;
+use node::security::vault::Vault;
+use node::validate::Violations;
+use node::wire::local_time;
+use prost::Message;
+use proto::gift::v1;
+use rpc::calls::{Anywhere, At, Lead};
+use rpc::pagination;
+
+use super::receive::drawn;
+use super::reserve::gift_id;
+use super::{GiftHandler, convert, people};
+
+impl Lead<v1::GetGiftRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetGiftRequest) -> Result<v1::GetGiftResponse, Error> {
+        check_id(&message.gift_id)?;
+        let found = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
+        let gift = of_sender(at.partition, found, &message.sender_id)?;
+        Ok(v1::GetGiftResponse { gift: Some(convert::shown(gift)) })
+    }
+}
+
+impl Lead<v1::EditGiftRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
+        loop {
+            match self.edit_gift_once(at, message.clone()).await {
+                Err(Error::Domain { refusal, .. })
+                    if refusal.reason() == Reason::VersionMismatch && message.expected_version == 0 => {}
+                answer => return answer,
+            }
+        }
+    }
+}
+
+impl GiftHandler {
+    /// What the request leaves out is taken from the gift as it is read here. The change counts only for that version, or it could undo another.
+    async fn edit_gift_once(&self, at: At<'_>, message: v1::EditGiftRequest) -> Result<v1::EditGiftResponse, Error> {
+        let setting = self.gifts()?;
+        check_id(&message.gift_id)?;
+        let now = at.partition.find(|rows| gift::get(rows, at.namespace, &message.gift_id)).await?;
+        let now = of_sender(at.partition, now, &message.sender_id)?;
+        let mut v = Violations::new();
+        let request = v.request_id("request_id", &message.request_id);
+        let checksum = checksum(&setting.vault, at.namespace, &message);
+        let zones = self.node.zones();
+        let recipient = message.recipient.map(|given| {
+            people::changed(&mut v, "recipient", given, now.recipient().clone(), zones, &setting.directory)
+        });
+        let words = message.message.map(|given| v.message("message", &given, gift::MESSAGE_CHARS_MAX));
+        let zone = recipient.as_ref().map_or(now.recipient().zone.clone(), |recipient| recipient.zone.clone());
+        let (send_at, local) = match message.send.or_else(|| same_local_time(&now, &zone)) {
+            Some(send) => convert::send_time(&mut v, Some(send), &zone, zones),
+            None => (0, None),
+        };
+        v.finish(())?;
+        // Needed only where the one there was reached nobody.
+        let draw = now.state().is_held().then(|| drawn(&setting.vault, at.namespace, &now));
+        let command = Kind::Edit(gift::Edit {
+            draw,
+            gift: message.gift_id,
+            request,
+            expected_version: if message.expected_version == 0 { now.version } else { message.expected_version },
+            recipient,
+            message: words,
+            send_at,
+            local,
+            sender: message.sender_id,
+            checksum,
+        });
+        let reply = at.partition.commit(at.namespace, command).await?;
+        let receipt = Some(convert::receipt(at.partition.number(), &reply));
+        Ok(v1::EditGiftResponse { gift: reply.gift.map(convert::shown), receipt })
+    }
+}
+
+/// Returns a checksum of the changes in a request. It outlives an erasure, so it is keyed and has only 16 bits: enough
+/// to detect a reused request id, and too few to determine a phone number or a name.
+fn checksum(vault: &Vault, namespace: &str, request: &v1::EditGiftRequest) -> u32 {
+    let v1::EditGiftRequest { recipient, message, send, .. } = request.clone();
+    let changes = v1::EditGiftRequest { recipient, message, send, ..Default::default() }.encode_to_vec();
+    let hash = vault.hash(&["edit", namespace, &request.gift_id], &hex::encode(&changes));
+    u16::from_be_bytes([hash[0], hash[1]]).into()
+}
+
+/// A gift for the recipient's midnight is still for their midnight when they turn out to be in another zone.
+fn same_local_time(gift: &Gift, zone: &str) -> Option<v1::SendTime> {
+    let local = gift.local.clone().filter(|local| local.zone == gift.recipient().zone && local.zone != zone)?;
+    let local = proto::v1::LocalTime { time_zone: zone.to_owned(), ..local_time(local) };
+    (gift.state() == gift::State::Reserved).then_some(v1::SendTime { when: Some(v1::send_time::When::Local(local)) })
+}
+
+impl Lead<v1::CancelGiftRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::CancelGiftRequest) -> Result<v1::CancelGiftResponse, Error> {
+        check_id(&message.gift_id)?;
+        let mut v = Violations::new();
+        let request = v.request_id("request_id", &message.request_id);
+        v.finish(())?;
+        let command = Kind::Cancel(gift::Cancel {
+            gift: message.gift_id,
+            request,
+            expected_version: message.expected_version,
+            sender: message.sender_id,
+        });
+        let reply = at.partition.commit(at.namespace, command).await?;
+        Ok(v1::CancelGiftResponse {
+            receipt: Some(convert::receipt(at.partition.number(), &reply)),
+            replayed: reply.replayed,
+            gift: reply.gift.map(convert::shown),
+        })
+    }
+}
+
+impl Anywhere<v1::ListAttentionRequest> for GiftHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListAttentionRequest,
+        call: Call,
+    ) -> Result<v1::ListAttentionResponse, Error> {
+        let (gifts, next_page_token) =
+            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
+                let found = gift::list_attention(rows, namespace, after, most)?.into_iter();
+                Ok(found.map(|gift| (gift.id.clone(), convert::shown(gift))).collect())
+            })
+            .await?;
+        Ok(v1::ListAttentionResponse { gifts, next_page_token })
+    }
+}
+
+impl Lead<v1::ResolveGiftRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::ResolveGiftRequest) -> Result<v1::ResolveGiftResponse, Error> {
+        check_id(&message.gift_id)?;
+        let mut v = Violations::new();
+        let by = v.name("operator", &message.operator, 1..=64);
+        v.require(by != "provider", "operator", || "expected the name of who found out".into());
+        v.finish(())?;
+        let found = if message.was_sent { Found::Sent } else { Found::NotSent };
+        let command = Kind::ResolveSend(gift::ResolveSend {
+            gift: message.gift_id,
+            found: found.into(),
+            provider_id: String::new(),
+            by,
+        });
+        let reply = at.partition.commit(at.namespace, command).await?;
+        Ok(v1::ResolveGiftResponse { gift: reply.gift.map(convert::shown) })
+    }
+}
+
+impl GiftHandler {
+    /// The namespace and partition of a gift.
+    pub(crate) fn place(&self, namespace: &str, gift: &str) -> Result<(String, &Partition), Error> {
+        let mut v = Violations::new();
+        let namespace = v.namespace("namespace", namespace.to_owned());
+        gift_id(&mut v, gift);
+        v.finish(())?;
+        let partition = self.node.partition_of(&namespace, gift);
+        Ok((namespace, partition))
+    }
+}
+
+pub(super) fn check_id(gift: &str) -> Result<(), Error> {
+    let mut v = Violations::new();
+    gift_id(&mut v, gift);
+    v.finish(())
+}
+
+/// Another sender's gifts are not there.
+pub(super) fn of_sender(partition: &Partition, gift: Option<Gift>, sender: &str) -> Result<Gift, Error> {
+    gift.filter(|gift| sender.is_empty() || gift.sender().id == sender)
+        .ok_or_else(|| not_found(partition.number(), "gift"))
+}

@@ -1,0 +1,101 @@
+//! GiftService and GiftDeliveryService: gifts from the wish to the shop.
+
+mod calendar;
+mod convert;
+mod deliver;
+mod erasure;
+pub(crate) mod http;
+mod link;
+mod list;
+mod manage;
+pub(crate) mod page;
+mod people;
+mod person;
+mod receive;
+mod reserve;
+mod restored;
+mod retention;
+mod summary;
+mod terminal;
+mod watch;
+
+use std::sync::Arc;
+
+use futures::Stream;
+use node::Node;
+use node::error::Error;
+use node::partition::Partition;
+use node::security::vault::Vault;
+use proto::gift::v1;
+use proto::gift::v1::gift_service_server::GiftService;
+use rpc::auth::caller::Caller;
+use rpc::calls::Answers;
+use tonic::{Request, Response, Status};
+
+pub(crate) use convert::shown_channel;
+pub(crate) use link::{code_hash, take_apart};
+pub use people::Directory;
+pub(crate) use people::{Contact, contact};
+pub(crate) use reserve::gift_id;
+pub(crate) use retention::run as delete_ended;
+pub use summary::figures;
+
+use crate::product::ProductHandler;
+
+/// Answers the calls about gifts.
+#[derive(Clone)]
+pub(crate) struct GiftHandler {
+    pub node: Node,
+    /// `None` without `gift.key_file`.
+    pub(crate) setting: Option<Arc<Setting>>,
+    pub(crate) products: ProductHandler,
+}
+
+rpc::handler! {
+    GiftHandler: GiftService, GiftDeliveryService;
+
+    fn partition_of_link(&self, namespace: &str, token: &str) -> Result<&Partition, Error> {
+        Ok(self.node.partition_of_slot(link::token(self.node.gift_vault()?, namespace, token)?.slot))
+    }
+}
+
+/// What gifts need beside the cluster: its key, where links lead, who has which Kakao id.
+#[derive(Clone, Debug)]
+pub struct Setting {
+    /// Seals codes and links.
+    pub vault: Vault,
+    /// What links begin with, such as `https://gift.example.com/g/`.
+    pub link_base: String,
+    /// Resolves Kakao ids.
+    pub directory: Directory,
+}
+
+#[tonic::async_trait]
+impl GiftService for GiftHandler {
+    async fn watch_gift(
+        &self,
+        request: Request<v1::WatchGiftRequest>,
+    ) -> Result<Response<Answers<v1::WatchGiftResponse>>, Status> {
+        let (caller, mut message) = (Caller::of(request.extensions()), request.into_inner());
+        caller.check_namespace(&message.namespace)?;
+        caller.claim(&mut message.sender_id)?;
+        let gifts = self.watch_gift(message).map_err(Status::from)?;
+        Ok(Response::new(answers(gifts)))
+    }
+}
+
+fn answers<T: Send + 'static>(stream: impl Stream<Item = Result<T, Error>> + Send + 'static) -> Answers<T> {
+    use futures::StreamExt;
+    Box::pin(stream.map(|item| item.map_err(Status::from)))
+}
+
+impl GiftHandler {
+    /// What gifts need.
+    ///
+    /// # Errors
+    ///
+    /// This node was not told.
+    pub fn gifts(&self) -> Result<&Setting, Error> {
+        self.setting.as_deref().ok_or(Error::NotConfigured { what: "gift.key_file" })
+    }
+}

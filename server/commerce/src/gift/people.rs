@@ -1,0 +1,294 @@
+//! People: names, addresses, zones and languages as callers write them, in the one form in which they are stored.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, PoisonError, RwLock};
+
+use domain::gift::{NAME_CHARS_MAX, Party, is_email, is_phone, is_push_token};
+use input::text::plain;
+use input::time::HOME;
+use node::time::zones::Zones;
+use node::validate::Violations;
+use proto::gift::v1;
+
+/// What people speak who do not say so.
+const LANGUAGE: &str = "ko";
+
+/// Who has which Kakao id: the id on the left, what messages are addressed to on the right. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct Directory(Option<Arc<DirectoryFile>>);
+
+#[derive(Debug)]
+struct DirectoryFile {
+    path: PathBuf,
+    entries: RwLock<BTreeMap<String, String>>,
+}
+
+impl Directory {
+    /// From a TOML file of `id = "address"` lines; without a path nobody has a Kakao id.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, or is no such file.
+    pub fn open(path: Option<&Path>) -> anyhow::Result<Directory> {
+        let file = path.map(|path| Arc::new(DirectoryFile { path: path.into(), entries: RwLock::default() }));
+        let directory = Directory(file);
+        directory.reload().map(|()| directory)
+    }
+
+    /// Reads the file again. After an error, the previous entries stay in use.
+    pub(crate) fn reload(&self) -> anyhow::Result<()> {
+        let Some(DirectoryFile { path, entries }) = self.0.as_deref() else { return Ok(()) };
+        let told = |error: String| anyhow::anyhow!("gift.kakao_directory = {}: {error}", path.display());
+        let text = input::file::read(path).map_err(|error| told(error.to_string()))?;
+        let read = input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| told(error.to_string()))?;
+        *entries.write().unwrap_or_else(PoisonError::into_inner) = read;
+        Ok(())
+    }
+
+    pub(super) fn resolve(&self, id: &str) -> Result<String, String> {
+        let Some(file) = &self.0 else {
+            return Err("expected no Kakao id: this cluster has no directory of them (gift.kakao_directory)".to_owned());
+        };
+        let entries = file.entries.read().unwrap_or_else(PoisonError::into_inner);
+        entries.get(id).cloned().ok_or_else(|| "expected a Kakao id that the directory knows".to_owned())
+    }
+}
+
+/// Checks a person and writes it in its one form.
+pub(crate) fn party(v: &mut Violations, field: &str, given: v1::Party, zones: &Zones, directory: &Directory) -> Party {
+    let path = |name: &str| format!("{field}.{name}");
+    let phone = match phone(&given.phone) {
+        Some(phone) => phone,
+        None => {
+            let expected = "expected a Korean number such as 010-1234-5678, with 8 digits after 010, or E.164 such as +821012345678";
+            v.push(&path("phone"), expected);
+            String::new()
+        }
+    };
+    let kakao = match given.kakao.trim() {
+        "" => String::new(),
+        id => directory.resolve(id).unwrap_or_else(|expected| {
+            v.push(&path("kakao"), expected);
+            String::new()
+        }),
+    };
+    let email = email(&given.email).unwrap_or_else(|| {
+        v.push(&path("email"), "expected an address such as kim@example.com, or none");
+        String::new()
+    });
+    v.require(given.push_token.is_empty() || is_push_token(&given.push_token), &path("push_token"), || {
+        "expected at most 512 characters of printable ASCII, or none".into()
+    });
+    let zone = if plain(&given.time_zone).is_empty() { HOME } else { &given.time_zone };
+    let zone = match zones.zone(zone) {
+        Ok((name, _)) => name,
+        Err(error) => {
+            v.push(&path("time_zone"), error.to_string());
+            String::new()
+        }
+    };
+    let language = Some(input::contact::language(&given.language))
+        .filter(|tag| !tag.is_empty())
+        .unwrap_or_else(|| LANGUAGE.into());
+    v.require(matches!(language.as_str(), "ko" | "en"), &path("language"), || "expected ko or en".into());
+    let party = Party {
+        id: given.id,
+        name: v.name(&path("name"), &given.name, 0..=NAME_CHARS_MAX),
+        phone,
+        kakao,
+        email,
+        push_token: given.push_token,
+        zone,
+        language,
+    };
+    if let Err(refusal) = domain::gift::check_party(field, &party) {
+        v.push(&refusal.field, format!("expected {}", refusal.expected));
+    }
+    party
+}
+
+/// A person with what was given of it instead of what was known. What is empty stays, but addresses are replaced together: who changes
+/// the phone number means somebody else, whose gift must not go to the old e-mail address when the phone does not answer.
+pub(crate) fn changed(
+    v: &mut Violations,
+    field: &str,
+    given: v1::Party,
+    known: Party,
+    zones: &Zones,
+    directory: &Directory,
+) -> Party {
+    let or = |given: String, known: String| if plain(&given).is_empty() { known } else { given };
+    let stays = [&given.phone, &given.kakao, &given.email, &given.push_token].iter().all(|one| plain(one).is_empty());
+    // What was answered is what the directory had found, and no id any more.
+    let kakao = if stays || given.kakao == known.kakao { known.kakao } else { String::new() };
+    let given = v1::Party {
+        id: or(given.id, known.id),
+        name: or(given.name, known.name),
+        phone: given.phone,
+        kakao: if kakao.is_empty() { given.kakao } else { String::new() },
+        email: given.email,
+        push_token: if stays { String::new() } else { given.push_token },
+        time_zone: or(given.time_zone, known.zone),
+        language: or(given.language, known.language),
+    };
+    let party = party(v, field, given, zones, directory);
+    // Addresses that stay are not checked again: they may be older than a rule.
+    let party = if stays {
+        Party { phone: known.phone, email: known.email, push_token: known.push_token, ..party }
+    } else {
+        party
+    };
+    if kakao.is_empty() { party } else { Party { kakao, ..party } }
+}
+
+/// A phone number in E.164; empty stays empty. Without a country it is one of Korea.
+fn phone(given: &str) -> Option<String> {
+    input::contact::phone(given).filter(|phone| phone.is_empty() || is_phone(phone))
+}
+
+/// An e-mail address that can be written to; empty stays empty.
+fn email(given: &str) -> Option<String> {
+    input::contact::email(given).filter(|email| email.is_empty() || is_email(email))
+}
+
+/// How somebody can be reached, as one line in a form.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Contact {
+    /// In E.164.
+    Phone(String),
+    /// In the case in which it was typed.
+    Email(String),
+}
+
+/// Reads a phone number or an e-mail address; `None` when it is neither.
+pub(crate) fn contact(typed: &str) -> Option<Contact> {
+    let email = email(typed).filter(|email| !email.is_empty()).map(Contact::Email);
+    email.or_else(|| phone(typed).filter(|phone| !phone.is_empty()).map(Contact::Phone))
+}
+
+/// As the protocol shows it.
+pub(crate) fn shown(party: Party) -> v1::Party {
+    v1::Party {
+        id: party.id,
+        name: party.name,
+        phone: party.phone,
+        kakao: party.kakao,
+        email: party.email,
+        push_token: party.push_token,
+        time_zone: party.zone,
+        language: party.language,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn phone_numbers_have_one_form() {
+        for (given, expected) in [
+            ("010-1234-5678", "+821012345678"),
+            ("01012345678", "+821012345678"),
+            ("+82 10 1234 5678", "+821012345678"),
+            ("+82 010-1234-5678", "+821012345678"),
+            ("(02) 312-3456", "+8223123456"),
+            ("+1 (212) 555-0100", "+12125550100"),
+            ("", ""),
+        ] {
+            assert_eq!(phone(given).as_deref(), Some(expected), "{given}");
+        }
+        for given in [
+            "1234",
+            "010-1234-567",
+            "00 82 10 1234 5678",
+            "+0123456789",
+            "+1234567890123456",
+            "010-1234-567a",
+            "１０１",
+            "++8210",
+            "+",
+        ] {
+            assert_eq!(phone(given), None, "{given}");
+        }
+    }
+
+    #[test]
+    fn one_line_is_a_phone_number_or_an_address() {
+        assert_eq!(contact("010-5555-6666"), Some(Contact::Phone("+821055556666".into())));
+        assert_eq!(contact("kim@example.com"), Some(Contact::Email("kim@example.com".into())));
+        for neither in ["", "12", "kim", "@", "010-1234-5678@", "+"] {
+            assert_eq!(contact(neither), None, "{neither}");
+        }
+    }
+
+    #[test]
+    fn every_wrong_field_is_named() {
+        let given = v1::Party {
+            name: "가".repeat(61),
+            phone: "12".into(),
+            kakao: "ryan".into(),
+            email: "x".into(),
+            push_token: "a b".into(),
+            time_zone: "KST".into(),
+            language: "fr".into(),
+            ..v1::Party::default()
+        };
+        let mut v = Violations::new();
+        party(&mut v, "recipient", given, &Zones::bundled(), &Directory::default());
+        let error = v.finish(()).expect_err("refused").to_string();
+        for field in ["name", "phone", "kakao", "email", "push_token", "time_zone", "language"] {
+            assert!(error.contains(&format!("recipient.{field}")), "{field}: {error}");
+        }
+        assert!(error.contains("Asia/Seoul"), "{error}");
+    }
+
+    /// Red when a change of one thing loses the others, or a gift can still go to an address of somebody it is not for any more.
+    #[test]
+    fn what_is_not_said_of_a_person_stays() {
+        let known = Party {
+            name: "김보신".into(),
+            phone: "+821012345678".into(),
+            kakao: "kakao-uid-1".into(),
+            email: "kim@example.com".into(),
+            zone: "America/New_York".into(),
+            language: "en".into(),
+            ..Party::default()
+        };
+        let change = |given: v1::Party| {
+            let mut v = Violations::new();
+            let party = changed(&mut v, "recipient", given, known.clone(), &Zones::bundled(), &Directory::default());
+            v.finish(()).map(|()| party).expect("allowed")
+        };
+        let name = "이종각".to_owned();
+        assert_eq!(change(v1::Party { name: name.clone(), ..v1::Party::default() }), Party { name, ..known.clone() });
+        // As it was answered.
+        assert_eq!(change(shown(known.clone())), known);
+        let phone = "+821055556666".to_owned();
+        let somebody = change(v1::Party { phone: phone.clone(), ..v1::Party::default() });
+        assert_eq!(somebody, Party { phone, kakao: String::new(), email: String::new(), ..known.clone() });
+    }
+
+    #[test]
+    fn an_address_of_the_first_release_does_not_stop_a_change_of_the_name() {
+        let known = Party { email: "hana..park@example.com".into(), ..Party::default() };
+        let (mut v, given) = (Violations::new(), v1::Party { name: "하나".into(), ..v1::Party::default() });
+        let party = changed(&mut v, "recipient", given, known.clone(), &Zones::bundled(), &Directory::default());
+        assert_eq!(v.finish(party).expect("allowed").email, known.email);
+    }
+
+    #[test]
+    fn a_directory_resolves_what_it_knows() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(file.path(), "ryan = \"kakao-uid-1\"\n").expect("written");
+        let directory = Directory::open(Some(file.path())).expect("a directory");
+        assert_eq!(directory.resolve("ryan").as_deref(), Ok("kakao-uid-1"));
+        assert!(directory.resolve("apeach").is_err());
+        std::fs::write(file.path(), "ryan = 7").expect("written");
+        assert!(Directory::open(Some(file.path())).expect_err("no text").to_string().contains("gift.kakao_directory"));
+        assert!(directory.reload().is_err() && directory.resolve("ryan").is_ok());
+        std::fs::write(file.path(), "apeach = \"kakao-uid-2\"\n").expect("written");
+        directory.reload().expect("reloaded");
+        assert!(directory.resolve("ryan").is_err() && directory.resolve("apeach").is_ok());
+    }
+}

@@ -1,0 +1,119 @@
+//! The person whom an erasure is about, and the gifts that name this person.
+
+use domain::gift::Party;
+use input::text::plain;
+use node::error::Error;
+use proto::gift::v1;
+
+use super::Directory;
+
+/// It has no `Debug`, and no error quotes it, so that an address cannot reach a log.
+pub(super) enum Person {
+    Sender(String),
+    /// A recipient's number in E.164.
+    Phone(String),
+    Email(String),
+    /// A recipient's Kakao id as it was given, and the directory's address for it.
+    Kakao(String, Option<String>),
+}
+
+impl Person {
+    pub fn read(request: &v1::EraseGiftDataRequest, directory: Option<&Directory>) -> Result<Person, Error> {
+        match (request.sender_id.as_str(), plain(&request.recipient_address).as_str(), request.recipient_kakao.trim()) {
+            ("", "", "") => Err(Error::invalid("sender_id", "expected this, recipient_address or recipient_kakao")),
+            (sender, "", "") => {
+                domain::check_user("sender_id", sender).map_err(node::error::invalid)?;
+                Ok(Person::Sender(sender.to_owned()))
+            }
+            ("", address, "") => of_address(address)
+                .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
+            ("", "", id) => Ok(Person::Kakao(id.to_owned(), directory.and_then(|known| known.resolve(id).ok()))),
+            _ => Err(Error::invalid(
+                "sender_id",
+                "expected only one of sender_id, recipient_address and recipient_kakao",
+            )),
+        }
+    }
+
+    /// Returns whether a gift's recipient is this person.
+    pub fn is_recipient(&self, recipient: &Party) -> bool {
+        match self {
+            Person::Sender(_) => false,
+            // The first release stored +82 010… as it was typed.
+            Person::Phone(phone) => match recipient.phone.strip_prefix("+820") {
+                Some(national) => phone.strip_prefix("+82") == Some(national),
+                None => recipient.phone == *phone,
+            },
+            Person::Email(email) => recipient.email.trim_start_matches("mailto:").eq_ignore_ascii_case(email),
+            Person::Kakao(id, address) => recipient.kakao == *id || address.as_ref() == Some(&recipient.kakao),
+        }
+    }
+}
+
+/// Accepts more than a reservation does, because stored addresses may be older than its rules.
+fn of_address(typed: &str) -> Option<Person> {
+    let in_brackets = typed.strip_suffix('>').and_then(|rest| rest.split_once('<'));
+    let address = in_brackets.map_or(typed, |(_, address)| address).trim().to_ascii_lowercase();
+    if let Some((local, host)) = address.trim_start_matches("mailto:").split_once('@') {
+        let is_one = typed.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<', '>']);
+        return (is_one && !local.is_empty() && host.contains('.')).then(|| Person::Email(format!("{local}@{host}")));
+    }
+    let phone = input::contact::phone_in_cell(&address)?;
+    domain::gift::is_phone(&phone).then_some(Person::Phone(phone))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn by_address(typed: &str) -> Result<Person, Error> {
+        Person::read(&v1::EraseGiftDataRequest { recipient_address: typed.into(), ..Default::default() }, None)
+    }
+
+    #[test]
+    fn an_address_matches_however_it_is_typed() {
+        let stored = |phone: &str, email: &str| Party { phone: phone.into(), email: email.into(), ..Party::default() };
+        let same = [stored("+821012345678", "Kim@Example.com"), stored("+8201012345678", "mailto:kim@example.com")];
+        let others = [stored("+821012345679", "kim@example.com.au"), Party::default()];
+        for typed in [
+            "010-1234-5678",
+            " 01012345678\n",
+            "010.1234.5678",
+            "０１０－１２３４－５６７８",
+            "+82 10 1234 5678",
+            "+82 (0)10-1234-5678",
+            "TEL:+821012345678",
+            "821012345678",
+            "1012345678",
+            "kim@example.com",
+            " KIM@EXAMPLE.COM ",
+            "mailto:kim@example.com",
+            "김보신 <kim@example.com>",
+        ] {
+            let person = by_address(typed).expect(typed);
+            assert!(same.iter().all(|party| person.is_recipient(party)), "{typed}");
+            assert!(!others.iter().any(|party| person.is_recipient(party)), "{typed}");
+        }
+    }
+
+    #[test]
+    fn a_mistyped_address_is_rejected_without_being_quoted() {
+        for typed in ["010-1234-567", "kim@", "@example.com", "김보신", "+", "a@b.kr, c@d.kr", "a@b.kr <c@d.kr>"] {
+            let error = by_address(typed).err().expect(typed).to_string();
+            assert!(error.contains("recipient_address") && !error.contains(typed), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_kakao_id_matches_the_address_that_the_directory_has_for_it() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        std::fs::write(file.path(), "ryan = \"kakao-uid-1\"\n").expect("written");
+        let directory = Directory::open(Some(file.path())).expect("a directory");
+        let recipient = Party { kakao: "kakao-uid-1".into(), ..Party::default() };
+        for (id, expected) in [("ryan", true), ("kakao-uid-1", true), ("apeach", false)] {
+            let request = v1::EraseGiftDataRequest { recipient_kakao: id.into(), ..Default::default() };
+            let person = Person::read(&request, Some(&directory)).expect(id);
+            assert_eq!((person.is_recipient(&recipient), person.is_recipient(&Party::default())), (expected, false));
+        }
+    }
+}

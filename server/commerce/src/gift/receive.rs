@@ -1,0 +1,240 @@
+//! What recipients and shops do: open the link, accept, pass on, use.
+
+use bytes::Bytes;
+use domain::gift::{self, Draw, Gift, Party, State};
+use domain::gifticon::Code;
+use domain::product::CodeForm;
+use domain::{Kind, Reason};
+use node::call::Call;
+use node::error::{Error, not_found};
+use node::partition::Partition;
+use node::replica::routing;
+use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
+use node::security::vault::Vault;
+use node::validate::Violations;
+use node::wire::moment;
+use proto::gift::v1;
+use rpc::calls::{Anywhere, At, Lead};
+use scheduler::time::Timestamp;
+
+use super::link::{self, Token};
+use super::{GiftHandler, convert, people, terminal};
+
+/// How often a code or link is drawn when what was drawn is taken. Once is more than will ever happen.
+pub(super) const DRAWS_MAX: usize = 4;
+
+impl Lead<v1::OpenGiftRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::OpenGiftRequest) -> Result<v1::OpenGiftResponse, Error> {
+        let At { partition, namespace, .. } = at;
+        let vault = &self.gifts()?.vault;
+        let token = link::token(vault, namespace, &message.token)?;
+        let found = partition.read(|rows| {
+            let gift = gift::by_link(rows, namespace, &token.hash)?;
+            Ok((gift, scheduler::read::status(rows)?.watermark()))
+        });
+        let (Some(gift), now) = found.await? else { return Err(not_found(partition.number(), "link")) };
+        let passed_on = !is_of(&gift, &token);
+        let code = match passed_on || gift.state() != State::Accepted || !gift.is_valid_at(now) {
+            true => String::new(),
+            false => code_of(vault, namespace, &gift)?,
+        };
+        let nonce = if passed_on { String::new() } else { nonce_of(vault, namespace, &gift) };
+        let used = gift.events.iter().find(|event| event.state() == State::Used);
+        let used_at = used.map(|event| moment(Timestamp::from_millis(event.at)));
+        let (gift, now) = (Some(seen_at(gift, now)), Some(moment(now)));
+        Ok(v1::OpenGiftResponse { gift, passed_on, code, nonce, now, used_at })
+    }
+}
+
+impl Lead<v1::AcceptGiftRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::AcceptGiftRequest) -> Result<v1::AcceptGiftResponse, Error> {
+        let At { partition, namespace, .. } = at;
+        let vault = &self.gifts()?.vault;
+        let token = link::token(vault, namespace, &message.token)?;
+        let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
+        let reply = match gift.state() {
+            // Pressed twice.
+            State::Accepted => gift,
+            _ => {
+                let command = Kind::Accept(gift::Accept { link: token.hash, request: Bytes::new() });
+                partition.commit(namespace, command).await?.gift.unwrap_or_default()
+            }
+        };
+        let (code, nonce) = (code_of(vault, namespace, &reply)?, nonce_of(vault, namespace, &reply));
+        Ok(v1::AcceptGiftResponse { gift: Some(convert::shown_to_recipient(reply)), code, nonce })
+    }
+}
+
+impl Lead<v1::TransferGiftRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::TransferGiftRequest) -> Result<v1::TransferGiftResponse, Error> {
+        let At { partition, namespace, .. } = at;
+        let setting = self.gifts()?;
+        let vault = &setting.vault;
+        let token = link::token(vault, namespace, &message.token)?;
+        let mut v = Violations::new();
+        let to = people::party(&mut v, "to", message.to.unwrap_or_default(), self.node.zones(), &setting.directory);
+        v.finish(())?;
+        let gift = self.with_nonce(partition, namespace, &token, &message.nonce).await?;
+        if is_same(&to, gift.recipient()) {
+            // The field is the person, not the address: this is what the page tells apart.
+            return Err(Error::invalid("to", "expected somebody else than who has the gift"));
+        }
+        let mut draws = 0;
+        loop {
+            draws += 1;
+            let command = Kind::Transfer(gift::Transfer {
+                link: token.hash.clone(),
+                request: Bytes::new(),
+                to: Some(to.clone()),
+                draw: Some(drawn(vault, namespace, &gift)),
+            });
+            match partition.commit(namespace, command).await {
+                Err(error) if is_collision(&error) && draws < DRAWS_MAX => {}
+                answer => {
+                    let gift = answer?.gift.unwrap_or_default();
+                    return Ok(v1::TransferGiftResponse { gift: Some(convert::shown_to_recipient(gift)) });
+                }
+            }
+        }
+    }
+}
+
+/// Asks the leader of the shop, if a terminal takes the code, and the leader of the gift.
+impl Anywhere<v1::RedeemGiftRequest> for GiftHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::RedeemGiftRequest,
+        call: Call,
+    ) -> Result<v1::RedeemGiftResponse, Error> {
+        let vault = &self.gifts()?.vault;
+        let mut v = Violations::new();
+        let request = v.request_id("request_id", &message.request_id);
+        let shop = shop_of_call(self.node.keys().shop_key(call.key_id())?.as_ref(), &message.shop)?;
+        let (shop, terminal_secret) =
+            (v.name("shop", &shop, 1..=SHOP_CHARS_MAX), input::text::plain(&message.terminal_secret));
+        let code = match rpc::codes::parse(&message.code) {
+            Ok(code) => code,
+            Err(error) => {
+                v.push("code", error.to_string());
+                return v.finish(v1::RedeemGiftResponse::default());
+            }
+        };
+        let message = v1::RedeemGiftRequest {
+            namespace: namespace.to_owned(),
+            code: code.text.clone(),
+            shop,
+            terminal_secret,
+            ..message
+        };
+        let counted = terminal::check(&mut v, vault, &message, &code);
+        v.finish(())?;
+        let at_terminal = !message.terminal.is_empty();
+        if !at_terminal && code.form == CodeForm::Digits {
+            let partition = self.node.partition_of_slot(code.slot).number();
+            return Err(Error::Domain { partition, refusal: domain::Refusal::not_authenticated() });
+        }
+        match at_terminal && !counted {
+            true => self.redeem_at_terminal(message, namespace, request, code, call).await,
+            false => self.redeem_code(message, namespace, request, code, call).await,
+        }
+    }
+}
+
+impl GiftHandler {
+    /// Redeems, whoever asks.
+    pub(crate) async fn redeem_code(
+        &self,
+        message: v1::RedeemGiftRequest,
+        namespace: &str,
+        request: Bytes,
+        code: Code,
+        call: Call,
+    ) -> Result<v1::RedeemGiftResponse, Error> {
+        let vault = &self.gifts()?.vault;
+        let partition = self.node.partition_of_slot(code.slot);
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let hash = link::code_hash(vault, namespace, &code.text);
+        let (shop, terminal) = (message.shop, message.terminal);
+        let command = Kind::Redeem(gift::Redeem { code: hash, request, shop, terminal });
+        let reply = partition.commit(namespace, command).await?;
+        Ok(v1::RedeemGiftResponse {
+            receipt: Some(convert::receipt(partition.number(), &reply)),
+            replayed: reply.replayed,
+            gift: reply.gift.map(convert::shown_to_shop),
+        })
+    }
+
+    /// The gift behind a link, when the nonce is of its holder.
+    async fn with_nonce(
+        &self,
+        partition: &Partition,
+        namespace: &str,
+        token: &Token,
+        nonce: &str,
+    ) -> Result<Gift, Error> {
+        let found = partition.read(|rows| gift::by_link(rows, namespace, &token.hash)).await?;
+        let gift = found.ok_or_else(|| not_found(partition.number(), "link"))?;
+        let stale = |what| Error::Domain { partition: partition.number(), refusal: domain::Refusal::stale(what) };
+        if !is_of(&gift, token) {
+            return Err(stale("link"));
+        }
+        if !self.gifts()?.vault.is_nonce(&nonce_names(namespace, &gift.id, gift.holder.to_string().as_str()), nonce) {
+            return Err(stale("nonce"));
+        }
+        Ok(gift)
+    }
+}
+
+/// Whether a message to one would reach the other.
+fn is_same(one: &Party, other: &Party) -> bool {
+    let same = |one: &str, other: &str| !one.is_empty() && one.eq_ignore_ascii_case(other);
+    same(&one.phone, &other.phone) || same(&one.kakao, &other.kakao) || same(&one.email, &other.email)
+}
+
+/// Whether the link is that of who has the gift now.
+fn is_of(gift: &Gift, token: &Token) -> bool {
+    gift.draw.as_ref().and_then(|draw| draw.link.as_ref()).is_some_and(|link| link.hash == token.hash)
+}
+
+/// What has run out is expired, whether or not the trigger that says so has come.
+fn seen_at(gift: Gift, now: Timestamp) -> v1::Gift {
+    let expired = gift.state().is_held() && !gift.is_valid_at(now);
+    let mut shown = convert::shown_to_recipient(gift);
+    if expired {
+        shown.state = v1::GiftState::Expired.into();
+    }
+    shown
+}
+
+fn code_of(vault: &Vault, namespace: &str, gift: &Gift) -> Result<String, Error> {
+    let code = gift.draw.as_ref().and_then(|draw| draw.code.as_ref());
+    link::open(vault, "code", namespace, &gift.id, code)
+}
+
+fn nonce_names<'a>(namespace: &'a str, gift: &'a str, holder: &'a str) -> [&'a str; 3] {
+    [namespace, gift, holder]
+}
+
+/// Good for one holder: whoever has the link can do once what can be done once, and no page of an earlier holder can.
+fn nonce_of(vault: &Vault, namespace: &str, gift: &Gift) -> String {
+    vault.nonce(&nonce_names(namespace, &gift.id, &gift.holder.to_string()))
+}
+
+/// A link and a code for a gift, with the slot that leads to it.
+pub(super) fn drawn(vault: &Vault, namespace: &str, gift: &Gift) -> Draw {
+    let slot = routing::slot(namespace, &gift.id);
+    let form = gift.product.as_ref().map_or(CodeForm::Base32, |product| product.code_form());
+    let code = rpc::codes::draw(form, slot);
+    Draw {
+        link: Some(link::sealed_token(vault, namespace, &gift.id, &link::draw(slot))),
+        code: Some(link::sealed_code(vault, namespace, &gift.id, &code)),
+    }
+}
+
+/// Whether what was drawn is taken.
+pub(super) fn is_collision(error: &Error) -> bool {
+    matches!(error, Error::Domain { refusal, .. } if refusal.reason() == Reason::Collision)
+}

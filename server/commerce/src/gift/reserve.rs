@@ -1,0 +1,155 @@
+//! Reserving: the gift is in the log before the payment begins, and the caller waits for what becomes of it.
+
+use std::time::Duration;
+
+use domain::gift::{self, Gift, State};
+use domain::payment::{self, Payment, PaymentState};
+use domain::{Kind, Reason, Reply};
+use node::admission::Intake;
+use node::error::Error;
+use node::partition::Partition;
+use node::validate::Violations;
+use prost::Message;
+use proto::gift::v1;
+use rpc::calls::{At, Lead};
+use sha2::{Digest, Sha256};
+
+use super::{GiftHandler, convert, people};
+
+/// The only one there are executors for.
+const PROVIDER: &str = "toss";
+/// Kept between the end of the waiting and the end of the call, for the answer.
+const ANSWER_MARGIN: Duration = Duration::from_millis(300);
+
+impl Lead<v1::ReserveRequest> for GiftHandler {
+    async fn lead(&self, at: At<'_>, message: v1::ReserveRequest) -> Result<v1::ReserveResponse, Error> {
+        let At { partition, namespace, call } = at;
+        let setting = self.gifts()?;
+        let mut v = Violations::new();
+        id_of_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
+        v.id("product_id", &message.product_id);
+        let sender = message.sender.clone().unwrap_or_default();
+        v.id("sender.id", &sender.id);
+        let sender = people::party(&mut v, "sender", sender, self.node.zones(), &setting.directory);
+        let recipient = message.recipient.clone().unwrap_or_default();
+        let recipient = people::party(&mut v, "recipient", recipient, self.node.zones(), &setting.directory);
+        let words = v.message("message", &message.message, gift::MESSAGE_CHARS_MAX);
+        let (send_at, local) = convert::send_time(&mut v, message.send.clone(), &recipient.zone, self.node.zones());
+        let asked = message.payment.clone().unwrap_or_default();
+        v.require(!asked.payment_key.is_empty(), "payment.payment_key", || {
+            "expected what the provider answered".into()
+        });
+        v.require(asked.provider.is_empty() || asked.provider == PROVIDER, "payment.provider", || {
+            format!("expected {PROVIDER}, or none")
+        });
+        if let Err(error) = v.finish(()) {
+            // The same request may have been taken, and paid, before a rule was there.
+            let found = partition.find_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
+            found.filter(|gift| gift.fingerprint == fingerprint(&message)).ok_or(error)?;
+        }
+        let product = self.products.product_for_gift(namespace, &message.product_id, call).await?;
+        let payment = payment::Ask {
+            provider: PROVIDER.to_owned(),
+            order_id: if asked.order_id.is_empty() { message.gift_id.clone() } else { asked.order_id },
+            payment_key: asked.payment_key,
+            amount_won: asked.amount_won,
+        };
+        let command = gift::Reserve {
+            gift: message.gift_id.clone(),
+            sender: Some(sender),
+            recipient: Some(recipient),
+            message: words,
+            product: Some(product),
+            send_at,
+            local,
+            fingerprint: fingerprint(&message),
+            payment: Some(payment),
+        };
+        // Before it is proposed, so that no change is missed.
+        let waiting = partition.feed().records().wait_for(namespace, &gift::watched(&message.gift_id));
+        let reply = self.reserve_once(at, command).await?;
+        let receipt = convert::receipt(partition.number(), &reply);
+        let settled = settled(partition, namespace, &message.gift_id, waiting);
+        let waited = tokio::time::timeout(call.left().saturating_sub(ANSWER_MARGIN), settled).await;
+        let (gift, payment) = match waited {
+            Ok(settled) => settled?,
+            // Nothing is lost: the payment goes on, and whoever repeats the call learns of it.
+            Err(_) => read(partition, namespace, &message.gift_id)?,
+        };
+        let (Some(gift), payment) = (gift, payment) else {
+            return Err(Error::PaymentNotReached { partition: partition.number() });
+        };
+        Ok(v1::ReserveResponse {
+            gift: Some(convert::shown(gift)),
+            payment: payment.map(crate::payment::shown),
+            receipt: Some(receipt),
+            replayed: reply.replayed,
+        })
+    }
+}
+
+impl GiftHandler {
+    /// The log knows a repeat by the hash of the request as it was sent. One that is written another way is known by the gift that it asks for.
+    async fn reserve_once(&self, at: At<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let _admission =
+            intake.admit(|rows| Ok(gift::get(rows, at.namespace, &command.gift)?.is_none().into())).await?;
+        let answer = at.partition.commit(at.namespace, Kind::Reserve(command.clone())).await;
+        if matches!(&answer, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
+            && let (Some(gift), Some(payment)) = read(at.partition, at.namespace, &command.gift)?
+            && asks_for(&command, &gift, &payment)
+        {
+            command.fingerprint = gift.fingerprint;
+            return at.partition.commit(at.namespace, Kind::Reserve(command)).await;
+        }
+        answer
+    }
+}
+
+fn asks_for(command: &gift::Reserve, gift: &Gift, payment: &Payment) -> bool {
+    let paid = (&payment.payment_key, &payment.order_id, payment.amount_won);
+    (&command.sender, &command.recipient, &command.message, command.send_at)
+        == (&gift.sender, &gift.recipient, &gift.message, gift.send_at)
+        && command.product.as_ref().is_some_and(|product| product.id == gift.product().id)
+        && command.payment.as_ref().is_some_and(|ask| (&ask.payment_key, &ask.order_id, ask.amount_won) == paid)
+}
+
+/// Waits until the payment has come to something, if only to that nobody knows.
+async fn settled(
+    partition: &Partition,
+    namespace: &str,
+    id: &str,
+    mut waiting: node::replica::record_watchers::Waiting,
+) -> Result<(Option<Gift>, Option<Payment>), Error> {
+    loop {
+        let (gift, payment) = read(partition, namespace, id)?;
+        let open = gift.as_ref().is_some_and(|gift| gift.state() == State::PendingPayment)
+            && payment.as_ref().is_some_and(|payment| payment.state() == PaymentState::InProgress);
+        if !open {
+            return Ok((gift, payment));
+        }
+        waiting.changed().await;
+    }
+}
+
+fn read(partition: &Partition, namespace: &str, id: &str) -> Result<(Option<Gift>, Option<Payment>), Error> {
+    partition.find_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
+}
+
+/// The hash of a request as it was sent: what makes a repeat the same request.
+fn fingerprint(request: &v1::ReserveRequest) -> u64 {
+    let digest = Sha256::digest(request.encode_to_vec());
+    u64::from_le_bytes(digest[..8].try_into().expect("8 of 32 bytes"))
+}
+
+/// Checks the id of a gift.
+pub(crate) fn gift_id(v: &mut Violations, id: &str) {
+    id_of_length(v, id, 1);
+}
+
+fn id_of_length(v: &mut Violations, id: &str, min: usize) {
+    let allowed = id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    v.require(allowed && (min..=64).contains(&id.len()), "gift_id", || {
+        format!("expected {min} to 64 characters of [A-Za-z0-9_-]")
+    });
+}

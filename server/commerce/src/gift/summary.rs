@@ -1,0 +1,86 @@
+//! Gifts in numbers, for operators.
+
+use domain::gift::{self, Gift, State};
+use domain::triggers::GIFT_SEND;
+use node::Node;
+use node::call::Call;
+use node::error::Error;
+use node::metrics::gauges;
+use node::validate::Violations;
+use node::wire::moment_of;
+use proto::gift::v1;
+use rpc::calls::Anywhere;
+use rpc::pagination::{Page, next_page};
+use scheduler::time::Timestamp;
+
+use super::GiftHandler;
+
+/// Gifts that are read at a time.
+const CHUNK: usize = 1_000;
+impl Anywhere<v1::SummarizeGiftsRequest> for GiftHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::SummarizeGiftsRequest,
+        call: Call,
+    ) -> Result<v1::SummarizeGiftsResponse, Error> {
+        let mut v = Violations::new();
+        let from = message.send_from.map_or(0, |at| moment_of(&mut v, "send_from", &at).as_millis());
+        let to = message.send_to.map_or(u64::MAX, |at| moment_of(&mut v, "send_to", &at).as_millis());
+        let mut at = Page::read(&mut v, "page_token", &message.page_token, self.node.partitions().len());
+        v.finish(())?;
+        node::peers::read_index::catch_up(&self.node, call).await;
+        let (mut summary, reserve) = (v1::SummarizeGiftsResponse::default(), call.left() / 2);
+        while let Some(partition) = self.node.partitions().get(at.partition as usize) {
+            if call.left() < reserve {
+                summary.next_page_token = next_page(&at);
+                break;
+            }
+            let now = partition.log_time();
+            let gifts = partition.read_local(|rows| gift::list(rows, namespace, &at.after, CHUNK))?;
+            gifts
+                .iter()
+                .filter(|gift| (from..to).contains(&gift.send_at))
+                .for_each(|gift| count(&mut summary, gift, now));
+            match gifts.get(CHUNK - 1) {
+                Some(last) => at.after.clone_from(&last.id),
+                None => at = Page { partition: at.partition + 1, after: String::new() },
+            }
+        }
+        Ok(summary)
+    }
+}
+
+fn count(summary: &mut v1::SummarizeGiftsResponse, gift: &Gift, now: Timestamp) {
+    let states = || gift.events.iter().rev().map(gift::Event::state);
+    // A refund follows every end but one, and does not say which.
+    let state = states().find(|state| *state != State::Refunded).unwrap_or(gift.state());
+    let was_paid = gift.sending.is_some() || states().any(|state| state == State::Reserved);
+    *match state {
+        State::Reserved if gift.send_at > now.as_millis() => &mut summary.due,
+        State::Reserved | State::Sending => &mut summary.waiting,
+        State::Sent | State::Accepted | State::Used | State::Expired => &mut summary.sent,
+        State::SendUnknown => &mut summary.unknown,
+        State::Failed if was_paid => &mut summary.failed,
+        State::Unspecified | State::PendingPayment | State::Cancelled | State::Failed | State::Refunded => {
+            &mut summary.cancelled
+        }
+    } += 1;
+}
+
+pub fn figures(page: &mut gauges::Page, node: &Node) {
+    page.counter("bosingak_gifts_total", "Gifts whose sending ended in this state; every node reports every partition");
+    for partition in node.partitions() {
+        for topic in partition.feed().topics().iter().filter(|topic| topic.name == GIFT_SEND) {
+            for (state, count) in
+                partition.find_local(|rows| gift::send_outcomes(rows, &topic.namespace)).unwrap_or_default()
+            {
+                let (number, namespace) = (partition.number().to_string(), topic.namespace.clone());
+                page.value(
+                    &[("namespace", namespace), ("partition", number), ("state", state.name().into())],
+                    count as f64,
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,170 @@
+//! The handlers of the businesses' calls. [`Commerce`] composes them. Each module has the name of the module in the crate
+//! `domain` that holds its rules.
+//!
+//! # Invariants
+//!
+//! - A handler validates and normalizes input, and generates codes and links. Every decision about state is made in apply.
+//! - Codes and links are stored encrypted, are found by keyed hashes, and are never logged.
+//!
+//! # Modules, in reading order
+//!
+//! - `wallet`: the smallest example.
+//! - `payment`: payments, refunds and the ledger.
+//! - `product`, `shop`: the products of gifts, and the terminals that redeem them.
+//! - `gift`, `notification`: gifts, the recipient's page, and the messages about them.
+//! - [`sale`]: sales, orders, vouchers and waiting lines.
+//! - `users`: accounts, sessions, and the rights of a signed-in user.
+//! - [`steps`]: requests from one partition to another.
+
+mod gift;
+mod notification;
+mod payment;
+mod product;
+pub mod sale;
+mod shop;
+pub mod steps;
+mod users;
+mod wallet;
+
+use std::sync::Arc;
+
+use axum::Router;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use node::Node;
+use node::metrics::gauges::Page;
+use node::partition::Partition;
+use proto::gift::v1::gift_service_server::GiftServiceServer;
+use proto::sale::v1::sale_service_server::SaleServiceServer;
+use rpc::auth::customers::Customers;
+use rpc::calls::{Handler, Served};
+use rpc::gzip::SMALL_BYTES_MAX;
+use rpc::http::Api;
+use rpc::with_gzip;
+use tonic::service::RoutesBuilder;
+use utoipa::openapi::OpenApi;
+use utoipa_axum::router::OpenApiRouter;
+
+use gift::{Directory, GiftHandler, Setting};
+use notification::NotificationHandler;
+use payment::PaymentHandler;
+use product::ProductHandler;
+use sale::SaleHandler;
+use shop::ShopHandler;
+use steps::StepHandler;
+use steps::fences::Fences;
+use users::UserHandler;
+use wallet::WalletHandler;
+
+/// All handlers of the businesses on one node. Clones share their memory.
+#[derive(Clone)]
+pub struct Commerce {
+    node: Node,
+    gifts: GiftHandler,
+    sales: SaleHandler,
+    users: UserHandler,
+    steps: StepHandler,
+}
+
+impl Commerce {
+    /// Fails if the file `gift.kakao_directory` is wrong.
+    pub fn new(node: &Node) -> anyhow::Result<Commerce> {
+        let config = node.config();
+        let setting = match node.gift_vault() {
+            Ok(vault) => Some(Arc::new(Setting {
+                vault: vault.clone(),
+                link_base: config.gift_link_base.clone(),
+                directory: Directory::open(config.gift_kakao_directory.as_deref())?,
+            })),
+            Err(_) => None,
+        };
+        let sales = SaleHandler { node: node.clone(), memory: Arc::default() };
+        let memory = Arc::new(users::Memory::new(node.partitions().len()));
+        Ok(Commerce {
+            node: node.clone(),
+            gifts: GiftHandler { node: node.clone(), setting, products: ProductHandler { node: node.clone() } },
+            users: UserHandler { node: node.clone(), memory, sales: sales.clone() },
+            steps: StepHandler { node: node.clone(), fences: Arc::default() },
+            sales,
+        })
+    }
+
+    /// Returns the tasks that must run for as long as the node serves.
+    pub fn tasks(&self) -> Vec<BoxFuture<'static, ()>> {
+        let mut tasks = Vec::new();
+        for partition in self.node.partitions() {
+            tasks.push(steps::run(self.steps.clone(), partition.clone()).boxed());
+            tasks.push(users::run(self.users.clone(), partition.clone()).boxed());
+            tasks.push(gift::delete_ended(self.gifts.clone(), partition.clone()).boxed());
+        }
+        tasks
+    }
+
+    /// Writes the metrics that are read at scrape time. `led` has the partitions that the node leads.
+    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [&Partition]) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            gift::figures(page, node);
+            sale::figures(page, led);
+            sale::attention(page, led);
+            sale::payments(page, led);
+            sale::readiness(page, node).await;
+            wallet::figures(page, led);
+            steps::figures(page, led);
+        })
+    }
+
+    /// Returns the declared calls.
+    pub fn calls(&self) -> Vec<Arc<Served>> {
+        let node = || self.node.clone();
+        [
+            self.gifts.calls(),
+            self.gifts.products.calls(),
+            self.sales.calls(),
+            self.users.calls(),
+            self.steps.calls(),
+            ShopHandler { node: node() }.calls(),
+            PaymentHandler { node: node() }.calls(),
+            NotificationHandler { node: node() }.calls(),
+            WalletHandler { node: node() }.calls(),
+        ]
+        .concat()
+    }
+
+    /// Adds the gRPC streams. Users can reach them, and their requests hold only ids, so their size limit is small.
+    pub fn add_grpc(&self, routes: &mut RoutesBuilder) {
+        routes.add_service(with_gzip!(GiftServiceServer::new(self.gifts.clone()), SMALL_BYTES_MAX));
+        routes.add_service(with_gzip!(SaleServiceServer::new(self.sales.clone()), SMALL_BYTES_MAX));
+    }
+
+    /// Returns the HTTP routes that are not declared.
+    pub fn http(&self, api: &Api) -> Router {
+        let gifts: OpenApiRouter = gift::http::routes().with_state(api.with(&self.gifts));
+        gifts.merge(sale::http::routes().with_state(api.with(&self.sales))).into()
+    }
+
+    /// Describes the routes of [`http`](Self::http).
+    pub fn document() -> OpenApi {
+        gift::http::routes().into_openapi().merge_from(sale::http::routes().into_openapi())
+    }
+
+    /// Returns the pages for people.
+    pub fn pages(&self) -> Router {
+        let pages = gift::page::router(self.gifts.clone());
+        if self.node.config().trial_page { pages.merge(sale::trial::router()) } else { pages }
+    }
+
+    pub fn customers(&self) -> Arc<dyn Customers> {
+        Arc::new(self.users.clone())
+    }
+
+    pub fn fences(&self) -> Arc<Fences> {
+        self.steps.fences.clone()
+    }
+
+    /// Reads the Kakao directory again.
+    pub fn reload(&self) {
+        if let Some(Err(error)) = self.gifts.setting.as_ref().map(|setting| setting.directory.reload()) {
+            tracing::error!(%error, "the Kakao directory is rejected; the previous one stays in use");
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! PaymentService: payments, and where the money is.
+
+mod convert;
+mod list;
+mod resolve;
+
+use domain::ledger::{self, Report};
+use domain::payment;
+use node::Node;
+use node::call::Call;
+use node::error::{Error, not_found};
+use node::validate::Violations;
+use node::wire::{moment, moment_of};
+use proto::payment::v1;
+use rpc::calls::{Anywhere, At, Lead};
+use scheduler::store::Read;
+use scheduler::time::Timestamp;
+
+pub(crate) use convert::shown;
+
+/// Answers the calls about payments.
+#[derive(Clone)]
+pub(crate) struct PaymentHandler {
+    pub(crate) node: Node,
+}
+
+rpc::handler!(PaymentHandler: PaymentService);
+
+impl Lead<v1::GetPaymentRequest> for PaymentHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetPaymentRequest) -> Result<v1::GetPaymentResponse, Error> {
+        let mut v = Violations::new();
+        v.id("id", &message.id);
+        v.finish(())?;
+        let read = |rows: &dyn Read| match payment::get(rows, at.namespace, &message.id)? {
+            None => payment::archived(rows, at.namespace, &message.id),
+            found => Ok(found),
+        };
+        let found = at.partition.find(read).await?;
+        let found = found.ok_or_else(|| not_found(at.partition.number(), "payment"))?;
+        Ok(v1::GetPaymentResponse { payment: Some(shown(found)) })
+    }
+}
+
+/// From this node's replicas: what is applied is committed, and up to the watermark nothing can be added any more. So every node answers, and
+/// answers the same for the same time.
+impl Anywhere<v1::ReconcileRequest> for PaymentHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ReconcileRequest,
+        call: Call,
+    ) -> Result<v1::ReconcileResponse, Error> {
+        let mut v = Violations::new();
+        let asked = message.as_of.map(|as_of| moment_of(&mut v, "as_of", &as_of));
+        v.finish(())?;
+        node::peers::read_index::catch_up(&self.node, call).await;
+        let mut reached = Timestamp::MAX;
+        for partition in self.node.partitions() {
+            reached = reached.min(partition.feed().watermark());
+        }
+        if asked.is_some_and(|asked| asked > reached) {
+            return Err(Error::invalid(
+                "as_of",
+                format!("expected a time that every partition has reached, at most {} ms", reached.as_millis()),
+            ));
+        }
+        // A watermark's own millisecond may not be over yet.
+        let as_of = asked.unwrap_or(Timestamp::from_millis(reached.as_millis().saturating_sub(1)));
+        let mut total = Report::default();
+        for partition in self.node.partitions() {
+            total.merge(partition.read_local(|rows| ledger::report(rows, namespace, as_of))?);
+        }
+        Ok(convert::reconciled(moment(as_of), total))
+    }
+}

@@ -1,0 +1,91 @@
+//! ProductService: what can be given.
+
+mod convert;
+
+use domain::{Kind, product};
+use node::Node;
+use node::call::Call;
+use node::error::{Error, invalid, not_found};
+use node::validate::Violations;
+use proto::product::v1;
+use rpc::calls::{Anywhere, At, Lead};
+use rpc::pagination;
+
+pub(crate) use convert::shown;
+
+/// Answers the calls about products.
+#[derive(Clone)]
+pub(crate) struct ProductHandler {
+    pub(crate) node: Node,
+}
+
+rpc::handler!(ProductHandler: ProductService);
+
+impl Lead<v1::PutProductRequest> for ProductHandler {
+    async fn lead(&self, at: At<'_>, message: v1::PutProductRequest) -> Result<v1::PutProductResponse, Error> {
+        let mut product = convert::stored(message.product.unwrap_or_default());
+        let mut v = Violations::new();
+        product.name = v.name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
+        product.brand = v.name("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
+        product.image_url = product.image_url.trim().to_owned();
+        v.finish(())?;
+        product::check(&product).map_err(invalid)?;
+        // So that no gift is given whose page cannot show it.
+        if !product.image_url.is_empty() {
+            pages::check_image(&product.image_url)
+                .map_err(|error| Error::invalid("product.image_url", format!("expected {}", error.expected)))?;
+        }
+        let command = product::PutProduct { product: Some(product), expected_version: message.expected_version };
+        let reply = at.partition.commit(at.namespace, Kind::PutProduct(command)).await?;
+        Ok(v1::PutProductResponse { product: reply.product.map(shown) })
+    }
+}
+
+impl Lead<v1::GetProductRequest> for ProductHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetProductRequest) -> Result<v1::GetProductResponse, Error> {
+        let mut v = Violations::new();
+        v.id("id", &message.id);
+        v.finish(())?;
+        let found = at.partition.find(|rows| product::get(rows, at.namespace, &message.id)).await?;
+        let found = found.ok_or_else(|| not_found(at.partition.number(), "product"))?;
+        Ok(v1::GetProductResponse { product: Some(shown(found)) })
+    }
+}
+
+impl Anywhere<v1::ListProductsRequest> for ProductHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListProductsRequest,
+        call: Call,
+    ) -> Result<v1::ListProductsResponse, Error> {
+        let (products, next_page_token) =
+            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
+                let found = product::list(rows, namespace, after, most)?.into_iter();
+                Ok(found.map(|product| (product.id.clone(), shown(product))).collect())
+            })
+            .await?;
+        Ok(v1::ListProductsResponse { products, next_page_token })
+    }
+}
+
+impl ProductHandler {
+    /// A product for a gift: as applied here, or as its leader has it when it is not here yet.
+    pub(crate) async fn product_for_gift(
+        &self,
+        namespace: &str,
+        id: &str,
+        call: Call,
+    ) -> Result<product::Product, Error> {
+        let local = self.node.partition_of(namespace, id).find_local(|rows| product::get(rows, namespace, id));
+        if let Ok(Some(found)) = local
+            && found.on_sale
+        {
+            return Ok(found);
+        }
+        let message = v1::GetProductRequest { namespace: namespace.to_owned(), id: id.to_owned() };
+        // A call of its own: the reservation may have been passed on already, to another leader than that of the product.
+        let found = self.ask(message, Call::within(call.left())).await?;
+        Ok(convert::stored(found.product.unwrap_or_default()))
+    }
+}

@@ -1,0 +1,149 @@
+//! Orders and vouchers in the public protocol and as they are stored.
+
+use domain::Answered;
+use domain::sale::{self, Event, Order, VoucherState};
+use node::error::Error;
+use node::security::vault::Vault;
+use node::wire::moment;
+use proto::sale::v1;
+use scheduler::time::Timestamp;
+
+/// As lists have it.
+pub(super) fn order_without_codes(order: Order, now: Timestamp) -> v1::Order {
+    // Only a code can be unreadable.
+    self::order(order, now, "", None).unwrap_or_default()
+}
+
+/// An order at this moment. With a vault the codes of its vouchers are shown.
+pub(super) fn order(order: Order, now: Timestamp, namespace: &str, vault: Option<&Vault>) -> Result<v1::Order, Error> {
+    // Those of an order that is being paid are drawn, and come to something only with the money.
+    let vouchers = (0..order.vouchers.len()).filter(|_| order.has_vouchers());
+    let vouchers = vouchers.map(|one| voucher(&order, one, now, namespace, vault));
+    Ok(v1::Order {
+        vouchers: vouchers.collect::<Result<_, _>>()?,
+        state: order_state(order.state_at(now)).into(),
+        price_won: order.price_won,
+        payment_order_id: if order.price_won == 0 { String::new() } else { order.subject() },
+        expires_at: maybe_at(order.expires_at),
+        events: order.events.iter().map(event).collect(),
+        attention: order.attention,
+        version: order.version,
+        placed: Some(at(order.placed)),
+        number: order.number,
+        units: order.units,
+        cancelled_units: order.cancelled_units(),
+        refund_won: order.refund_won,
+        awaits_approval: order.awaits_approval && order.state_at(now) == sale::OrderState::Pending,
+        rejection: order.rejection,
+        seats: order.seats,
+        given_by: order.given_by,
+        id: order.id,
+        sale_id: order.sale,
+        item_id: order.item,
+        user_id: order.user,
+    })
+}
+
+fn order_state(state: sale::OrderState) -> v1::OrderState {
+    match state {
+        sale::OrderState::Unspecified => v1::OrderState::Unspecified,
+        sale::OrderState::Completed => v1::OrderState::Completed,
+        sale::OrderState::Pending => v1::OrderState::Pending,
+        sale::OrderState::Failed => v1::OrderState::Failed,
+        sale::OrderState::Cancelled => v1::OrderState::Cancelled,
+        sale::OrderState::Refunded => v1::OrderState::Refunded,
+    }
+}
+
+fn event(event: &Event) -> v1::OrderEvent {
+    v1::OrderEvent { at: Some(at(event.at)), state: order_state(event.state()).into(), what: event.what.clone() }
+}
+
+/// One of the vouchers of an order.
+pub(super) fn voucher(
+    order: &Order,
+    place: usize,
+    now: Timestamp,
+    namespace: &str,
+    vault: Option<&Vault>,
+) -> Result<v1::Voucher, Error> {
+    let voucher = order
+        .vouchers
+        .get(place)
+        .ok_or_else(|| Error::Internal(format!("order {} has no voucher {place}", order.id)))?;
+    let state = match voucher.state(now) {
+        VoucherState::Issued => v1::VoucherState::Issued,
+        VoucherState::Used => v1::VoucherState::Used,
+        VoucherState::Expired => v1::VoucherState::Expired,
+        VoucherState::Revoked => v1::VoucherState::Revoked,
+    };
+    let sealed = voucher.code.as_ref().map(|code| &code.sealed[..]).unwrap_or_default();
+    let names = names_of_code(namespace, &order.sale, &order.id);
+    let code = vault.map(|vault| vault.open_sealed(&names, sealed)).transpose();
+    // Refunds before feature level 3 were recorded for the order only.
+    let are_refunds_known = order.vouchers.iter().map(|one| one.refunded_won).sum::<u64>() == order.refund_won;
+    Ok(v1::Voucher {
+        spent_won: voucher.spent_won,
+        refunded_won: voucher.refunded_won,
+        forfeited_won: if voucher.revoked != 0 && are_refunds_known { voucher.balance_won() } else { 0 },
+        code: code.map_err(|error| Error::Internal(format!("order {}: {error}", order.id)))?.unwrap_or_default(),
+        state: state.into(),
+        expires_at: Some(at(voucher.expires_at)),
+        seat: order.seats.get(place).cloned().unwrap_or_default(),
+        value_won: voucher.value_won,
+        balance_won: if voucher.revoked == 0 { voucher.balance_won() } else { 0 },
+        used_at: voucher.used().map(|used| at(used.at)),
+        shop: voucher.used().map(|used| used.shop.clone()).unwrap_or_default(),
+    })
+}
+
+/// Under which names the codes of an order are sealed.
+pub fn names_of_code<'a>(namespace: &'a str, sale: &'a str, order: &'a str) -> [&'a str; 4] {
+    ["voucher", namespace, sale, order]
+}
+
+/// Proof of what the log decided.
+pub(super) fn receipt<A>(partition: u32, answered: &Answered<A>) -> v1::Receipt {
+    v1::Receipt { partition, log_index: answered.log_index, decided: Some(at(answered.time)) }
+}
+
+pub(super) fn at(ms: u64) -> prost_types::Timestamp {
+    moment(Timestamp::from_millis(ms))
+}
+
+/// 0 is no moment.
+pub(super) fn maybe_at(ms: u64) -> Option<prost_types::Timestamp> {
+    (ms != 0).then(|| at(ms))
+}
+
+/// A count that the limits of a sale keep far below 32 bits.
+pub(super) fn count(count: u64) -> u32 {
+    u32::try_from(count).unwrap_or(u32::MAX)
+}
+
+/// The name of a seat as it is stored. People write `A-03-12`, with blanks, in full width, or on a Mac.
+pub(super) fn seat(given: String) -> String {
+    let given = input::text::plain(&input::text::line(&given));
+    let parts: Vec<&str> = given.split(['-', '‐', '–', '−']).map(str::trim).collect();
+    let (section, numbers) = parts.split_at(usize::from(parts.len() > 1));
+    let numbers =
+        numbers.iter().map(|text| text.parse::<u32>().map_or_else(|_| (*text).to_owned(), |number| number.to_string()));
+    section.iter().map(|text| (*text).to_owned()).chain(numbers).collect::<Vec<_>>().join("-")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_seat_is_taken_as_people_write_it() {
+        for (given, stored) in [
+            (" A - 03 - 12\r", "A-3-12"),
+            ("007", "7"),
+            ("01-02", "01-2"),
+            ("Ａ－３–１", "A-3-1"),
+            ("\u{1100}\u{1161}-1", "가-1"),
+            ("", ""),
+        ] {
+            assert_eq!(super::seat(given.to_owned()), stored);
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Figures of sales for Prometheus: out of the rows of partitions led here, so that they go on where they were when another node leads.
+
+use std::collections::BTreeMap;
+
+use domain::sale::{self, Answer};
+use node::metrics::gauges::Page;
+use node::partition::Partition;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::{Delay, Timestamp};
+
+/// Requests to place orders, by `namespace`, `sale`, `item` and `result`.
+const REQUESTS: &str = "bosingak_sale_requests_total";
+/// Units of items, by `namespace`, `sale`, `item` and `state`: free, held or sold.
+const UNITS: &str = "bosingak_sale_units";
+/// Orders, by `namespace`, `sale`, `item` and `state`.
+const ORDERS: &str = "bosingak_sale_orders";
+/// Orders that wait for a human, by `namespace`.
+const ATTENTION: &str = "bosingak_orders_attention";
+/// Users in lines, by `namespace`, `sale` and `state`: waiting, offered or active.
+const PLACES: &str = "bosingak_line_places";
+/// Users who entered, by `namespace` and `sale`.
+const ENTERED: &str = "bosingak_line_entered_total";
+/// `active_max` of lines, by `namespace` and `sale`.
+const ACTIVE_MAX: &str = "bosingak_line_active_max";
+/// Seconds until a sale opens and closes, by `namespace`, `sale`, `partition` and `event`.
+const COUNTDOWN: &str = "bosingak_sale_countdown_seconds";
+/// Payments of orders, by `namespace`, `partition`, `provider` and `outcome`.
+const PAYMENTS: &str = "bosingak_payments_total";
+/// Payments of orders that are UNKNOWN, by `partition`.
+const UNKNOWN: &str = "bosingak_payments_unknown";
+/// The age of the oldest of them.
+const UNKNOWN_AGE: &str = "bosingak_payment_unknown_age_seconds";
+
+/// Orders that are counted for it.
+const ATTENTION_MAX: usize = 10_000;
+/// Sales of a node that have figures: the first in the order of partitions, namespaces and ids.
+pub(super) const SALES_MAX: usize = 100;
+/// How long before a sale or its line opens, and after it has closed.
+const AROUND: Delay = Delay::from_secs(3_600);
+
+/// Writes the figures of the sales that are open, or nearly.
+pub fn figures(page: &mut Page, led: &[&Partition]) {
+    let mut found = Vec::new();
+    page.gauge(COUNTDOWN, "Seconds until a sale opens and until it closes; below 0 when it has");
+    for partition in led {
+        let now = partition.present();
+        let is_near = |sale: &sale::Sale| {
+            let opens = sale.line.as_ref().map_or(sale.opens_at, |line| line.opens_at.min(sale.opens_at));
+            let (opens, closes) = (Timestamp::from_millis(opens), Timestamp::from_millis(sale.closes_at));
+            now.after(AROUND) >= opens && now < closes.after(AROUND)
+        };
+        let look = |rows: &dyn Read| -> Result<Vec<(String, Answer)>, StoreError> {
+            let near = sale::everywhere(rows, is_near, SALES_MAX - found.len())?;
+            let whole = near
+                .into_iter()
+                .map(|(namespace, id)| Ok(sale::get(rows, &namespace, &id)?.map(|sale| (namespace, sale))));
+            Ok(whole.collect::<Result<Vec<_>, StoreError>>()?.into_iter().flatten().collect())
+        };
+        // One that is being opened has nothing to say.
+        let near = partition.read_local(look).unwrap_or_default();
+        countdowns(page, partition, &near);
+        found.extend(near);
+    }
+    lines(page, &found);
+    page.counter(REQUESTS, "Requests to place orders, by what became of them");
+    each(&found, |labels, item| {
+        let counts = item.counts.clone().unwrap_or_default();
+        let refused = counts.refused.iter().map(|refused| (refused.reason.as_str(), refused.count));
+        for (result, count) in [("placed", counts.orders), ("repeated", counts.repeated)].into_iter().chain(refused) {
+            page.value(&with(labels, "result", result), count as f64);
+        }
+    });
+    page.gauge(UNITS, "Units of items: free, held for orders that are not paid yet, and sold");
+    each(&found, |labels, item| {
+        let counts = item.counts.clone().unwrap_or_default();
+        for (state, count) in [("free", item.free()), ("held", counts.held), ("sold", counts.sold)] {
+            page.value(&with(labels, "state", state), f64::from(count));
+        }
+    });
+    page.gauge(ORDERS, "Orders, by what they have come to");
+    each(&found, |labels, item| {
+        let counts = item.counts.clone().unwrap_or_default();
+        for (state, count) in [
+            ("pending", counts.pending.saturating_sub(counts.paying)),
+            ("paying", counts.paying),
+            ("completed", counts.completed()),
+            ("failed", counts.failed),
+            ("cancelled", counts.cancelled),
+        ] {
+            page.value(&with(labels, "state", state), count as f64);
+        }
+    });
+}
+
+fn countdowns(page: &mut Page, partition: &Partition, found: &[(String, Answer)]) {
+    for (namespace, sale) in found.iter().filter_map(|(namespace, answer)| Some((namespace, answer.sale.as_ref()?))) {
+        let labels = [
+            ("namespace", namespace.clone()),
+            ("sale", sale.id.clone()),
+            ("partition", partition.number().to_string()),
+        ];
+        for (event, at) in [("opens", sale.opens_at), ("closes", sale.closes_at)] {
+            page.value(&with(&labels, "event", event), (at as f64 - partition.present().as_millis() as f64) / 1_000.0);
+        }
+    }
+}
+
+fn lines(page: &mut Page, found: &[(String, Answer)]) {
+    let line_of = |(namespace, answer): &(String, Answer)| {
+        let sale = answer.sale.as_ref()?;
+        let labels = [("namespace", namespace.clone()), ("sale", sale.id.clone())];
+        Some((labels, sale.line.as_ref()?.active_max, answer.line.clone().unwrap_or_default()))
+    };
+    let lines: Vec<_> = found.iter().filter_map(line_of).collect();
+    page.gauge(PLACES, "Users in a line: waiting, offered to enter, and active");
+    for (labels, _, line) in &lines {
+        for (state, count) in [("waiting", line.waiting()), ("offered", line.offers()), ("active", line.active)] {
+            page.value(&with(labels, "state", state), count as f64);
+        }
+    }
+    page.gauge(ACTIVE_MAX, "Users that a line lets in at a time");
+    lines.iter().for_each(|(labels, active_max, _)| page.value(labels, f64::from(*active_max)));
+    page.counter(ENTERED, "Users who came through a line");
+    lines.iter().for_each(|(labels, _, line)| page.value(labels, line.entered as f64));
+}
+
+/// Writes what became of the payments of orders, of whichever sale.
+pub fn payments(page: &mut Page, led: &[&Partition]) {
+    page.counter(PAYMENTS, "Payments of orders by outcome; one that was unknown is counted again when it is known");
+    let mut unknown = Vec::new();
+    for partition in led {
+        let label = ("partition", partition.number().to_string());
+        for ([namespace, provider, outcome], count) in partition.read_local(sale::payment_outcomes).unwrap_or_default()
+        {
+            page.value(
+                &[("namespace", namespace), label.clone(), ("provider", provider), ("outcome", outcome)],
+                count as f64,
+            );
+        }
+        if let Ok(found) = partition.read_local(|rows| sale::unknown_payments(rows, None)) {
+            let age_ms = found.since.map_or(0, |since| partition.present().as_millis().saturating_sub(since));
+            unknown.push(([label], found.count, age_ms));
+        }
+    }
+    page.gauge(UNKNOWN, "Payments of orders whose result is not known");
+    unknown.iter().for_each(|(labels, count, _)| page.value(labels, *count as f64));
+    page.gauge(UNKNOWN_AGE, "Seconds since the oldest payment of an order began whose result is not known");
+    unknown.iter().for_each(|(labels, _, age_ms)| page.value(labels, *age_ms as f64 / 1_000.0));
+}
+
+/// Writes how many orders wait for a human, of whichever sale.
+pub fn attention(page: &mut Page, led: &[&Partition]) {
+    let mut waiting = BTreeMap::new();
+    for partition in led {
+        // One that is being opened has nothing to say.
+        let found = partition.read_local(|rows| sale::count_attention(rows, ATTENTION_MAX)).unwrap_or_default();
+        for (namespace, count) in found {
+            *waiting.entry(namespace).or_insert(0) += count;
+        }
+    }
+    page.gauge(ATTENTION, "Orders that wait for a human: bosingak order list --attention");
+    for (namespace, count) in waiting {
+        page.value(&[("namespace", namespace)], count as f64);
+    }
+}
+
+type Labels = [(&'static str, String); 3];
+
+fn each(found: &[(String, Answer)], mut write: impl FnMut(&Labels, &sale::Stocked)) {
+    for (namespace, answer) in found {
+        let sale = answer.sale.as_ref().map(|sale| sale.id.clone()).unwrap_or_default();
+        for item in &answer.items {
+            let id = item.item.as_ref().map(|item| item.id.clone()).unwrap_or_default();
+            write(&[("namespace", namespace.clone()), ("sale", sale.clone()), ("item", id)], item);
+        }
+    }
+}
+
+fn with(labels: &[(&'static str, String)], name: &'static str, value: &str) -> Vec<(&'static str, String)> {
+    labels.iter().cloned().chain([(name, value.to_owned())]).collect()
+}

@@ -1,0 +1,221 @@
+//! The waiting line. Positions are read from any replica. The leader answers repeats and refusals from its rows, so only a change of a place
+//! costs an entry of the log.
+
+use std::num::NonZeroU32;
+use std::time::{Duration, Instant};
+
+use domain::sale::{self, Kind, Move, MoveInLine, PlaceState, Standing, State};
+use node::call::Call;
+use node::error::{Error, invalid, not_found};
+use node::wire::moment;
+use proto::sale::v1;
+use rpc::calls::{Anywhere, At, Lead};
+use rpc::rate_limit::Limit;
+use scheduler::store::Read;
+use scheduler::time::Timestamp;
+
+use super::SaleHandler;
+use super::convert::{count, maybe_at};
+use super::token::Holder;
+
+/// Polls of one token in a second on one node: a user may have two tabs open.
+const POLLS_PER_SECOND: NonZeroU32 = NonZeroU32::new(2).expect("not 0");
+const POLL_BURST: Duration = Duration::from_secs(3);
+/// 2 MiB.
+const POLL_CELLS: usize = 1 << 18;
+
+/// Each has its own quota, so that a user who polls too often can still enter.
+#[derive(Hash)]
+pub(super) enum Asked {
+    Position,
+    Move,
+}
+
+/// Limits polls per place, and not per address: many phones share one.
+pub(super) struct Polls {
+    limit: Limit,
+    began: Instant,
+}
+
+impl Default for Polls {
+    fn default() -> Polls {
+        Polls { limit: Limit::new(POLLS_PER_SECOND, POLL_BURST, POLL_CELLS), began: Instant::now() }
+    }
+}
+
+impl Polls {
+    /// Counts a poll of somebody who showed a token.
+    pub fn take(&self, asked: Asked, sale: &str, holder: &Holder) -> Result<(), Error> {
+        if holder.made == 0 {
+            return Ok(());
+        }
+        let taken = self.limit.take((asked, sale, &holder.user, holder.made), self.began.elapsed());
+        taken.map_err(|retry_after| Error::Overloaded { what: "this token's quota of calls", retry_after })
+    }
+}
+
+impl SaleHandler {
+    /// Whose place a request means. A request with a token may have come without an API key, so it can name nobody else.
+    pub(super) fn holder(&self, namespace: &str, sale: &str, token: &str, user: &str) -> Result<Holder, Error> {
+        sale::check_id("sale_id", sale).map_err(invalid)?;
+        if token.is_empty() {
+            domain::check_user("user_id", user).map_err(invalid)?;
+            return Ok(Holder { user: user.to_owned(), made: 0 });
+        }
+        let holder = Holder::of(token, self.node.gift_vault()?, namespace, sale);
+        let holder = holder.ok_or(Error::Unauthenticated { why: "the line token is not one of this sale" })?;
+        if !user.is_empty() && user != holder.user {
+            return Err(Error::invalid("user_id", "expected nothing beside a token"));
+        }
+        Ok(holder)
+    }
+
+    /// Makes a move. Answers the line as the user finds it then, and whether nothing was left to do.
+    async fn move_in_line(&self, at: At<'_>, command: MoveInLine) -> Result<(Standing, bool), Error> {
+        let partition = at.partition.number();
+        let found = at.partition.find(|rows| sale::standing(rows, at.namespace, &command.sale, &command.user)).await?;
+        let found = found.ok_or_else(|| not_found(partition, "sale"))?;
+        if !found
+            .is_changed_by(&command, at.partition.present())
+            .map_err(|refusal| Error::Domain { partition, refusal })?
+        {
+            return Ok((found, true));
+        }
+        let answered = self.sale(at, Kind::MoveInLine(command)).await?;
+        let sale::Answer { sale, line, place, .. } = answered.answer;
+        Ok((Standing { sale: sale.unwrap_or_default(), line: line.unwrap_or_default(), place }, answered.replayed))
+    }
+
+    async fn enter_or_leave(
+        &self,
+        at: At<'_>,
+        what: Move,
+        sale: String,
+        token: &str,
+        user: &str,
+    ) -> Result<v1::Place, Error> {
+        let holder = self.holder(at.namespace, &sale, token, user)?;
+        self.memory.polls.take(Asked::Move, &sale, &holder)?;
+        let Holder { user, made } = holder;
+        let (standing, _) =
+            self.move_in_line(at, MoveInLine { sale, user, what: what.into(), made, priority: false }).await?;
+        self.shown_place(at, &standing, 0, at.partition.present()).await
+    }
+
+    /// A place as this replica has it. The leader is asked for one that is not here yet, and for "the newest" of a user.
+    pub(super) async fn read_place(
+        &self,
+        at: At<'_>,
+        holder: &Holder,
+        request: &v1::GetPlaceRequest,
+    ) -> Result<v1::Place, Error> {
+        let now = at.partition.log_time();
+        let look = |rows: &dyn Read| sale::standing(rows, at.namespace, &request.sale_id, &holder.user);
+        let has_it = |found: &Standing| found.place.as_ref().is_some_and(|place| place.made >= holder.made);
+        let here = if holder.made == 0 { None } else { at.partition.find_local(look).ok().flatten().filter(has_it) };
+        // After position 0 this replica is behind, or the user came late and waits again. Only the leader knows which.
+        let agrees = |found: &Standing| {
+            request.seen != Some(0) || found.place.as_ref().is_some_and(|place| found.line.position(place) == 0)
+        };
+        let mut found = match here.filter(agrees) {
+            Some(found) => found,
+            None => match self.node.forward_to_leader(at.partition, request, at.call).await? {
+                Some(answer) => return Ok(answer.place.unwrap_or_default()),
+                None => at
+                    .partition
+                    .find(look)
+                    .await?
+                    .filter(has_it)
+                    .ok_or_else(|| not_found(at.partition.number(), "place"))?,
+            },
+        };
+        if let Some(place) = found.place.as_mut().filter(|place| holder.made != 0 && place.made != holder.made) {
+            // The user has joined again, and has another token.
+            *place =
+                sale::Place { user: holder.user.clone(), state: PlaceState::Expired.into(), ..sale::Place::default() };
+        }
+        self.shown_place(at, &found, request.seen.unwrap_or(0), now).await
+    }
+
+    async fn shown_place(
+        &self,
+        at: At<'_>,
+        standing: &Standing,
+        seen: u32,
+        now: Timestamp,
+    ) -> Result<v1::Place, Error> {
+        let place = standing.place.as_ref().ok_or_else(|| not_found(at.partition.number(), "place"))?;
+        let left = self.memory.stock.left(at, &standing.sale.id, now).await?;
+        // The replica that was asked before may be ahead of this one.
+        let position = count(standing.line.position(place)).min(if seen == 0 { u32::MAX } else { seen });
+        let wait_ms = standing.wait_ms(position.into(), at.partition.estimated_present());
+        let state = match place.state_at(now) {
+            PlaceState::Unspecified => v1::PlaceState::Unspecified,
+            PlaceState::Waiting => v1::PlaceState::Waiting,
+            PlaceState::Active => v1::PlaceState::Active,
+            PlaceState::Completed => v1::PlaceState::Completed,
+            PlaceState::Expired => v1::PlaceState::Expired,
+        };
+        Ok(v1::Place {
+            user_id: place.user.clone(),
+            state: state.into(),
+            priority: place.priority,
+            number: place.number,
+            position,
+            may_enter: state == v1::PlaceState::Waiting && position == 0 && standing.sale.state(now) == State::Open,
+            wait_seconds: count(wait_ms.div_ceil(1_000)),
+            // A fifth is left to chance, so that users who came together do not ask together.
+            poll_after_ms: count((wait_ms / 10).clamp(1_000, 10_000)) * rand::random_range(80..=120) / 100,
+            ends_at: maybe_at(place.ends_at).filter(|_| state == v1::PlaceState::Active),
+            free: left.free,
+            held: left.held,
+            earliest_return: left.earliest_return.map(moment),
+            sale_closed: standing.sale.state(now) == State::Closed,
+        })
+    }
+}
+
+impl Lead<v1::JoinLineRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::JoinLineRequest) -> Result<v1::JoinLineResponse, Error> {
+        let vault = self.node.gift_vault()?;
+        let v1::JoinLineRequest { sale_id: sale, user_id: user, priority, .. } = message;
+        let mut holder = self.holder(at.namespace, &sale, "", &user)?;
+        let (standing, replayed) =
+            self.move_in_line(at, MoveInLine { sale, user, what: Move::Join.into(), made: 0, priority }).await?;
+        let place = self.shown_place(at, &standing, 0, at.partition.present()).await?;
+        holder.made = standing.place.map_or(0, |place| place.made);
+        Ok(v1::JoinLineResponse {
+            place: Some(place),
+            token: holder.token(vault, at.namespace, &standing.sale.id),
+            replayed,
+        })
+    }
+}
+
+impl Lead<v1::EnterLineRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::EnterLineRequest) -> Result<v1::EnterLineResponse, Error> {
+        let place = self.enter_or_leave(at, Move::Enter, message.sale_id, &message.token, &message.user_id).await?;
+        Ok(v1::EnterLineResponse { place: Some(place) })
+    }
+}
+
+impl Lead<v1::LeaveLineRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::LeaveLineRequest) -> Result<v1::LeaveLineResponse, Error> {
+        let place = self.enter_or_leave(at, Move::Leave, message.sale_id, &message.token, &message.user_id).await?;
+        Ok(v1::LeaveLineResponse { place: Some(place) })
+    }
+}
+
+impl Anywhere<v1::GetPlaceRequest> for SaleHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::GetPlaceRequest,
+        call: Call,
+    ) -> Result<v1::GetPlaceResponse, Error> {
+        let holder = self.holder(namespace, &message.sale_id, &message.token, &message.user_id)?;
+        self.memory.polls.take(Asked::Position, &message.sale_id, &holder)?;
+        let at = At { partition: self.node.partition_of(namespace, &message.sale_id), namespace, call };
+        Ok(v1::GetPlaceResponse { place: Some(self.read_place(at, &holder, &message).await?) })
+    }
+}

@@ -1,0 +1,160 @@
+//! Sales: made, opened, closed and read here; orders are in `order` and `pay`, vouchers in `voucher`, the waiting line in `line`.
+
+mod adjust;
+mod cancel;
+mod codes;
+mod convert;
+pub mod figures;
+pub(crate) mod http;
+mod line;
+mod order;
+mod pay;
+pub mod readiness;
+mod recent;
+mod settings;
+mod shows;
+mod stock;
+mod tally;
+mod token;
+pub(crate) mod trial;
+mod voucher;
+mod voucher_lists;
+mod watch;
+
+use std::sync::Arc;
+
+use domain::Answered;
+use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
+use node::Node;
+use node::call::Call;
+use node::error::{Error, invalid, not_found};
+use node::partition::commands::require_level;
+use node::validate::Violations;
+use proto::sale::v1;
+use rpc::calls::{Anywhere, At, Lead};
+use rpc::pagination;
+use scheduler::time::Timestamp;
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_FIRST};
+
+pub use convert::names_of_code;
+pub use figures::{attention, figures, payments};
+pub use readiness::readiness;
+pub(crate) use watch::Watched;
+
+/// Answers the calls about sales, orders, vouchers and waiting lines.
+#[derive(Clone)]
+pub(crate) struct SaleHandler {
+    pub node: Node,
+    pub memory: Arc<Memory>,
+}
+
+rpc::handler!(SaleHandler: SaleService);
+
+/// What a node keeps about sales beside its rows.
+#[derive(Default)]
+pub(crate) struct Memory {
+    tallies: tally::Tallies,
+    stock: stock::Stock,
+    polls: line::Polls,
+    shows: recent::Recent<v1::ListShowsResponse>,
+}
+
+impl SaleHandler {
+    async fn sale(&self, at: At<'_>, kind: Kind) -> Result<Answered<sale::Answer>, Error> {
+        at.partition.commit_as::<Sales>(at.namespace, Command { kind: Some(kind) }).await
+    }
+
+    /// Proposes a command about an order, and returns the order with its codes.
+    async fn change_order(&self, at: At<'_>, kind: Kind) -> Result<v1::Order, Error> {
+        let vault = self.node.gift_vault()?;
+        let order = self.sale(at, kind).await?.answer.order.unwrap_or_default();
+        convert::order(order, at.partition.present(), at.namespace, Some(vault))
+    }
+}
+
+/// Returns the feature level of a request that may use fields of level 3.
+fn level_of(has_new_fields: bool) -> u32 {
+    if has_new_fields { LEVEL_CONTROL } else { LEVEL_FIRST }
+}
+
+impl Lead<v1::PutSaleRequest> for SaleHandler {
+    fn level_needed(message: &v1::PutSaleRequest) -> u32 {
+        level_of(message.create_only || message.sale.as_ref().is_some_and(settings::has_new_fields))
+    }
+
+    async fn lead(&self, at: At<'_>, message: v1::PutSaleRequest) -> Result<v1::PutSaleResponse, Error> {
+        require_level(at.partition, <Self as Lead<v1::PutSaleRequest>>::level_needed(&message))?;
+        let mut v = Violations::new();
+        let (sale, items) = settings::stored(&mut v, message.sale.unwrap_or_default(), self.node.zones());
+        v.finish(())?;
+        sale::check_sale(&sale, &items).map_err(invalid)?;
+        let v1::PutSaleRequest { expected_version, create_only, .. } = message;
+        let command = PutSale { sale: Some(sale), items, expected_version, create_only };
+        let answered = self.sale(at, Kind::Put(command)).await?;
+        Ok(v1::PutSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
+    }
+}
+
+impl Lead<v1::OpenSaleRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::OpenSaleRequest) -> Result<v1::OpenSaleResponse, Error> {
+        let mut v = Violations::new();
+        let closes = (message.closes_at, message.closes_at_local);
+        let (closes_at, closes_local) = settings::moment_of_sale(&mut v, "closes_at", closes, self.node.zones());
+        v.finish(())?;
+        let command = OpenSale { sale: message.sale_id, closes_at, closes_local };
+        let answered = self.sale(at, Kind::Open(command)).await?;
+        Ok(v1::OpenSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
+    }
+}
+
+impl Lead<v1::CloseSaleRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::CloseSaleRequest) -> Result<v1::CloseSaleResponse, Error> {
+        let answered = self.sale(at, Kind::Close(CloseSale { sale: message.sale_id })).await?;
+        Ok(v1::CloseSaleResponse { sale: settings::shown(answered.answer, at.partition.present()) })
+    }
+}
+
+impl Lead<v1::GetSaleRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetSaleRequest) -> Result<v1::GetSaleResponse, Error> {
+        sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
+        let found = at.partition.read(|rows| sale::get(rows, at.namespace, &message.sale_id)).await?;
+        let found = found.ok_or_else(|| not_found(at.partition.number(), "sale"))?;
+        let unknown =
+            at.partition.read_local(|rows| sale::unknown_payments(rows, Some((at.namespace, &message.sale_id))))?;
+        let (unknown_payments, unknown_since) = (convert::count(unknown.count), unknown.since.map(convert::at));
+        let sale = settings::shown(found, at.partition.present()).map(|sale| v1::Sale {
+            unknown_payments,
+            unknown_since,
+            ..sale
+        });
+        Ok(v1::GetSaleResponse { sale })
+    }
+}
+
+impl Anywhere<v1::ListSalesRequest> for SaleHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListSalesRequest,
+        call: Call,
+    ) -> Result<v1::ListSalesResponse, Error> {
+        let (sales, next_page_token) = pagination::timed_page(
+            &self.node,
+            None,
+            call,
+            message.page_size,
+            &message.page_token,
+            |rows, log_time, after, most| {
+                let shown = |sale: sale::Sale| {
+                    // No entry marks the opening, so a follower's clock may show it. Only log time closes a sale.
+                    let clock = self.node.partition_of(namespace, &sale.id).estimated_present();
+                    let now = log_time.max(clock.min(Timestamp::from_millis(sale.opens_at)));
+                    (sale.id.clone(), Some(settings::without_items(sale, now)))
+                };
+                Ok(sale::list(rows, namespace, after, most)?.into_iter().map(shown).collect())
+            },
+        )
+        .await?;
+        Ok(v1::ListSalesResponse { sales, next_page_token })
+    }
+}

@@ -1,0 +1,175 @@
+//! Orders: the leader answers repeats and refusals from its rows, and only what fits costs an entry of the log.
+
+use domain::sale::{self, Kind, Order, PlaceOrder, Weighed};
+use domain::{Answered, Reason};
+use node::admission::Intake;
+use node::call::Call;
+use node::error::{Error, invalid, not_found};
+use node::security::vault::Vault;
+use node::validate::Violations;
+use proto::sale::v1;
+use rpc::auth::caller::Caller;
+use rpc::calls::{Anywhere, At, Lead};
+use rpc::pagination;
+use scheduler::store::Read;
+
+use super::{SaleHandler, convert};
+
+impl Lead<v1::PlaceOrderRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::PlaceOrderRequest) -> Result<v1::PlaceOrderResponse, Error> {
+        let vault = self.node.gift_vault()?;
+        let mut v = Violations::new();
+        let order = PlaceOrder {
+            sale: message.sale_id,
+            id: message.id,
+            item: message.item_id,
+            user: message.user_id,
+            units: if message.units == 0 { convert::count(message.seats.len().max(1) as u64) } else { message.units },
+            seats: message.seats.into_iter().map(convert::seat).collect(),
+            given_by: v.name("given_by", &message.given_by, 0..=64),
+            codes: Vec::new(),
+        };
+        v.finish(())?;
+        sale::check_order(&order).map_err(invalid)?;
+        let (sale, item) = (order.sale.clone(), order.item.clone());
+        let answered = self.take_units(at, order, vault).await;
+        let counted = match &answered {
+            Ok(answered) if answered.replayed => Some("repeated"),
+            Err(Error::Domain { refusal, .. }) => match refusal.reason() {
+                Reason::Named => Some(refusal.name.as_str()),
+                Reason::AlreadyExists => Some("ALREADY_EXISTS"),
+                _ => None,
+            },
+            // New orders are counted where they are.
+            _ => None,
+        };
+        if let Some(result) = counted {
+            self.memory.tallies.count(at, &sale, &item, result);
+        }
+        let answered = match answered {
+            Ok(answered) => answered,
+            Err(error) => return Err(self.memory.stock.tell_return(at, &sale, &item, error).await),
+        };
+        let order = answered.answer.clone();
+        Ok(v1::PlaceOrderResponse {
+            receipt: Some(convert::receipt(at.partition.number(), &answered)),
+            replayed: answered.replayed,
+            order: Some(convert::order(order, at.partition.present(), at.namespace, Some(vault))?),
+        })
+    }
+}
+
+impl SaleHandler {
+    async fn take_units(&self, at: At<'_>, order: PlaceOrder, vault: &Vault) -> Result<Answered<Order>, Error> {
+        let look = |rows: &dyn Read| sale::weigh(rows, at.namespace, at.partition.present(), &order);
+        // Who refuses for the log has to know that it still leads, and what was acknowledged before.
+        match at.partition.find(look).await? {
+            Weighed::Repeated(order) => {
+                let (log_index, time) = (order.log_index, order.placed);
+                return Ok(Answered { answer: *order, replayed: true, log_index, time });
+            }
+            Weighed::Refused(refusal) => {
+                return Err(Error::Domain { partition: at.partition.number(), refusal: *refusal });
+            }
+            Weighed::Fits(_) => {}
+        }
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let _admission = intake.admit(|rows| Ok(matches!(look(rows)?, Weighed::Fits(_)).into())).await?;
+        let (sale, id, units) = (order.sale.clone(), order.id.clone(), order.units);
+        self.with_codes(at, vault, (&sale, &id), units, |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() }))
+            .await
+    }
+}
+
+impl Lead<v1::GetOrderRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetOrderRequest) -> Result<v1::GetOrderResponse, Error> {
+        let vault = self.node.gift_vault()?;
+        sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
+        let look = |rows: &dyn Read| sale::order(rows, at.namespace, &message.sale_id, &message.order_id);
+        let found = at.partition.find(look).await?.ok_or_else(|| not_found(at.partition.number(), "order"))?;
+        let order = convert::order(found, at.partition.present(), at.namespace, Some(vault))?;
+        Ok(v1::GetOrderResponse { order: Some(order) })
+    }
+}
+
+impl Anywhere<v1::ListOrdersRequest> for SaleHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListOrdersRequest,
+        call: Call,
+    ) -> Result<v1::ListOrdersResponse, Error> {
+        let v1::ListOrdersRequest { sale_id, user_id, .. } = &message;
+        if message.attention && sale_id.is_empty() && user_id.is_empty() {
+            let (orders, next_page_token) = pagination::timed_page(
+                &self.node,
+                None,
+                call,
+                message.page_size,
+                &message.page_token,
+                |rows, now, after, most| {
+                    let found = sale::attention(rows, namespace, after, most)?.into_iter();
+                    Ok(found.map(|order| (order.subject(), Some(convert::order_without_codes(order, now)))).collect())
+                },
+            )
+            .await?;
+            return Ok(v1::ListOrdersResponse { orders, next_page_token });
+        }
+        let mut v = Violations::new();
+        v.require(!sale_id.is_empty() || !user_id.is_empty(), "user_id", || {
+            "expected a user, sale_id or attention".into()
+        });
+        v.require(!message.attention, "attention", || "expected neither user_id nor sale_id beside it".into());
+        v.finish(())?;
+        // Exports and refunds go by the orders of a sale, so only its leader may answer.
+        let of_sale = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
+        if let Some(partition) = of_sale
+            && let Some(answer) = self.node.forward_to_leader(partition, &message, call).await?
+        {
+            return Ok(answer);
+        }
+        let only = of_sale.map(|partition| partition.number());
+        let (orders, next_page_token) = pagination::timed_page(
+            &self.node,
+            only,
+            call,
+            message.page_size,
+            &message.page_token,
+            |rows, now, after, most| {
+                let found = match user_id.as_str() {
+                    "" => sale::orders(rows, namespace, sale_id, after, most)?,
+                    user => sale::of_user(rows, namespace, user, after.parse().unwrap_or_default(), most)?,
+                };
+                let place = |order: &Order| if user_id.is_empty() { order.id.clone() } else { order.made.to_string() };
+                let shown = |order: Order| {
+                    (sale_id.is_empty() || order.sale == *sale_id).then(|| convert::order_without_codes(order, now))
+                };
+                Ok(found.into_iter().map(|order| (place(&order), shown(order))).collect())
+            },
+        )
+        .await?;
+        Ok(v1::ListOrdersResponse { orders, next_page_token })
+    }
+}
+
+impl SaleHandler {
+    /// Answers a user about another user's order as if it were not there.
+    pub(crate) async fn check_buyer(&self, caller: &Caller, sale_id: &str, order_id: &str) -> Result<(), Error> {
+        let Caller::User(token) = caller else { return Ok(()) };
+        let partition = self.node.partition_of(&token.namespace, sale_id);
+        // The user of an order never changes, so any replica that has it will do.
+        let buyer = match partition.find_local(|rows| sale::order(rows, &token.namespace, sale_id, order_id)) {
+            Ok(Some(order)) => order.user,
+            _ => {
+                let request = v1::GetOrderRequest {
+                    namespace: token.namespace.clone(),
+                    sale_id: sale_id.into(),
+                    order_id: order_id.into(),
+                };
+                let answer = Box::pin(self.ask(request, Call::within(self.node.config().call_timeout))).await?;
+                answer.order.unwrap_or_default().user_id
+            }
+        };
+        if buyer == token.user { Ok(()) } else { Err(not_found(partition.number(), "order")) }
+    }
+}

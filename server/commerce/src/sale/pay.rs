@@ -1,0 +1,84 @@
+//! Pays an order, and waits for the result.
+
+use std::time::Duration;
+
+use domain::payment::{self, Payment, PaymentState, WALLET};
+use domain::sale::{self, Kind, Order, OrderState, PayOrder};
+use domain::subject;
+use node::error::{Error, invalid, not_found};
+use node::replica::record_watchers::Waiting;
+use node::validate::Violations;
+use proto::sale::v1;
+use rpc::calls::{At, Lead};
+
+use super::{SaleHandler, convert};
+
+/// The only provider there are executors for.
+pub(super) const PROVIDER: &str = "toss";
+/// Kept between the end of the waiting and the end of the call, for the answer.
+const ANSWER_MARGIN: Duration = Duration::from_millis(300);
+
+impl Lead<v1::PayOrderRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::PayOrderRequest) -> Result<v1::PayOrderResponse, Error> {
+        let vault = self.node.gift_vault()?;
+        sale::check_id("sale_id", &message.sale_id).map_err(invalid)?;
+        let mut v = Violations::new();
+        let provider = if message.provider.is_empty() { PROVIDER } else { &message.provider }.to_owned();
+        let has_key = !message.payment_key.is_empty();
+        match provider.as_str() {
+            PROVIDER => v.require(has_key, "payment_key", || "expected what the provider answered".into()),
+            WALLET => crate::wallet::require_wallets(&self.node)?,
+            _ => v.push("provider", format!("expected {PROVIDER} or {WALLET}")),
+        }
+        v.finish(())?;
+        let v1::PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won, .. } = message;
+        let found = at.partition.find(|rows| sale::order(rows, at.namespace, &sale, &id)).await?;
+        let order = found.ok_or_else(|| not_found(at.partition.number(), "order"))?;
+        let subject = subject::of_order(&sale, &id);
+        let payment_key = if has_key { payment_key } else { order.user.clone() };
+        let payment = payment::Ask { provider, payment_key, order_id: subject.clone(), amount_won };
+        // Before it is proposed, so that no change is missed.
+        let waiting = at.partition.feed().records().wait_for(at.namespace, &sale::watched(&subject));
+        let pay = |codes| {
+            Kind::PayOrder(PayOrder { sale: sale.clone(), order: id.clone(), payment: Some(payment.clone()), codes })
+        };
+        let answered = self.with_codes(at, vault, (&sale, &id), order.units, pay).await?;
+        let receipt = convert::receipt(at.partition.number(), &answered);
+        let settled = tokio::time::timeout(at.call.left().saturating_sub(ANSWER_MARGIN), settled(at, &order, waiting));
+        let (order, payment) = match settled.await {
+            Ok(settled) => settled?,
+            // Nothing is lost: the payment goes on, and whoever repeats the call learns of it.
+            Err(_) => read(at, &order)?,
+        };
+        if payment.is_none() && order.state_at(at.partition.present()) == OrderState::Pending {
+            return Err(Error::PaymentNotReached { partition: at.partition.number() });
+        }
+        Ok(v1::PayOrderResponse {
+            order: Some(convert::order(order, at.partition.present(), at.namespace, Some(vault))?),
+            payment: payment.map(crate::payment::shown),
+            receipt: Some(receipt),
+            replayed: answered.replayed,
+        })
+    }
+}
+
+/// Waits until the payment has come to something, if only to that nobody knows.
+async fn settled(at: At<'_>, order: &Order, mut waiting: Waiting) -> Result<(Order, Option<Payment>), Error> {
+    loop {
+        let (order, payment) = read(at, order)?;
+        let is_open = order.state() == OrderState::Pending
+            && payment.as_ref().is_some_and(|payment| payment.state() == PaymentState::InProgress);
+        if !is_open {
+            return Ok((order, payment));
+        }
+        waiting.changed().await;
+    }
+}
+
+fn read(at: At<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
+    let (order, payment) = at.partition.find_local(|rows| {
+        let now = sale::order(rows, at.namespace, &order.sale, &order.id)?;
+        Ok((now, payment::get(rows, at.namespace, &order.subject())?))
+    })?;
+    Ok((order.ok_or_else(|| not_found(at.partition.number(), "order"))?, payment))
+}

@@ -1,0 +1,59 @@
+//! Whether a sale that is about to open has what it needs. Every node tells it: a partition without a leader has nobody else to.
+
+use domain::sale::{self, Sale};
+use domain::triggers::PAYMENT_CONFIRM;
+use node::Node;
+use node::metrics::gauges::Page;
+use node::partition::{Partition, backlog};
+use scheduler::store::{Read, StoreError};
+use scheduler::time::{Delay, Timestamp};
+
+use super::figures::SALES_MAX;
+
+/// 1 if the partition of a sale has a leader, by `namespace` and `sale`.
+const HAS_LEADER: &str = "bosingak_sale_has_leader";
+/// Executors of `payment.confirm` for a sale with a price, by `namespace` and `sale`.
+const EXECUTORS: &str = "bosingak_sale_payment_executors";
+/// How long before its opening a sale has these figures.
+const BEFORE: Delay = Delay::from_secs(600);
+
+/// Writes the figures of sales that are open, or open within ten minutes.
+pub async fn readiness(page: &mut Page, node: &Node) {
+    let (mut room, mut priced) = (SALES_MAX, Vec::new());
+    page.gauge(HAS_LEADER, "1 if the partition of a sale has a leader; from ten minutes before the sale opens");
+    for partition in node.partitions() {
+        // One that is being opened has nothing to say.
+        let near = partition.read_local(|rows| near(rows, node.present(), room)).unwrap_or_default();
+        room -= near.len();
+        let executors = if near.is_empty() { None } else { executors(partition).await };
+        for (namespace, sale, has_price) in near {
+            let count =
+                executors.as_ref().filter(|_| has_price).map(|all| all.iter().filter(|one| **one == namespace).count());
+            let labels = [("namespace", namespace), ("sale", sale)];
+            page.value(&labels, f64::from(u8::from(partition.has_leader())));
+            priced.extend(count.map(|count| (labels, count)));
+        }
+    }
+    page.gauge(
+        EXECUTORS,
+        "Executors of payment.confirm for a sale with a price; from ten minutes before the sale opens",
+    );
+    priced.iter().for_each(|(labels, count)| page.value(labels, *count as f64));
+}
+
+/// Namespace and id of each, and whether an item has a price.
+fn near(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, String, bool)>, StoreError> {
+    let is_near = |sale: &Sale| now.after(BEFORE).as_millis() >= sale.opens_at && now.as_millis() < sale.closes_at;
+    let with_price = |(namespace, id): (String, String)| {
+        let items = sale::get(rows, &namespace, &id)?.unwrap_or_default().items;
+        Ok((namespace, id, items.iter().filter_map(|one| one.item.as_ref()).any(|item| item.price_won > 0)))
+    };
+    sale::everywhere(rows, is_near, max)?.into_iter().map(with_price).collect()
+}
+
+/// The namespace of each executor that confirms payments; `None` where this node does not lead.
+async fn executors(partition: &Partition) -> Option<Vec<String>> {
+    let sessions = backlog::standing(partition).await?.status.sessions.into_iter();
+    let confirming = sessions.filter(|session| session.subscribed.iter().any(|topic| **topic == *PAYMENT_CONFIRM));
+    Some(confirming.map(|session| session.namespace.to_string()).collect())
+}

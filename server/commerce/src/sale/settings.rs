@@ -1,0 +1,290 @@
+//! A sale with its items and its line, in the public protocol and as they are stored.
+
+use std::cmp::Reverse;
+
+use domain::payment::WALLET;
+use domain::sale::{
+    Answer, Block, CancelTerms, CardTerms, Counts, Item, KEEP_DAYS, Line, LineTerms, RefundStep, Sale, State, Stocked,
+};
+use node::time::zones::Zones;
+use node::validate::Violations;
+use node::wire::{Range, delay, delay_of, local_time, moment, moment_of};
+use proto::sale::v1;
+use scheduler::command::LocalTime;
+use scheduler::time::{Delay, Timestamp};
+
+use super::convert::{at, count, maybe_at};
+use super::pay::PROVIDER;
+
+/// How long the units of an order can be held, and a user stay inside, in milliseconds.
+const PAY_WITHIN: Range = Range(10_000, 86_400_000);
+/// How long they are when nobody says.
+const PAY_WITHIN_USUALLY: Delay = Delay::from_secs(300);
+/// The default time that an order without a price waits for approval.
+const APPROVE_WITHIN_USUALLY: Delay = Delay::from_secs(60);
+/// Days that vouchers are valid when nobody says.
+const VALID_DAYS: u32 = 30;
+/// The same for gift cards.
+const CARD_VALID_DAYS: u32 = 365;
+/// The terms of gift cards when nobody says.
+const CARD: CardTerms = CardTerms { full_within_days: 7, spent_percent: 60, expired_percent: 90 };
+/// Seats of a block that says nothing.
+const SEATS: u32 = 50;
+
+/// Returns whether a sale has settings that need feature level 3.
+pub(super) fn has_new_fields(sale: &v1::Sale) -> bool {
+    let has_any = |item: &v1::Item| {
+        !item.show.is_empty()
+            || !item.providers.is_empty()
+            || !item.approval_topic.is_empty()
+            || item.approve_within.is_some()
+            || item.cancel_terms.is_some()
+    };
+    !sale.title.is_empty() || sale.items.iter().any(has_any)
+}
+
+/// As it is stored, with what was left out filled in.
+pub(super) fn stored(v: &mut Violations, given: v1::Sale, zones: &Zones) -> (Sale, Vec<Item>) {
+    let opens = (given.opens_at, given.opens_at_local);
+    let (opens_at, opens_local) = moment_of_sale(v, "sale.opens_at", opens, zones);
+    let closes = (given.closes_at, given.closes_at_local);
+    let (closes_at, closes_local) = moment_of_sale(v, "sale.closes_at", closes, zones);
+    let line = given.line.map(|line| stored_line(v, line, zones));
+    let item = |(place, item)| stored_item(v, &format!("sale.items[{place}]"), item, zones);
+    let items = given.items.into_iter().enumerate().map(item).collect();
+    let keep_days = if given.keep_days == KEEP_DAYS { 0 } else { given.keep_days };
+    let (id, title) = (given.id, v.name("sale.title", &given.title, 0..=100));
+    (Sale { id, title, opens_at, opens_local, closes_at, closes_local, line, keep_days, ..Sale::default() }, items)
+}
+
+fn stored_line(v: &mut Violations, given: v1::Line, zones: &Zones) -> LineTerms {
+    let (opens_at, opens_local) =
+        moment_of_sale(v, "sale.line.opens_at", (given.opens_at, given.opens_at_local), zones);
+    let active_for = given.active_for.map(|given| delay_of(v, "sale.line.active_for", &given, PAY_WITHIN).as_millis());
+    let usual = LineTerms::USUAL;
+    LineTerms {
+        opens_at,
+        opens_local,
+        active_max: or(given.active_max, usual.active_max),
+        active_for: active_for.unwrap_or(usual.active_for),
+        waiting_max: or(given.waiting_max, usual.waiting_max),
+    }
+}
+
+fn stored_item(v: &mut Violations, field: &str, item: v1::Item, zones: &Zones) -> Item {
+    let valid = (item.valid_until, item.valid_until_local);
+    let (valid_until, valid_local) = moment_of_sale(v, &format!("{field}.valid_until"), valid, zones);
+    let (starts_at, starts_local) =
+        moment_of_sale(v, &format!("{field}.starts_at"), (item.starts_at, item.starts_at_local), zones);
+    let pay_within = match &item.pay_within {
+        Some(given) => delay_of(v, &format!("{field}.pay_within"), given, PAY_WITHIN).as_millis(),
+        None if item.price_won > 0 => PAY_WITHIN_USUALLY.as_millis(),
+        None => 0,
+    };
+    let approve_within = match &item.approve_within {
+        Some(given) => delay_of(v, &format!("{field}.approve_within"), given, PAY_WITHIN).as_millis(),
+        None if item.price_won == 0 && !item.approval_topic.is_empty() => APPROVE_WITHIN_USUALLY.as_millis(),
+        None => 0,
+    };
+    let mut providers = item.providers;
+    providers.sort();
+    providers.dedup();
+    v.require(providers.iter().all(|name| name == PROVIDER || name == WALLET), &format!("{field}.providers"), || {
+        format!("expected {PROVIDER}, {WALLET} or both")
+    });
+    let cancel = item.cancel_terms.filter(|terms| *terms != v1::CancelTerms::default());
+    let usual_days = if item.gift_card.is_some() { CARD_VALID_DAYS } else { VALID_DAYS };
+    let seats: Vec<Block> = item.seats.into_iter().map(stored_block).collect();
+    let steps =
+        item.refund_steps.iter().map(|step| RefundStep { days_before: step.days_before, percent: step.percent });
+    let mut refund_steps: Vec<RefundStep> = steps.collect();
+    refund_steps.sort_by_key(|step| Reverse(step.days_before));
+    Item {
+        id: item.id,
+        name: v.name(&format!("{field}.name"), &item.name, 0..=100),
+        stock: if seats.is_empty() {
+            item.stock
+        } else {
+            count(seats.iter().map(Block::count).fold(0, u64::saturating_add))
+        },
+        user_limit: item.user_limit.max(1),
+        on_sale: item.on_sale.unwrap_or(true),
+        valid_days: if valid_until == 0 { or(item.valid_days, usual_days) } else { item.valid_days },
+        valid_until,
+        valid_local,
+        price_won: item.price_won,
+        pay_within,
+        topic: item.topic,
+        seats,
+        starts_at,
+        starts_local,
+        refund_steps,
+        card: item.gift_card.map(|card| CardTerms {
+            full_within_days: card.full_within_days.unwrap_or(CARD.full_within_days),
+            spent_percent: card.spent_percent.unwrap_or(CARD.spent_percent),
+            expired_percent: card.expired_percent.unwrap_or(CARD.expired_percent),
+        }),
+        show: item.show,
+        providers,
+        approval_topic: item.approval_topic,
+        approve_within,
+        cancel: cancel.map(|v1::CancelTerms { free_days, fee_won, not_cancellable }| CancelTerms {
+            free_days,
+            fee_won,
+            not_cancellable,
+        }),
+        dates_changed: false,
+    }
+}
+
+fn stored_block(given: v1::SeatBlock) -> Block {
+    let is_plain = given.section.is_empty() && given.rows == 0;
+    Block {
+        section: input::text::plain(&input::text::line(&given.section)),
+        rows: given.rows,
+        seats_per_row: or(given.seats_per_row, if is_plain { SEATS } else { 0 }),
+        first_row: or(given.first_row, given.rows.min(1)),
+    }
+}
+
+/// 0 is what was left out.
+fn or(given: u32, usual: u32) -> u32 {
+    if given == 0 { usual } else { given }
+}
+
+/// A moment that may be given as a local time, or as both when they mean the same; 0 when it is not given.
+pub(super) fn moment_of_sale(
+    v: &mut Violations,
+    field: &str,
+    (at, local): (Option<prost_types::Timestamp>, Option<proto::v1::LocalTime>),
+    zones: &Zones,
+) -> (u64, Option<LocalTime>) {
+    let at = at.map(|at| moment_of(v, field, &at).as_millis());
+    let Some(local) = local else { return (at.unwrap_or_default(), None) };
+    match zones.resolve(&local.date_time, &local.time_zone, local.policy) {
+        Ok(found) => {
+            let meant = found.moment.as_millis();
+            v.require(at.is_none_or(|at| at == meant), field, || {
+                let shown = moment(found.moment);
+                format!("expected {shown}, which {field}_local means, or one of the two alone")
+            });
+            let policy = found.policy as u32;
+            (meant, Some(LocalTime { date_time: found.date_time, zone: found.zone, policy, tzdb: found.tzdb }))
+        }
+        Err(error) => {
+            v.push(&format!("{field}_local.{}", error.field()), error.to_string());
+            (0, None)
+        }
+    }
+}
+
+/// A sale and its items at this moment.
+pub(super) fn shown(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
+    let items = answer.items.into_iter().map(item).collect();
+    let sale = answer.sale?;
+    let line = sale.line.clone().map(|terms| line(terms, &answer.line.unwrap_or_default()));
+    Some(v1::Sale { items, line, ..without_items(sale, now) })
+}
+
+/// As lists have it.
+pub(super) fn without_items(sale: Sale, now: Timestamp) -> v1::Sale {
+    let state = match sale.state(now) {
+        State::Scheduled => v1::SaleState::Scheduled,
+        State::Open => v1::SaleState::Open,
+        State::Closed => v1::SaleState::Closed,
+    };
+    v1::Sale {
+        id: sale.id,
+        title: sale.title,
+        state: state.into(),
+        opens_at: Some(at(sale.opens_at)),
+        opens_at_local: sale.opens_local.map(local_time),
+        closes_at: Some(at(sale.closes_at)),
+        closes_at_local: sale.closes_local.map(local_time),
+        version: sale.version,
+        line: sale.line.map(|terms| line(terms, &Line::default())),
+        keep_days: or(sale.keep_days, KEEP_DAYS),
+        ..v1::Sale::default()
+    }
+}
+
+fn line(terms: LineTerms, line: &Line) -> v1::Line {
+    v1::Line {
+        opens_at: maybe_at(terms.opens_at),
+        opens_at_local: terms.opens_local.map(local_time),
+        active_max: terms.active_max,
+        active_for: Some(delay(Delay::from_millis(terms.active_for))),
+        waiting_max: terms.waiting_max,
+        waiting: count(line.waiting()),
+        offered: count(line.offers()),
+        active: count(line.active),
+        entered: line.entered,
+    }
+}
+
+pub(super) fn block(block: Block) -> v1::SeatBlock {
+    let Block { section, rows, seats_per_row, first_row } = block;
+    v1::SeatBlock { section, rows, seats_per_row, first_row }
+}
+
+fn item(stocked: Stocked) -> v1::Item {
+    let free = stocked.free();
+    let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
+    v1::Item {
+        free,
+        used: counts.used,
+        spent_won: counts.spent_won,
+        sold: counts.sold,
+        held: counts.held,
+        results: Some(results(counts)),
+        id: item.id,
+        name: item.name,
+        stock: item.stock,
+        user_limit: item.user_limit,
+        on_sale: Some(item.on_sale),
+        valid_days: item.valid_days,
+        valid_until: maybe_at(item.valid_until),
+        valid_until_local: item.valid_local.map(local_time),
+        price_won: item.price_won,
+        pay_within: (item.price_won != 0).then(|| delay(Delay::from_millis(item.pay_within))),
+        topic: item.topic,
+        seats: item.seats.into_iter().map(block).collect(),
+        starts_at: maybe_at(item.starts_at),
+        starts_at_local: item.starts_local.map(local_time),
+        refund_steps: item
+            .refund_steps
+            .iter()
+            .map(|step| v1::RefundStep { days_before: step.days_before, percent: step.percent })
+            .collect(),
+        gift_card: item.card.map(|card| v1::GiftCardTerms {
+            full_within_days: Some(card.full_within_days),
+            spent_percent: Some(card.spent_percent),
+            expired_percent: Some(card.expired_percent),
+        }),
+        show: item.show,
+        providers: item.providers,
+        approval_topic: item.approval_topic,
+        approve_within: (item.approve_within != 0).then(|| delay(Delay::from_millis(item.approve_within))),
+        cancel_terms: item.cancel.map(|CancelTerms { free_days, fee_won, not_cancellable }| v1::CancelTerms {
+            free_days,
+            fee_won,
+            not_cancellable,
+        }),
+    }
+}
+
+fn results(counts: Counts) -> v1::Results {
+    let refusals: u64 = counts.refused.iter().map(|refused| refused.count).sum();
+    v1::Results {
+        requests: counts.orders + counts.repeated + refusals,
+        completed: counts.completed(),
+        pending: counts.pending,
+        failed: counts.failed,
+        paying: counts.paying,
+        declined: counts.declined,
+        rejected: counts.rejected,
+        cancelled: counts.cancelled,
+        repeated: counts.repeated,
+        refused: counts.refused.into_iter().map(|refused| (refused.reason, refused.count)).collect(),
+    }
+}

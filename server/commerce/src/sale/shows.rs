@@ -1,0 +1,76 @@
+//! Lists the dates of a concert with their free seats, from this node's replica.
+
+use std::collections::BTreeMap;
+
+use domain::sale::{self, Answer, Item, Stocked};
+use node::call::Call;
+use node::error::{Error, invalid, not_found};
+use node::wire::local_time;
+use proto::sale::v1;
+use rpc::calls::Anywhere;
+use scheduler::time::Timestamp;
+
+use super::SaleHandler;
+use super::convert::maybe_at;
+
+impl Anywhere<v1::ListShowsRequest> for SaleHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListShowsRequest,
+        call: Call,
+    ) -> Result<v1::ListShowsResponse, Error> {
+        let id = message.sale_id.as_str();
+        sale::check_id("sale_id", id).map_err(invalid)?;
+        let partition = self.node.partition_of(namespace, id);
+        let read = || {
+            let now = partition.log_time();
+            let found = partition.read_local(|rows| sale::get(rows, namespace, id))?;
+            found.map(|found| shown(found, now)).ok_or_else(|| not_found(partition.number(), "sale"))
+        };
+        let mut listed = match self.memory.shows.get(&[namespace, id], read).await {
+            Ok(listed) => listed,
+            // This replica may not have a new sale yet.
+            Err(_) => match self.node.forward_to_leader(partition, &message, call).await? {
+                Some(listed) => listed,
+                None => partition.find(|_| Ok(())).await.and_then(|()| read())?,
+            },
+        };
+        listed.shows.retain(|show| show.free > 0 || !message.available);
+        Ok(listed)
+    }
+}
+
+fn shown(found: Answer, now: Timestamp) -> v1::ListShowsResponse {
+    // An item without a show is one of its own, even if a show has the same name.
+    let mut groups: BTreeMap<_, Vec<(&Item, &Stocked)>> = BTreeMap::new();
+    for stocked in &found.items {
+        if let Some(item) = stocked.item.as_ref().filter(|item| item.is_ticket()) {
+            let id = if item.show.is_empty() { &item.id } else { &item.show };
+            groups.entry((item.starts_at, id.as_str(), item.show.is_empty())).or_default().push((item, stocked));
+        }
+    }
+    let shows = groups.into_iter().map(|((_, id, _), classes)| show(id, &classes, now)).collect();
+    v1::ListShowsResponse { title: found.sale.map(|sale| sale.title).unwrap_or_default(), shows }
+}
+
+fn show(id: &str, classes: &[(&Item, &Stocked)], now: Timestamp) -> v1::Show {
+    let is_on_sale = |item: &Item| item.on_sale && !item.has_begun(now);
+    let on_sale: Vec<&Stocked> = classes.iter().filter(|(item, _)| is_on_sale(item)).map(|(_, one)| *one).collect();
+    let class = |(item, stocked): &(&Item, &Stocked)| v1::PriceClass {
+        item_id: item.id.clone(),
+        name: item.name.clone(),
+        price_won: item.price_won,
+        free: stocked.free(),
+        on_sale: is_on_sale(item),
+    };
+    let first = classes.first().map(|(item, _)| *item);
+    v1::Show {
+        id: id.to_owned(),
+        starts_at: first.and_then(|item| maybe_at(item.starts_at)),
+        starts_at_local: first.and_then(|item| item.starts_local.clone()).map(local_time),
+        free: sale::free_units(&on_sale),
+        held: on_sale.iter().filter_map(|one| one.counts.as_ref()).map(|counts| counts.held).sum(),
+        classes: classes.iter().map(class).collect(),
+    }
+}

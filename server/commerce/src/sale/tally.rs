@@ -1,0 +1,118 @@
+//! Counts what was answered about sales without an entry of the log, and tells the log once a second.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use domain::sale::{Command, Kind, Refused, Sales, Tally, TallyOfItem};
+use node::error::Error;
+use node::partition::Partition;
+use rpc::calls::At;
+
+/// How long answers are gathered.
+const TELL_EVERY: Duration = Duration::from_secs(1);
+/// How often a tally is proposed whose outcome is not known.
+const TRIES_MAX: u32 = 5;
+
+/// Namespace and sale.
+type Name = (String, String);
+/// By item and result.
+type Counts = BTreeMap<(String, String), u64>;
+
+/// What has not been told yet; cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tallies(Arc<Mutex<BTreeMap<Name, Counts>>>);
+
+impl Tallies {
+    /// Counts an answer: `repeated`, or the reason of a refusal.
+    pub fn count(&self, at: At<'_>, sale: &str, item: &str, result: &str) {
+        let name = (at.namespace.to_owned(), sale.to_owned());
+        let mut waiting = self.lock();
+        let is_first = !waiting.contains_key(&name);
+        *waiting.entry(name.clone()).or_default().entry((item.to_owned(), result.to_owned())).or_default() += 1;
+        drop(waiting);
+        if is_first {
+            // Whoever counts first sees to it that it is told, and to what is counted meanwhile.
+            tokio::spawn(tell(self.clone(), at.partition.clone(), name));
+        }
+    }
+
+    /// What was counted since the last time. If that is nothing, the sale is forgotten, and whoever counts next is the first again.
+    fn take(&self, name: &Name) -> Option<Counts> {
+        let mut waiting = self.lock();
+        let counted = waiting.get_mut(name).map(std::mem::take).filter(|counted| !counted.is_empty());
+        if counted.is_none() {
+            waiting.remove(name);
+        }
+        counted
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Name, Counts>> {
+        self.0.lock().expect("never held over a panic")
+    }
+}
+
+/// Tells what is counted about a sale until a second passes in which nothing is. What a node that stops has counted is lost.
+async fn tell(tallies: Tallies, partition: Partition, name: Name) {
+    loop {
+        tokio::time::sleep(TELL_EVERY).await;
+        let Some(counted) = tallies.take(&name) else { return };
+        let term = partition.group().leadership().borrow().term;
+        // The milliseconds of a term are as good as a count of its tallies: there is one a second.
+        let number = partition.present().as_millis();
+        let tally = Tally { sale: name.1.clone(), term, number, items: by_item(counted) };
+        for _ in 0..TRIES_MAX {
+            let command = Command { kind: Some(Kind::Tally(tally.clone())) };
+            match partition.commit_as::<Sales>(&name.0, command).await {
+                Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => tokio::time::sleep(TELL_EVERY).await,
+                Err(error) => {
+                    tracing::debug!(sale = name.1, %error, "answers of the last second are not in its statistics");
+                    break;
+                }
+                Ok(_) => break,
+            }
+        }
+    }
+}
+
+fn by_item(counted: Counts) -> Vec<TallyOfItem> {
+    let mut items: Vec<TallyOfItem> = Vec::new();
+    for ((item, result), count) in counted {
+        if items.last().is_none_or(|last| last.item != item) {
+            items.push(TallyOfItem { item, ..TallyOfItem::default() });
+        }
+        let Some(last) = items.last_mut() else { continue };
+        match result.as_str() {
+            "repeated" => last.repeated += count,
+            _ => last.refused.push(Refused { reason: result, count }),
+        }
+    }
+    items
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Red when a quiet second after a refusal blocks everybody who counts later.
+    #[test]
+    fn a_sale_is_forgotten_after_a_quiet_second() {
+        let (tallies, name) = (Tallies::default(), ("shop".to_owned(), "spring".to_owned()));
+        let counts = Counts::from([(("a".to_owned(), "SOLD_OUT".to_owned()), 3)]);
+        tallies.lock().insert(name.clone(), counts.clone());
+        assert_eq!([tallies.take(&name), tallies.take(&name)], [Some(counts), None]);
+        assert!(tallies.lock().is_empty());
+    }
+
+    #[test]
+    fn what_was_answered_is_told_by_item() {
+        let count = |item: &str, result: &str, count| ((item.to_owned(), result.to_owned()), count);
+        let counted = [count("a", "SOLD_OUT", 3), count("a", "repeated", 2), count("b", "CLOSED", 1)];
+        let refused = |reason: &str, count| vec![Refused { reason: reason.into(), count }];
+        let expected = [
+            TallyOfItem { item: "a".into(), repeated: 2, refused: refused("SOLD_OUT", 3) },
+            TallyOfItem { item: "b".into(), repeated: 0, refused: refused("CLOSED", 1) },
+        ];
+        assert_eq!(by_item(counted.into()), expected);
+    }
+}

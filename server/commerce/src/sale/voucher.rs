@@ -1,0 +1,123 @@
+//! Vouchers: shown, used and returned by their codes.
+
+use domain::sale::{self, Answer, Kind, ReturnVoucher, ShopKey, UseVoucher};
+use domain::{Answered, Detail, Refusal};
+use node::error::{Error, not_found};
+use node::partition::commands::require_level;
+use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
+use node::validate::Violations;
+use proto::sale::v1;
+use rpc::calls::{At, Lead};
+use scheduler::upgrade::LEVEL_CONTROL;
+
+use super::codes::hash;
+use super::{SaleHandler, convert, level_of};
+
+impl SaleHandler {
+    /// The hash of a code that somebody typed.
+    pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<bytes::Bytes, Error> {
+        let code = rpc::codes::read(code)?;
+        Ok(hash(self.node.gift_vault()?, namespace, &code.text))
+    }
+
+    /// What a voucher is for, and itself.
+    fn shown_voucher(&self, at: At<'_>, answer: Answer) -> Result<v1::GetVoucherResponse, Error> {
+        let (order, item) = (answer.order.unwrap_or_default(), answer.item.unwrap_or_default());
+        let vault = self.node.gift_vault()?;
+        let voucher =
+            convert::voucher(&order, answer.voucher as usize, at.partition.present(), at.namespace, Some(vault))?;
+        Ok(v1::GetVoucherResponse {
+            voucher: Some(voucher),
+            sale_id: order.sale,
+            item_id: item.id,
+            item_name: item.name,
+        })
+    }
+
+    async fn change_voucher(
+        &self,
+        at: At<'_>,
+        kind: Kind,
+    ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
+        let Answered { answer, replayed, log_index, time } = self.sale(at, kind).await?;
+        if answer.is_use_unknown {
+            let text = "the voucher has no such use; if it arrives later, it will be rejected";
+            let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", true)];
+            let refusal = Refusal::named("WRONG_STATE", text, details);
+            return Err(Error::Domain { partition: at.partition.number(), refusal });
+        }
+        let receipt = convert::receipt(at.partition.number(), &Answered { answer: (), replayed, log_index, time });
+        Ok((self.shown_voucher(at, answer)?, receipt, replayed))
+    }
+}
+
+/// Returns the caller's key id and shop key for a command. Nodes below feature level 3 know neither.
+fn key_fields(at: At<'_>, shop_key: Option<ShopKey>) -> (String, Option<ShopKey>) {
+    if at.partition.writes_at() < LEVEL_CONTROL {
+        (String::new(), None)
+    } else {
+        (at.call.key_id().to_owned(), shop_key)
+    }
+}
+
+impl Lead<v1::GetVoucherRequest> for SaleHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetVoucherRequest) -> Result<v1::GetVoucherResponse, Error> {
+        let code = self.voucher_hash(at.namespace, &message.code)?;
+        let found = at.partition.find(|rows| sale::voucher(rows, at.namespace, &code)).await?;
+        let found = found.ok_or_else(|| not_found(at.partition.number(), "voucher"))?;
+        self.shown_voucher(at, found.answer())
+    }
+}
+
+impl Lead<v1::UseVoucherRequest> for SaleHandler {
+    fn level_needed(message: &v1::UseVoucherRequest) -> u32 {
+        level_of([&message.sale_id, &message.item_id, &message.show].iter().any(|expected| !expected.is_empty()))
+    }
+
+    async fn lead(&self, at: At<'_>, message: v1::UseVoucherRequest) -> Result<v1::UseVoucherResponse, Error> {
+        require_level(at.partition, <Self as Lead<v1::UseVoucherRequest>>::level_needed(&message))?;
+        let mut v = Violations::new();
+        let request = v.request_id("request_id", &message.request_id);
+        v.require(message.amount_won == 0 || !message.request_id.is_empty(), "request_id", || {
+            "expected one with an amount: a repeat would spend more".into()
+        });
+        let shop_key = self.node.keys().shop_key(at.call.key_id())?;
+        let shop = v.name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
+        let v1::UseVoucherRequest { sale_id: sale, item_id: item, show, amount_won, .. } = message;
+        for (field, expected) in [("sale_id", &sale), ("item_id", &item), ("show", &show)] {
+            v.require(expected.len() <= 32, field, || "expected at most 32 characters".into());
+        }
+        v.require(!sale.is_empty() || (item.is_empty() && show.is_empty()), "sale_id", || {
+            "expected one beside item_id or show: other sales may use the same names".into()
+        });
+        v.finish(())?;
+        let code = self.voucher_hash(at.namespace, &message.code)?;
+        let (key_id, shop_key) = key_fields(at, shop_key);
+        let command =
+            Kind::UseVoucher(UseVoucher { code, request, shop, amount_won, key_id, shop_key, sale, item, show });
+        let (shown, receipt, replayed) = self.change_voucher(at, command).await?;
+        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name } = shown;
+        Ok(v1::UseVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
+    }
+}
+
+impl Lead<v1::ReturnVoucherRequest> for SaleHandler {
+    fn level_needed(message: &v1::ReturnVoucherRequest) -> u32 {
+        level_of(message.use_number != 0)
+    }
+
+    async fn lead(&self, at: At<'_>, message: v1::ReturnVoucherRequest) -> Result<v1::ReturnVoucherResponse, Error> {
+        require_level(at.partition, <Self as Lead<v1::ReturnVoucherRequest>>::level_needed(&message))?;
+        let mut v = Violations::new();
+        let (_, shop_key) = key_fields(at, self.node.keys().shop_key(at.call.key_id())?);
+        let number = message.use_number;
+        v.require(number == 0 || message.use_id.is_empty(), "use_number", || "expected none beside use_id".into());
+        let request = v.request_id("use_id", &message.use_id);
+        v.finish(())?;
+        let code = self.voucher_hash(at.namespace, &message.code)?;
+        let (shown, receipt, replayed) =
+            self.change_voucher(at, Kind::ReturnVoucher(ReturnVoucher { code, request, shop_key, number })).await?;
+        let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name } = shown;
+        Ok(v1::ReturnVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
+    }
+}

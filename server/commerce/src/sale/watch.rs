@@ -1,0 +1,184 @@
+//! Watching an order or a place: as it is, then whenever it has changed, until nothing can follow. Any node tells it.
+
+use std::time::Duration;
+
+use domain::{sale, subject};
+use futures::{Stream, TryStreamExt};
+use node::call::Call;
+use node::error::{Error, invalid};
+use node::replica::record_watchers::Waiting;
+use node::validate::Violations;
+use proto::sale::v1;
+use proto::sale::v1::sale_service_server::SaleService;
+use rpc::auth::caller::Caller;
+use rpc::calls::{Answers, At, Lead};
+use tonic::{Request, Response, Status};
+
+use super::line::Asked;
+use super::{SaleHandler, convert};
+
+/// One user must not take all streams of a node.
+const STREAMS_PER_PLACE_MAX: usize = 4;
+
+/// What can be watched.
+pub(crate) trait Watched: Clone + Send + Sync + 'static {
+    /// Whether it is worth telling after `told`.
+    fn follows(&self, told: &Self) -> bool;
+    /// Whether the stream ends with it.
+    fn is_last(&self) -> bool;
+    /// When to look again, though its own row has not changed.
+    fn pause(&self) -> Duration;
+}
+
+impl Watched for v1::Order {
+    fn follows(&self, told: &Self) -> bool {
+        // What the leader said may be newer than what this replica comes to next.
+        self.version > told.version
+    }
+
+    fn is_last(&self) -> bool {
+        match self.state() {
+            v1::OrderState::Failed | v1::OrderState::Refunded => true,
+            v1::OrderState::Cancelled => self.refund_won == 0,
+            v1::OrderState::Unspecified | v1::OrderState::Pending | v1::OrderState::Completed => false,
+        }
+    }
+
+    /// A replica that was far behind gets its rows all at once, and tells nobody.
+    fn pause(&self) -> Duration {
+        Duration::from_secs(5)
+    }
+}
+
+impl Watched for v1::Place {
+    fn follows(&self, told: &Self) -> bool {
+        self.state() >= told.state() && *told != v1::Place { poll_after_ms: told.poll_after_ms, ..self.clone() }
+    }
+
+    fn is_last(&self) -> bool {
+        matches!(self.state(), v1::PlaceState::Completed | v1::PlaceState::Expired)
+    }
+
+    fn pause(&self) -> Duration {
+        Duration::from_millis(self.poll_after_ms.into())
+    }
+}
+
+impl SaleHandler {
+    /// The changes of an order.
+    pub(crate) fn orders(
+        &self,
+        message: v1::WatchOrderRequest,
+    ) -> Result<impl Stream<Item = Result<v1::Order, Error>> + use<>, Error> {
+        let v1::WatchOrderRequest { namespace, sale_id, order_id } = message;
+        let namespace = checked(namespace)?;
+        sale::check_id("sale_id", &sale_id).map_err(invalid)?;
+        let waiting = self.wait_for(&namespace, &sale_id, &sale::watched(&subject::of_order(&sale_id, &order_id)));
+        let request = v1::GetOrderRequest { namespace, sale_id, order_id };
+        Ok(self.clone().changes(waiting, move |handler, call, _| handler.read_order(request.clone(), call)))
+    }
+
+    async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
+        let v1::GetOrderRequest { namespace, sale_id, order_id } = &request;
+        let partition = self.node.partition_of(namespace, sale_id);
+        // Log time, and from before the rows: by a clock that is ahead of them, an order that was paid in time would have failed.
+        let now = partition.feed().watermark();
+        match partition.find_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
+            Some(order) => convert::order(order, now, namespace, Some(self.node.gift_vault()?)),
+            None => Ok(self.ask(request, call).await?.order.unwrap_or_default()),
+        }
+    }
+
+    /// The changes of a place.
+    pub(crate) fn places(
+        &self,
+        message: v1::WatchPlaceRequest,
+    ) -> Result<impl Stream<Item = Result<v1::Place, Error>> + use<>, Error> {
+        let v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen } = message;
+        let namespace = checked(namespace)?;
+        let holder = self.holder(&namespace, &sale_id, &token, &user_id)?;
+        self.memory.polls.take(Asked::Position, &sale_id, &holder)?;
+        let waiting = self.wait_for(&namespace, &sale_id, &sale::watched_place(&sale_id, &holder.user));
+        if waiting.others() >= STREAMS_PER_PLACE_MAX {
+            return Err(Error::Overloaded {
+                what: "the number of streams of this place",
+                retry_after: Duration::from_secs(1),
+            });
+        }
+        let request = v1::GetPlaceRequest { namespace, sale_id, token, user_id, seen };
+        Ok(self.clone().changes(waiting, move |handler, call, told: Option<v1::Place>| {
+            let (holder, request) = (
+                holder.clone(),
+                v1::GetPlaceRequest { seen: told.map_or(seen, |told| Some(told.position)), ..request.clone() },
+            );
+            async move {
+                let partition = handler.node.partition_of(&request.namespace, &request.sale_id);
+                handler.read_place(At { partition, namespace: &request.namespace, call }, &holder, &request).await
+            }
+        }))
+    }
+
+    /// To be called before the first look, so that no change is missed.
+    fn wait_for(&self, namespace: &str, sale: &str, record: &str) -> Waiting {
+        self.node.partition_of(namespace, sale).feed().records().wait_for(namespace, record)
+    }
+
+    /// What `look` finds, whenever it is news. `look` gets what was told last.
+    fn changes<T: Watched, F: Future<Output = Result<T, Error>>>(
+        self,
+        waiting: Waiting,
+        look: impl Fn(SaleHandler, Call, Option<T>) -> F,
+    ) -> impl Stream<Item = Result<T, Error>> {
+        futures::stream::try_unfold((self, waiting, look, None::<T>), |(handler, mut waiting, look, told)| async move {
+            loop {
+                match &told {
+                    Some(told) if told.is_last() => return Ok(None),
+                    Some(told) => tokio::select! {
+                        () = waiting.changed() => {}
+                        () = tokio::time::sleep(told.pause()) => {}
+                        () = handler.node.stopping() => return Err(Error::ShuttingDown),
+                    },
+                    None => {}
+                }
+                let call = Call::within(handler.node.config().call_timeout);
+                let found = tokio::time::timeout(call.left(), look(handler.clone(), call, told.clone())).await;
+                let found =
+                    found.map_err(|_| Error::OutcomeUnknown { reason: "the leader does not answer".into() })??;
+                if told.as_ref().is_none_or(|told| found.follows(told)) {
+                    return Ok(Some((found.clone(), (handler, waiting, look, Some(found)))));
+                }
+            }
+        })
+    }
+}
+
+fn checked(namespace: String) -> Result<String, Error> {
+    let mut v = Violations::new();
+    let namespace = v.namespace("namespace", namespace);
+    v.finish(namespace)
+}
+
+#[tonic::async_trait]
+impl SaleService for SaleHandler {
+    async fn watch_order(
+        &self,
+        request: Request<v1::WatchOrderRequest>,
+    ) -> Result<Response<Answers<v1::WatchOrderResponse>>, Status> {
+        let (caller, message) = (Caller::of(request.extensions()), request.into_inner());
+        caller.check_namespace(&message.namespace)?;
+        self.check_buyer(&caller, &message.sale_id, &message.order_id).await?;
+        let orders = self.orders(message)?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) });
+        Ok(Response::new(Box::pin(orders.err_into())))
+    }
+
+    async fn watch_place(
+        &self,
+        request: Request<v1::WatchPlaceRequest>,
+    ) -> Result<Response<Answers<v1::WatchPlaceResponse>>, Status> {
+        let (caller, mut message) = (Caller::of(request.extensions()), request.into_inner());
+        caller.check_namespace(&message.namespace)?;
+        caller.claim(&mut message.user_id)?;
+        let places = self.places(message)?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) });
+        Ok(Response::new(Box::pin(places.err_into())))
+    }
+}

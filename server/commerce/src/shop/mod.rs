@@ -1,0 +1,116 @@
+//! ShopService: shops and their terminals; and what is counted against a terminal before a code is looked up (`terminal`).
+
+mod convert;
+pub(crate) mod secret;
+
+use domain::shop::{self, AddTerminal, PutShop, RevokeTerminal, Unlock};
+use domain::{Kind, Reply};
+use node::Node;
+use node::call::Call;
+use node::error::{Error, invalid, not_found};
+use node::validate::Violations;
+use proto::shop::v1;
+use rpc::calls::{Anywhere, At, Lead};
+use rpc::pagination;
+use scheduler::time::Timestamp;
+
+/// Answers the calls about shops and terminals.
+#[derive(Clone)]
+pub(crate) struct ShopHandler {
+    pub(crate) node: Node,
+}
+
+rpc::handler!(ShopHandler: ShopService);
+
+impl ShopHandler {
+    async fn shop(&self, at: At<'_>, command: Kind) -> Result<Reply, Error> {
+        at.partition.commit(at.namespace, command).await
+    }
+}
+
+impl Lead<v1::PutShopRequest> for ShopHandler {
+    async fn lead(&self, at: At<'_>, message: v1::PutShopRequest) -> Result<v1::PutShopResponse, Error> {
+        let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
+        let mut v = Violations::new();
+        let name = v.name("shop.name", &name, 1..=shop::NAME_CHARS_MAX);
+        v.finish(())?;
+        shop::check(&id, &name).map_err(invalid)?;
+        let command = PutShop { id, name, expected_version: message.expected_version };
+        let reply = self.shop(at, Kind::PutShop(command)).await?;
+        Ok(v1::PutShopResponse { shop: reply.shop.map(convert::shop) })
+    }
+}
+
+impl Lead<v1::GetShopRequest> for ShopHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetShopRequest) -> Result<v1::GetShopResponse, Error> {
+        shop::check_id("id", &message.id).map_err(invalid)?;
+        let found = at.partition.read(|rows| {
+            let found = shop::get(rows, at.namespace, &message.id)?;
+            let terminals = shop::terminals(rows, at.namespace, &message.id)?;
+            Ok((found, terminals, scheduler::read::status(rows)?.watermark()))
+        });
+        let (found, terminals, now) = found.await?;
+        let found = found.ok_or_else(|| not_found(at.partition.number(), "shop"))?;
+        let terminals = terminals.into_iter().map(|terminal| convert::terminal(terminal, now)).collect();
+        Ok(v1::GetShopResponse { shop: Some(convert::shop(found)), terminals })
+    }
+}
+
+impl Anywhere<v1::ListShopsRequest> for ShopHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::ListShopsRequest,
+        call: Call,
+    ) -> Result<v1::ListShopsResponse, Error> {
+        let (shops, next_page_token) =
+            pagination::page(&self.node, call, message.page_size, &message.page_token, |rows, after, most| {
+                let found = shop::list(rows, namespace, after, most)?.into_iter();
+                Ok(found.map(|shop| (shop.id.clone(), convert::shop(shop))).collect())
+            })
+            .await?;
+        Ok(v1::ListShopsResponse { shops, next_page_token })
+    }
+}
+
+impl Lead<v1::AddTerminalRequest> for ShopHandler {
+    async fn lead(&self, at: At<'_>, message: v1::AddTerminalRequest) -> Result<v1::AddTerminalResponse, Error> {
+        let vault = self.node.gift_vault()?;
+        check_ids(&message.shop_id, &message.terminal_id)?;
+        let mut v = Violations::new();
+        let request = v.request_id("request_id", &message.request_id);
+        v.finish(())?;
+        let drawn = secret::draw();
+        let v1::AddTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
+        let secret = secret::secret_hash(vault, at.namespace, &shop, &terminal, &drawn);
+        let reply = self.shop(at, Kind::AddTerminal(AddTerminal { shop, terminal, secret, request })).await?;
+        Ok(v1::AddTerminalResponse { terminal: shown(&reply), secret: drawn })
+    }
+}
+
+impl Lead<v1::RevokeTerminalRequest> for ShopHandler {
+    async fn lead(&self, at: At<'_>, message: v1::RevokeTerminalRequest) -> Result<v1::RevokeTerminalResponse, Error> {
+        let v1::RevokeTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
+        check_ids(&shop, &terminal)?;
+        let reply = self.shop(at, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
+        Ok(v1::RevokeTerminalResponse { terminal: shown(&reply), replayed: reply.replayed })
+    }
+}
+
+impl Lead<v1::UnlockTerminalRequest> for ShopHandler {
+    async fn lead(&self, at: At<'_>, message: v1::UnlockTerminalRequest) -> Result<v1::UnlockTerminalResponse, Error> {
+        let v1::UnlockTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
+        check_ids(&shop, &terminal)?;
+        let reply = self.shop(at, Kind::Unlock(Unlock { shop, terminal })).await?;
+        Ok(v1::UnlockTerminalResponse { terminal: shown(&reply), replayed: reply.replayed })
+    }
+}
+
+fn check_ids(shop: &str, terminal: &str) -> Result<(), Error> {
+    shop::check_id("shop_id", shop).and_then(|()| shop::check_id("terminal_id", terminal)).map_err(invalid)
+}
+
+/// The terminal as the command left it.
+fn shown(reply: &Reply) -> Option<v1::Terminal> {
+    reply.terminal.clone().map(|terminal| convert::terminal(terminal, Timestamp::from_millis(reply.time)))
+}

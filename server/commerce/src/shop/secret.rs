@@ -1,0 +1,30 @@
+//! The secrets with which terminals authenticate.
+
+use bytes::Bytes;
+use node::security::vault::Vault;
+
+/// Bytes of a secret that are drawn.
+const DRAWN_BYTES: usize = 16;
+
+/// Draws a secret: 32 hexadecimal digits.
+pub(super) fn draw() -> String {
+    hex::encode(rand::random::<[u8; DRAWN_BYTES]>())
+}
+
+/// What a secret is known by.
+pub(crate) fn secret_hash(vault: &Vault, namespace: &str, shop: &str, terminal: &str, secret: &str) -> Bytes {
+    vault.hash(&["terminal", namespace, shop, terminal], secret)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn secrets_are_32_digits_and_never_the_same() {
+        let drawn: std::collections::BTreeSet<String> = (0..64).map(|_| draw()).collect();
+        assert!(
+            drawn.len() == 64 && drawn.iter().all(|one| one.len() == 32 && one.bytes().all(|b| b.is_ascii_hexdigit()))
+        );
+    }
+}

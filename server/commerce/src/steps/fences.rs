@@ -1,0 +1,56 @@
+//! Holds the steps that other partitions send, while a backup takes its checkpoints.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
+
+/// A hold ends by itself, in case the node that takes the backup dies.
+const HOLD_MAX: Duration = Duration::from_secs(20);
+
+/// A lock for each partition. Steps share it, and a backup takes it alone.
+#[derive(Default)]
+pub struct Fences(Mutex<HashMap<u32, Fence>>);
+
+#[derive(Default)]
+struct Fence {
+    lock: Arc<RwLock<()>>,
+    hold: Option<Hold>,
+}
+
+struct Hold {
+    id: u64,
+    term: u64,
+    _guard: OwnedRwLockWriteGuard<()>,
+}
+
+impl Fences {
+    /// Waits until steps may change the partition. No hold begins while the guard lives.
+    pub async fn pass(&self, partition: u32) -> OwnedRwLockReadGuard<()> {
+        self.lock_of(partition).read_owned().await
+    }
+
+    /// Holds the steps of a partition until `release`, or for a limited time.
+    pub async fn hold(self: Arc<Self>, partition: u32, id: u64, term: u64) {
+        let guard = self.lock_of(partition).write_owned().await;
+        self.all().entry(partition).or_default().hold = Some(Hold { id, term, _guard: guard });
+        tokio::spawn(async move {
+            tokio::time::sleep(HOLD_MAX).await;
+            self.release(partition, id);
+        });
+    }
+
+    /// Returns the term in which the hold began, if it has lasted.
+    pub fn release(&self, partition: u32, id: u64) -> Option<u64> {
+        self.all().get_mut(&partition)?.hold.take_if(|hold| hold.id == id).map(|hold| hold.term)
+    }
+
+    fn lock_of(&self, partition: u32) -> Arc<RwLock<()>> {
+        self.all().entry(partition).or_default().lock.clone()
+    }
+
+    fn all(&self) -> MutexGuard<'_, HashMap<u32, Fence>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

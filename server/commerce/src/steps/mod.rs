@@ -1,0 +1,105 @@
+//! Steps to another partition ([`domain::remote`]): the leader carries each to the leader there, and brings the answer back.
+//!
+//! They have a session of their own, so a partition that does not answer holds up no internal trigger.
+
+pub mod fences;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use domain::Reply;
+use domain::remote::Step;
+use domain::triggers::REMOTE;
+use node::Node;
+use node::call::Call;
+use node::error::Error;
+use node::leadership::internal_executor;
+use node::metrics::gauges::Page;
+use node::partition::{Partition, commands};
+use prost::Message;
+use proto::admin::v1::{RunStepRequest, RunStepResponse};
+use rpc::calls::{At, Lead};
+use scheduler::dispatcher::Done;
+use scheduler::read;
+use scheduler::store::Read;
+use scheduler::time::Delay;
+
+use fences::Fences;
+
+/// Runs the steps that other partitions send.
+#[derive(Clone)]
+pub struct StepHandler {
+    pub node: Node,
+    pub fences: Arc<Fences>,
+}
+
+rpc::handler!(StepHandler: StepService);
+
+/// Steps that are not answered yet, by `partition`.
+const BACKLOG: &str = "bosingak_remote_steps";
+/// How long one attempt may take: longer than an election, and well within its lease.
+const ATTEMPT: Duration = Duration::from_secs(5);
+/// The pause between two calls of an attempt.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Carries the steps of a partition whenever this node leads it, until dropped.
+pub async fn run(handler: StepHandler, partition: Partition) {
+    let work = |namespace, id, payload| carry(handler.clone(), namespace, id, payload);
+    internal_executor::execute(partition.number(), partition.feed(), partition.dispatchers(), REMOTE, work).await;
+}
+
+async fn carry(handler: StepHandler, namespace: Arc<str>, trigger_id: String, payload: Bytes) -> Done {
+    let Some(step) = Step::of(&trigger_id, &payload) else { return Done::Fail { error: "it is no step".to_owned() } };
+    let request =
+        RunStepRequest { namespace: namespace.to_string(), record: step.record().to_owned(), trigger_id, payload };
+    let (call, mut error) = (Call::within(ATTEMPT), "the other partition does not answer".to_owned());
+    let answered = async {
+        loop {
+            match handler.ask(request.clone(), call).await {
+                Ok(answer) => return answer.reply,
+                Err(failed) => error = failed.to_string(),
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    let Ok(reply) = tokio::time::timeout(ATTEMPT, answered).await else {
+        return Done::Retry { error: node::validate::kept(error), after: Delay::from_millis(0) };
+    };
+    match Reply::decode(reply).and_then(|reply| step.result(reply)) {
+        Ok(result) => Done::Success { business: commands::encode(result) },
+        Err(error) => Done::Fail { error: error.to_string() },
+    }
+}
+
+impl Lead<RunStepRequest> for StepHandler {
+    async fn lead(&self, at: At<'_>, message: RunStepRequest) -> Result<RunStepResponse, Error> {
+        // The command is made here and not sent: bytes of a caller that no replica understands would halt the partition.
+        let step = Step::of(&message.trigger_id, &message.payload).filter(|step| step.record() == message.record);
+        let step = step.ok_or_else(|| Error::invalid("payload", "expected a step about this record"))?;
+        if at.partition.writes_at() < step.level() {
+            return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
+        }
+        let _open = self.fences.pass(at.partition.number()).await;
+        let reply = at.partition.commit(at.namespace, step.command()).await?;
+        Ok(RunStepResponse { reply: reply.encode_to_vec().into() })
+    }
+}
+
+/// Writes the backlog of each partition.
+pub fn figures(page: &mut Page, led: &[&Partition]) {
+    page.gauge(BACKLOG, "Steps to another partition that are not answered yet, such as debits of wallets");
+    for partition in led {
+        let topics = partition.feed().topics();
+        let count = |rows: &dyn Read| {
+            let counts =
+                topics.iter().filter(|topic| topic.name == REMOTE).map(|topic| read::topic_counts(rows, topic.id));
+            counts
+                .map(|counts| counts.map(|counts| counts.scheduled + counts.fired + counts.retrying))
+                .sum::<Result<u64, _>>()
+        };
+        if let Ok(count) = partition.read_local(count) {
+            page.value(&[("partition", partition.number().to_string())], count as f64);
+        }
+    }
+}

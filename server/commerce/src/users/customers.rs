@@ -1,0 +1,46 @@
+//! Answers the questions of authentication and the audit log.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use node::error::Error;
+use rpc::auth::caller::Caller;
+use rpc::auth::customers::Customers;
+use rpc::auth::session_token::Token;
+
+use super::UserHandler;
+
+#[tonic::async_trait]
+impl Customers for UserHandler {
+    async fn check_session(&self, token: &Token) -> Result<(), Error> {
+        UserHandler::check_session(self, token).await.map(drop)
+    }
+
+    fn check_room_for_stream(&self, token: &Token) -> Result<(), Error> {
+        if self.wait_for_user(token).others() < super::sessions::STREAMS_PER_USER_MAX {
+            return Ok(());
+        }
+        Err(Error::Overloaded {
+            what: "the number of streams of this user",
+            retry_after: std::time::Duration::from_secs(1),
+        })
+    }
+
+    fn session_end(&self, token: Arc<Token>) -> BoxFuture<'static, Error> {
+        Box::pin(UserHandler::session_end(self.clone(), token))
+    }
+
+    async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error> {
+        UserHandler::confine(self, caller, method, message).await
+    }
+
+    fn user_id_here(&self, namespace: &str, given: &str) -> Option<String> {
+        let (name, partition) = self.user_name(namespace, given).ok()?;
+        Some(partition.find_local(|rows| name.read(rows, namespace)).ok()??.id)
+    }
+
+    fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
+        self.sales.voucher_hash(namespace, code)
+    }
+}

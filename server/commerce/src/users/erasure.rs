@@ -1,0 +1,66 @@
+//! Carries an erasure to the user's gifts in all partitions. What is left to do is a row, so a new leader goes on with it.
+
+use std::time::Duration;
+
+use domain::gift;
+use domain::users::{self, Kind};
+use node::call::Call;
+use node::error::{Error, invalid};
+use node::partition::Partition;
+use proto::user::v1;
+use rpc::calls::Anywhere;
+
+use super::UserHandler;
+
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+const STEP_WITHIN: Duration = Duration::from_secs(10);
+
+pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        while partition.proposer().is_leading()
+            && let Ok(Some(erasure)) = partition.find_local(|rows| users::due_erasure(rows, partition.present()))
+        {
+            if let Err(error) = pass(handler, partition, &erasure).await {
+                tracing::warn!(user = erasure.user, %error, "an erasure is tried again");
+                break;
+            }
+        }
+    }
+}
+
+async fn pass(handler: &UserHandler, home: &Partition, erasure: &users::Erasure) -> Result<(), Error> {
+    let users::Erasure { namespace, user, due, .. } = erasure;
+    for partition in 0..handler.node.partitions().len() as u32 {
+        let mut step =
+            v1::EraseGiftsRequest { namespace: namespace.clone(), partition, user_id: user.clone(), before: 0 };
+        loop {
+            step.before = handler.anywhere(namespace, step.clone(), Call::within(STEP_WITHIN)).await?.next;
+            if step.before == 0 {
+                break;
+            }
+        }
+    }
+    handler.change_user(home, namespace, user, Kind::EndPass(*due)).await.map(drop)
+}
+
+impl Anywhere<v1::EraseGiftsRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::EraseGiftsRequest,
+        call: Call,
+    ) -> Result<v1::EraseGiftsResponse, Error> {
+        domain::check_user("user_id", &message.user_id).map_err(invalid)?;
+        let partition = self.node.partition(message.partition)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let v1::EraseGiftsRequest { user_id, before, .. } = message;
+        if partition.read(|rows| gift::list_of_sender(rows, namespace, &user_id, before, 1)).await?.is_empty() {
+            return Ok(v1::EraseGiftsResponse { next: 0 });
+        }
+        let answer = self.change_user(partition, namespace, &user_id, Kind::EraseGifts(before)).await?;
+        Ok(v1::EraseGiftsResponse { next: answer.next })
+    }
+}

@@ -1,0 +1,101 @@
+//! Signing up and logging in.
+
+use bytes::Bytes;
+use domain::users::{self, Kind, LogIn, Session, SignUp, User};
+use node::call::Call;
+use node::error::{Error, not_found};
+use node::partition::Partition;
+use node::wire::moment;
+use proto::user::v1;
+use rpc::auth::session_token::Token;
+use rpc::calls::Anywhere;
+use scheduler::time::Timestamp;
+
+use super::{UserHandler, epoch, names, passwords};
+
+impl Anywhere<v1::SignUpRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::SignUpRequest,
+        call: Call,
+    ) -> Result<v1::SignUpResponse, Error> {
+        let (login, partition) = self.login(namespace, "login", &message.login)?;
+        let password = given(&message.password, message.without_password)?.map(passwords::chosen).transpose()?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        // Spares the hash. The log decides a race.
+        if partition.find(|rows| users::by_login(rows, namespace, &login)).await?.is_some() {
+            return Err(Error::Domain { partition: partition.number(), refusal: users::login_taken() });
+        }
+        let password = match password {
+            Some(password) => Some(self.memory.hasher.turn(call).await?.hash(password).await?),
+            None => None,
+        };
+        let sign_up = |session| Kind::SignUp(SignUp { login: login.clone(), password, session });
+        let session = self.open_session(partition, namespace, names::new_id(&login), sign_up).await?;
+        self.memory.tries.reset(&login);
+        Ok(v1::SignUpResponse { session: Some(session) })
+    }
+}
+
+impl Anywhere<v1::LogInRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::LogInRequest,
+        call: Call,
+    ) -> Result<v1::LogInResponse, Error> {
+        let (login, partition) = self.login(namespace, "login", &message.login)?;
+        let password = given(&message.password, message.without_password)?.map(passwords::typed).transpose()?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let found = partition.find(|rows| users::by_login(rows, namespace, &login)).await?;
+        let (id, verified) = match password {
+            Some(password) => {
+                self.verified(&login, found, password, call).await.map(|user| (user.id, user.password))?
+            }
+            None => (found.ok_or_else(|| not_found(partition.number(), "user"))?.id, None),
+        };
+        let log_in = |session| Kind::LogIn(LogIn { session, verified });
+        Ok(v1::LogInResponse { session: Some(self.open_session(partition, namespace, id, log_in).await?) })
+    }
+}
+
+impl UserHandler {
+    async fn verified(&self, login: &Bytes, user: Option<User>, password: String, call: Call) -> Result<User, Error> {
+        let (tries, clock) = (&self.memory.tries, self.node.clock());
+        tries.check(login, clock.mono())?;
+        let turn = self.memory.hasher.turn(call).await?;
+        tries.count(login, clock.mono())?;
+        let is_right = turn.verify(password, user.as_ref().and_then(|user| user.password.clone())).await?;
+        let user =
+            user.filter(|_| is_right).ok_or(Error::Unauthenticated { why: "the login or the password is wrong" })?;
+        tries.reset(login);
+        Ok(user)
+    }
+
+    async fn open_session(
+        &self,
+        partition: &Partition,
+        namespace: &str,
+        user_id: String,
+        command: impl FnOnce(Session) -> Kind,
+    ) -> Result<v1::Session, Error> {
+        let token = Token::draw(namespace, &user_id);
+        let session = Session { hash: Token::hash(&token), epoch: epoch(partition)?, expires_at: 0 };
+        let user = self.change_user(partition, namespace, &user_id, command(session)).await?.user;
+        let expires_at = user.sessions.last().map(|session| moment(Timestamp::from_millis(session.expires_at)));
+        Ok(v1::Session { user_id, token, expires_at })
+    }
+}
+
+/// An empty password never means "without": a service may pass on whatever was typed into its form.
+fn given(password: &str, without_password: bool) -> Result<Option<&str>, Error> {
+    if without_password && !password.is_empty() {
+        return Err(Error::invalid("password", "expected nothing beside without_password"));
+    }
+    Ok((!without_password).then_some(password))
+}

@@ -1,0 +1,106 @@
+//! What services and operators do with a user.
+
+use domain::users::{Block, Kind, User};
+use node::call::Call;
+use node::error::{Error, not_found};
+use node::partition::Partition;
+use node::validate::Violations;
+use node::wire::moment;
+use proto::user::v1;
+use rpc::calls::Anywhere;
+use scheduler::time::Timestamp;
+
+use super::names::Name;
+use super::{UserHandler, epoch, passwords};
+
+impl Anywhere<v1::GetUserRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::GetUserRequest,
+        call: Call,
+    ) -> Result<v1::GetUserResponse, Error> {
+        let (name, partition) = self.user_name(namespace, &message.user)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let user = find(partition, namespace, &name).await?;
+        Ok(v1::GetUserResponse { user: Some(shown(partition, user)?) })
+    }
+}
+
+impl Anywhere<v1::SetPasswordRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::SetPasswordRequest,
+        call: Call,
+    ) -> Result<v1::SetPasswordResponse, Error> {
+        let (name, partition) = self.user_name(namespace, &message.user)?;
+        let password = passwords::chosen(&message.password)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let user = find(partition, namespace, &name).await?;
+        let password = self.memory.hasher.turn(call).await?.hash(password).await?;
+        let user = self.change_user(partition, namespace, &user.id, Kind::SetPassword(password)).await?.user;
+        self.memory.tries.reset(&user.login);
+        // A restore brings the old password back. Operators find the affected users by this line.
+        tracing::info!(namespace, user = user.id, "a password was replaced");
+        Ok(v1::SetPasswordResponse { user: Some(shown(partition, user)?) })
+    }
+}
+
+impl Anywhere<v1::BlockUserRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::BlockUserRequest,
+        call: Call,
+    ) -> Result<v1::BlockUserResponse, Error> {
+        let (name, partition) = self.user_name(namespace, &message.user)?;
+        let mut v = Violations::new();
+        let reason = v.name("reason", &message.reason, 0..=200);
+        let block = v.finish(Block { blocked: !message.undo, reason })?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let user = find(partition, namespace, &name).await?;
+        let user = self.change_user(partition, namespace, &user.id, Kind::Block(block)).await?.user;
+        Ok(v1::BlockUserResponse { user: Some(shown(partition, user)?) })
+    }
+}
+
+impl Anywhere<v1::EraseUserRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::EraseUserRequest,
+        call: Call,
+    ) -> Result<v1::EraseUserResponse, Error> {
+        let (name, partition) = self.user_name(namespace, &message.user)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let user = find(partition, namespace, &name).await?;
+        self.change_user(partition, namespace, &user.id, Kind::Erase(())).await?;
+        // After a restore, operators repeat erasures from this line.
+        tracing::info!(namespace, user = user.id, "a user was erased");
+        Ok(v1::EraseUserResponse { user_id: user.id })
+    }
+}
+
+async fn find(partition: &Partition, namespace: &str, name: &Name) -> Result<User, Error> {
+    partition.find(|rows| name.read(rows, namespace)).await?.ok_or_else(|| not_found(partition.number(), "user"))
+}
+
+fn shown(partition: &Partition, user: User) -> Result<v1::User, Error> {
+    Ok(v1::User {
+        sessions: user.open_sessions(epoch(partition)?, partition.present()).count() as u32,
+        id: user.id,
+        created: Some(moment(Timestamp::from_millis(user.created))),
+        has_password: user.password.is_some(),
+        blocked: user.blocked,
+        blocked_reason: user.blocked_reason,
+    })
+}

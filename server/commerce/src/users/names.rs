@@ -1,0 +1,62 @@
+//! Logins and user ids, and the partition that each leads to.
+
+use bytes::Bytes;
+use domain::users::{self, User};
+use node::error::Error;
+use node::partition::Partition;
+use node::validate::Violations;
+use rpc::auth::session_token::{slot_of_id, slot_of_login};
+use scheduler::store::{Read, StoreError};
+
+use super::UserHandler;
+
+/// How a request names a user.
+pub(super) enum Name {
+    Id(String),
+    /// Its keyed hash.
+    Login(Bytes),
+}
+
+impl Name {
+    pub fn read(&self, rows: &dyn Read, namespace: &str) -> Result<Option<User>, StoreError> {
+        match self {
+            Name::Id(id) => users::get(rows, namespace, id),
+            Name::Login(hash) => users::by_login(rows, namespace, hash),
+        }
+    }
+}
+
+impl UserHandler {
+    /// The keyed hash of a login, and its partition.
+    pub(super) fn login(&self, namespace: &str, field: &str, given: &str) -> Result<(Bytes, &Partition), Error> {
+        let mut v = Violations::new();
+        let login = v.name(field, given, 1..=128).to_lowercase();
+        v.require(slot_of_id(&login).is_none(), field, || "expected a login, got a user id".into());
+        v.finish(())?;
+        let hash = self.node.gift_vault()?.hash(&["login", namespace], &login);
+        let partition = self.partition_of_users(slot_of_login(&hash))?;
+        Ok((hash, partition))
+    }
+
+    /// Reads a user id or a login.
+    pub(super) fn user_name(&self, namespace: &str, given: &str) -> Result<(Name, &Partition), Error> {
+        match slot_of_id(given.trim()) {
+            Some(slot) => Ok((Name::Id(given.trim().to_ascii_lowercase()), self.partition_of_users(slot)?)),
+            None => self.login(namespace, "user", given).map(|(hash, partition)| (Name::Login(hash), partition)),
+        }
+    }
+
+    fn partition_of_users(&self, slot: u16) -> Result<&Partition, Error> {
+        let partition = self.node.partition_of_slot(slot);
+        // A leader of that release would answer that there is no such method.
+        if self.node.levels().has_first_release() {
+            return Err(Error::UpgradeUnfinished { partition: partition.number() });
+        }
+        Ok(partition)
+    }
+}
+
+/// A new user id: the slot of the login, then random digits. Nothing leads from an erased user's id back to the login.
+pub(super) fn new_id(login: &[u8]) -> String {
+    format!("u_{:03x}{:029x}", slot_of_login(login), rand::random::<u128>() >> 12)
+}

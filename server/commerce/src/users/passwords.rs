@@ -1,0 +1,116 @@
+//! Hashes passwords with Argon2id, a few at a time: each hash takes 19 MiB and a processor.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use argon2::{Algorithm, Argon2, Params, Version};
+use bytes::Bytes;
+use domain::users::Password;
+use node::call::Call;
+use node::error::Error;
+use subtle::ConstantTimeEq;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+const MEMORY_KIB: u32 = 19 * 1_024;
+const PASSES: u32 = 2;
+const WAITING_MAX: usize = 100;
+const CHARS: std::ops::RangeInclusive<usize> = 8..=128;
+
+pub(super) struct Hasher {
+    waiting: Semaphore,
+    running: Arc<Semaphore>,
+}
+
+/// The right to compute one hash.
+pub(super) struct Turn(OwnedSemaphorePermit);
+
+impl Hasher {
+    pub fn new(threads: usize) -> Hasher {
+        Hasher { waiting: Semaphore::new(WAITING_MAX), running: Arc::new(Semaphore::new(threads)) }
+    }
+
+    /// Waits for at most half of the call's time, so that no hash is computed for a caller who has given up.
+    pub async fn turn(&self, call: Call) -> Result<Turn, Error> {
+        let overloaded =
+            || Error::Overloaded { what: "the queue of passwords to hash", retry_after: Duration::from_secs(2) };
+        let _waiting = self.waiting.try_acquire().map_err(|_| overloaded())?;
+        let permit = tokio::time::timeout(call.left() / 2, self.running.clone().acquire_owned()).await;
+        permit.ok().and_then(Result::ok).map(Turn).ok_or_else(overloaded)
+    }
+}
+
+impl Turn {
+    pub async fn hash(self, password: String) -> Result<Password, Error> {
+        self.compute(password, salted()).await
+    }
+
+    /// Takes as long without a stored hash, so that the time does not tell whether a login exists.
+    pub async fn verify(self, password: String, stored: Option<Password>) -> Result<bool, Error> {
+        let stored = stored.unwrap_or_else(salted);
+        Ok(self.compute(password, stored.clone()).await?.hash.ct_eq(&stored.hash).into())
+    }
+
+    async fn compute(self, password: String, like: Password) -> Result<Password, Error> {
+        node::metrics::password_hashed();
+        let Turn(permit) = self;
+        let computed = tokio::task::spawn_blocking(move || {
+            // Held by the thread, which goes on when the caller hangs up.
+            let _permit = permit;
+            let (params, mut hash) = (Params::new(like.memory_kib, like.passes, 1, None)?, vec![0; 32]);
+            Argon2::new(Algorithm::Argon2id, Version::V0x13, params).hash_password_into(
+                password.as_bytes(),
+                &like.salt,
+                &mut hash,
+            )?;
+            Ok::<_, argon2::Error>(Password { hash: hash.into(), ..like })
+        });
+        let failed = |error: &dyn std::fmt::Display| Error::Internal(format!("a password cannot be hashed: {error}"));
+        computed.await.map_err(|error| failed(&error))?.map_err(|error| failed(&error))
+    }
+}
+
+fn salted() -> Password {
+    Password {
+        salt: Bytes::copy_from_slice(&rand::random::<[u8; 16]>()),
+        hash: Bytes::new(),
+        memory_kib: MEMORY_KIB,
+        passes: PASSES,
+    }
+}
+
+/// A new password in NFC.
+pub(super) fn chosen(given: &str) -> Result<String, Error> {
+    Some(typed(given)?).filter(|password| CHARS.contains(&password.chars().count())).ok_or_else(wrong_length)
+}
+
+/// A password to compare, in NFC. One that is too short is simply wrong.
+pub(super) fn typed(given: &str) -> Result<String, Error> {
+    // A syllable of Hangul takes nine bytes when it is decomposed.
+    (1..=16 * CHARS.end())
+        .contains(&given.len())
+        .then(|| input::text::composed(given).into_owned())
+        .ok_or_else(wrong_length)
+}
+
+fn wrong_length() -> Error {
+    Error::invalid("password", format!("expected {} to {} characters", CHARS.start(), CHARS.end()))
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn of_a_storm_one_hashes_and_a_hundred_wait() {
+        let (hasher, call) = (Hasher::new(1), Call::within(Duration::from_secs(600)));
+        let mut turns: Vec<_> = (0..200).map(|_| Box::pin(tokio::task::unconstrained(hasher.turn(call)))).collect();
+        let first: Vec<_> = turns.iter_mut().map(FutureExt::now_or_never).collect();
+        assert!(matches!(first[0], Some(Ok(_))));
+        assert!(first[1..=100].iter().all(Option::is_none));
+        assert!(first[101..].iter().all(|turn| matches!(turn, Some(Err(Error::Overloaded { .. })))));
+        drop(first);
+        assert!(matches!(turns.remove(1).now_or_never(), Some(Ok(_))));
+    }
+}

@@ -1,0 +1,165 @@
+//! Checks session tokens at the leader of the user's partition. Nothing is cached, so a session that has ended is refused at once.
+//!
+//! While one question to a leader is under way, the tokens for the next one gather. A rush costs one round trip for hundreds of calls.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use domain::users::{self, Kind};
+use node::call::Call;
+use node::error::Error;
+use node::replica::record_watchers::Waiting;
+use node::wire::moment;
+use proto::user::v1;
+use rpc::auth::session_token::Token;
+use rpc::calls::Anywhere;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+use tokio::sync::{Mutex, mpsc, oneshot};
+
+use super::{UserHandler, epoch};
+
+const BATCH_MAX: usize = 256;
+const WAITING_MAX: usize = 16_384;
+const CHECK_WITHIN: Duration = Duration::from_secs(5);
+/// A stream's session is checked this often, and whenever this node's replica of the user changes.
+const RECHECK_EVERY: Duration = Duration::from_secs(5);
+/// A stream ends when its session could not be checked for this long.
+const UNCHECKED_MAX: Duration = Duration::from_secs(15);
+/// One user must not take all streams of a node.
+pub(super) const STREAMS_PER_USER_MAX: usize = 16;
+const ENDED: Error = Error::Unauthenticated { why: "the session has ended: log in again" };
+
+/// A token, and who waits for the end of its session or for why that is not known.
+type Check = (String, oneshot::Sender<Result<u64, String>>);
+
+/// The tokens that wait for one partition.
+pub(super) struct Queue(mpsc::Sender<Check>, Mutex<mpsc::Receiver<Check>>);
+
+impl Default for Queue {
+    fn default() -> Queue {
+        let (sender, receiver) = mpsc::channel(WAITING_MAX);
+        Queue(sender, Mutex::new(receiver))
+    }
+}
+
+pub(super) async fn run(handler: &UserHandler, partition: u32) {
+    let (mut queue, mut batch) = (handler.memory.checks[partition as usize].1.lock().await, Vec::new());
+    while queue.recv_many(&mut batch, BATCH_MAX).await > 0 {
+        let (tokens, callers): (_, Vec<_>) = batch.drain(..).unzip();
+        let answer = handler.anywhere("", v1::CheckSessionsRequest { partition, tokens }, Call::within(CHECK_WITHIN));
+        let Ok(answer) = tokio::time::timeout(CHECK_WITHIN, answer).await else { continue };
+        for (place, caller) in callers.into_iter().enumerate() {
+            let end = answer.as_ref().map(|answer| answer.expires_ms.get(place).copied().unwrap_or(0));
+            // It fails when the caller has gone.
+            let _ = caller.send(end.map_err(Error::to_string));
+        }
+    }
+}
+
+impl UserHandler {
+    /// When the session of a token ends. UNAUTHENTICATED if it has.
+    pub(crate) async fn check_session(&self, token: &Token) -> Result<Timestamp, Error> {
+        let (partition, (reply, answer)) = (self.node.partition_of_slot(token.slot).number(), oneshot::channel());
+        let queued = self.memory.checks[partition as usize].0.try_send((token.text.clone(), reply));
+        queued.map_err(|_| Error::Overloaded {
+            what: "the queue of sessions to check",
+            retry_after: Duration::from_secs(1),
+        })?;
+        let answer = tokio::time::timeout(CHECK_WITHIN, answer).await.ok().and_then(Result::ok);
+        match answer.unwrap_or_else(|| Err("no answer in time".to_owned())) {
+            Ok(0) => Err(ENDED),
+            Ok(end) => Ok(Timestamp::from_millis(end)),
+            // Not the error as it came: the call itself was not tried, and may be about another partition.
+            Err(why) => Err(Error::NoQuorum { partition, reason: format!("the session cannot be checked: {why}") }),
+        }
+    }
+
+    /// Resolves when a session has ended, or can no longer be checked.
+    pub(crate) fn session_end(self, token: Arc<Token>) -> impl Future<Output = Error> {
+        let (mut user, mut checked) = (self.wait_for_user(&token), Instant::now());
+        async move {
+            loop {
+                let _ = tokio::time::timeout(RECHECK_EVERY, user.changed()).await;
+                match self.check_session(&token).await {
+                    Ok(_) => checked = Instant::now(),
+                    Err(error) if error.may_retry() && checked.elapsed() < UNCHECKED_MAX => {}
+                    Err(error) => return error,
+                }
+            }
+        }
+    }
+
+    pub(super) fn wait_for_user(&self, token: &Token) -> Waiting {
+        self.node
+            .partition_of_slot(token.slot)
+            .feed()
+            .records()
+            .wait_for(&token.namespace, &users::watched(&token.user))
+    }
+}
+
+impl Anywhere<v1::CheckSessionsRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        _: &str,
+        message: v1::CheckSessionsRequest,
+        call: Call,
+    ) -> Result<v1::CheckSessionsResponse, Error> {
+        let partition = self.node.partition(message.partition)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        partition.barrier().await?;
+        let (epoch, now) = (epoch(partition)?, partition.present());
+        let expires_ms =
+            partition.find_local(|rows| message.tokens.iter().map(|text| end_of(rows, text, epoch, now)).collect())?;
+        Ok(v1::CheckSessionsResponse { expires_ms })
+    }
+}
+
+impl Anywhere<v1::CheckSessionRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::CheckSessionRequest,
+        _: Call,
+    ) -> Result<v1::CheckSessionResponse, Error> {
+        let token = token_of(namespace, &message.token)?;
+        let expires_at = Some(moment(self.check_session(&token).await?));
+        Ok(v1::CheckSessionResponse {
+            session: Some(v1::Session { user_id: token.user, token: String::new(), expires_at }),
+        })
+    }
+}
+
+impl Anywhere<v1::LogOutRequest> for UserHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        message: v1::LogOutRequest,
+        call: Call,
+    ) -> Result<v1::LogOutResponse, Error> {
+        let token = token_of(namespace, &message.token)?;
+        let partition = self.node.partition_of_slot(token.slot);
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        if partition.find(|rows| users::get(rows, namespace, &token.user)).await?.is_some() {
+            self.change_user(partition, namespace, &token.user, Kind::LogOut(Token::hash(&token.text))).await?;
+        }
+        Ok(v1::LogOutResponse {})
+    }
+}
+
+fn token_of(namespace: &str, text: &str) -> Result<Token, Error> {
+    let token = Some(Token::parse(text)?).filter(|token| token.namespace == namespace);
+    token.ok_or(Error::Unauthenticated { why: "the token is of another namespace" })
+}
+
+/// When the session of a token ends; 0: it has.
+fn end_of(rows: &dyn Read, text: &str, epoch: u64, now: Timestamp) -> Result<u64, StoreError> {
+    let Ok(token) = Token::parse(text) else { return Ok(0) };
+    let (user, hash) = (users::get(rows, &token.namespace, &token.user)?.unwrap_or_default(), Token::hash(text));
+    Ok(user.open_sessions(epoch, now).find(|session| session.hash == hash).map_or(0, |session| session.expires_at))
+}

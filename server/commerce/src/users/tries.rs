@@ -1,0 +1,71 @@
+//! Slows down the guessing of passwords. The count is in the leader's memory, so a wrong password costs no entry of the log.
+//!
+//! Unknown logins are counted like known ones. Each count follows a hash, so the rate of hashing bounds the memory.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use node::error::Error;
+
+const FREE_TRIES: usize = 10;
+const WINDOW: Duration = Duration::from_secs(15 * 60);
+const PAUSE: Duration = Duration::from_secs(10);
+
+/// The times of the last tries, by the hash of the login. Times are of the monotonic clock.
+#[derive(Default)]
+pub(super) struct Tries(Mutex<HashMap<Bytes, Vec<Duration>>>);
+
+impl Tries {
+    /// Refuses a try that comes too early.
+    pub fn check(&self, login: &Bytes, now: Duration) -> Result<(), Error> {
+        self.lock().get(login).map_or(Ok(()), |times| check(times, now))
+    }
+
+    /// Checks a try and counts it as wrong, so that tries in parallel gain nothing. A right one calls [`reset`](Self::reset).
+    pub fn count(&self, login: &Bytes, now: Duration) -> Result<(), Error> {
+        let mut logins = self.lock();
+        if logins.len() == logins.capacity() {
+            logins.retain(|_, times| times.last().is_some_and(|last| now < *last + WINDOW));
+        }
+        let times = logins.entry(login.clone()).or_default();
+        check(times, now)?;
+        if times.len() == FREE_TRIES {
+            times.remove(0);
+        }
+        times.push(now);
+        Ok(())
+    }
+
+    pub fn reset(&self, login: &Bytes) {
+        self.lock().remove(login);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<Bytes, Vec<Duration>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn check(times: &[Duration], now: Duration) -> Result<(), Error> {
+    match *times {
+        [first, .., last] if times.len() == FREE_TRIES && last < first + WINDOW && now < last + PAUSE => {
+            Err(Error::TooManyTries { retry_after: PAUSE.min(last + PAUSE - now) })
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ten_tries_are_free_and_then_one_in_ten_seconds() {
+        let (tries, login) = (Tries::default(), Bytes::from("kim"));
+        for (second, allowed) in [(0, 10), (9, 0), (10, 1), (19, 0), (600, 1), (1_500, 10)] {
+            let taken = (0..20).filter(|_| tries.count(&login, Duration::from_secs(second)).is_ok()).count();
+            assert_eq!(taken, allowed, "at {second} s");
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Charges, debits and reads wallets. Orders spend them by steps to another partition ([`crate::steps`]).
+
+use std::collections::BTreeMap;
+
+use domain::wallet::{self, Command, Cursor, Kind, Movement, Wallet, Wallets};
+use node::Node;
+use node::error::{Error, invalid};
+use node::metrics::gauges::Page;
+use node::partition::Partition;
+use node::partition::commands::require_level;
+use node::validate::Violations;
+use node::wire::moment;
+use proto::wallet::v1;
+use rpc::calls::{At, Lead};
+use scheduler::store::Read;
+use scheduler::time::Timestamp;
+use scheduler::upgrade::LEVEL_CONTROL;
+
+/// Answers the calls about wallets.
+#[derive(Clone)]
+pub(crate) struct WalletHandler {
+    pub node: Node,
+}
+
+rpc::handler!(WalletHandler: WalletService);
+
+/// Won in wallets, by `namespace`.
+const WON: &str = "bosingak_wallet_won";
+
+impl Lead<v1::ChargeWalletRequest> for WalletHandler {
+    async fn lead(&self, at: At<'_>, message: v1::ChargeWalletRequest) -> Result<v1::ChargeWalletResponse, Error> {
+        require_wallets(&self.node)?;
+        let v1::ChargeWalletRequest { user_id: user, charge_id: id, amount_won: won, .. } = message;
+        let command = Command { kind: Kind::Charge.into(), user, reference: id.clone(), id, part: 0, won };
+        wallet::check(&command).map_err(invalid)?;
+        let answered = at.partition.commit_as::<Wallets>(at.namespace, command).await?;
+        Ok(v1::ChargeWalletResponse { wallet: Some(shown(answered.answer.wallet)), replayed: answered.replayed })
+    }
+}
+
+impl Lead<v1::GetWalletRequest> for WalletHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetWalletRequest) -> Result<v1::GetWalletResponse, Error> {
+        require_wallets(&self.node)?;
+        domain::check_user("user_id", &message.user_id).map_err(invalid)?;
+        let found = at.partition.find(|rows| wallet::get(rows, at.namespace, &message.user_id)).await?;
+        Ok(v1::GetWalletResponse { wallet: Some(shown(found)) })
+    }
+}
+
+impl Lead<v1::DebitWalletRequest> for WalletHandler {
+    async fn lead(&self, at: At<'_>, message: v1::DebitWalletRequest) -> Result<v1::DebitWalletResponse, Error> {
+        require_wallets(&self.node)?;
+        require_level(at.partition, LEVEL_CONTROL)?;
+        let mut v = Violations::new();
+        // Only the audit log stores the reason and the operator.
+        v.name("reason", &message.reason, 1..=200);
+        v.name("operator", &message.operator, 0..=64);
+        v.require(!message.request_id.is_empty(), "request_id", || "expected one: a repeat would debit more".into());
+        let id = hex::encode(&v.request_id("request_id", &message.request_id));
+        let kind = if message.payout { Kind::Payout } else { Kind::Correction };
+        let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;
+        let command = v.finish(Command { kind: kind.into(), user, reference, id, part: 0, won })?;
+        wallet::check(&command).map_err(invalid)?;
+        let answered = at.partition.commit_as::<Wallets>(at.namespace, command).await?;
+        Ok(v1::DebitWalletResponse { wallet: Some(shown(answered.answer.wallet)), replayed: answered.replayed })
+    }
+}
+
+impl Lead<v1::ListMovementsRequest> for WalletHandler {
+    async fn lead(&self, at: At<'_>, message: v1::ListMovementsRequest) -> Result<v1::ListMovementsResponse, Error> {
+        require_wallets(&self.node)?;
+        domain::check_user("user_id", &message.user_id).map_err(invalid)?;
+        let mut v = Violations::new();
+        let size = v.page_size("page_size", message.page_size);
+        let after =
+            if message.page_token.is_empty() { Some(Cursor::START) } else { Cursor::parse(&message.page_token) };
+        v.require(after.is_some(), "page_token", || "expected next_page_token of the page before".into());
+        let after = v.finish(after.unwrap_or(Cursor::START))?;
+        // One more than the page holds shows whether another page follows.
+        let read = |rows: &dyn Read| wallet::history(rows, at.namespace, &message.user_id, after, size + 1);
+        let found = at.partition.find(read).await?;
+        let next_page_token = if found.len() > size { found[size - 1].0.to_string() } else { String::new() };
+        let movements = found.into_iter().take(size).map(|(_, one)| movement(one)).collect();
+        Ok(v1::ListMovementsResponse { movements, next_page_token })
+    }
+}
+
+fn shown(wallet: Wallet) -> v1::Wallet {
+    let movements = wallet.movements.into_iter().map(movement).collect();
+    v1::Wallet { user_id: wallet.user, balance_won: wallet.balance_won, movements }
+}
+
+fn movement(movement: Movement) -> v1::Movement {
+    let kind = match movement.kind() {
+        Kind::Unspecified => v1::MovementKind::Unspecified,
+        Kind::Charge => v1::MovementKind::Charge,
+        Kind::Debit => v1::MovementKind::Debit,
+        Kind::Refund => v1::MovementKind::Refund,
+        Kind::Correction => v1::MovementKind::Correction,
+        Kind::Payout => v1::MovementKind::Payout,
+    };
+    v1::Movement {
+        kind: kind.into(),
+        reference: movement.reference,
+        amount_won: movement.won,
+        balance_won: movement.balance_won,
+        at: Some(moment(Timestamp::from_millis(movement.at))),
+    }
+}
+
+/// Writes what is in the wallets of partitions led here.
+pub fn figures(page: &mut Page, led: &[&Partition]) {
+    let mut sums = BTreeMap::new();
+    for (namespace, won) in led.iter().flat_map(|partition| partition.read_local(wallet::totals).unwrap_or_default()) {
+        *sums.entry(namespace).or_insert(0) += won;
+    }
+    page.gauge(WON, "Won in the wallets of users, of partitions led here");
+    for (namespace, won) in sums {
+        page.value(&[("namespace", namespace)], won as f64);
+    }
+}
+
+/// Refuses unless wallets are turned on. Steps do not ask: money that is owed to a wallet always arrives.
+pub(crate) fn require_wallets(node: &Node) -> Result<(), Error> {
+    if node.config().wallet_enabled { Ok(()) } else { Err(Error::NotConfigured { what: "wallet.enabled" }) }
+}

@@ -1,0 +1,140 @@
+//! Prepares new triggers before the leader proposes them: checks their topics, encrypts their payloads and checks
+//! the quotas of their namespace.
+//!
+//! Every call that stores a caller's payload, or creates triggers for a caller, goes through an [`Intake`].
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use scheduler::command::{IfExists, NamespaceSettings, Schedule};
+use scheduler::read;
+use scheduler::record::ALERT_TOPIC;
+use scheduler::store::{Read, StoreError};
+
+use crate::cluster::quota::{self, Admission};
+use crate::error::Error;
+use crate::node::Node;
+use crate::partition::Partition;
+use crate::security::payload_keys::Key;
+
+/// The settings of a namespace, as they apply to one call at the leader of a partition.
+pub struct Intake<'a> {
+    node: &'a Node,
+    partition: &'a Partition,
+    namespace: &'a str,
+    settings: Option<Arc<NamespaceSettings>>,
+}
+
+impl<'a> Intake<'a> {
+    /// Waits until a new leader knows the current settings. Fails if this node stops leading meanwhile.
+    pub async fn of(node: &'a Node, partition: &'a Partition, namespace: &'a str) -> Result<Intake<'a>, Error> {
+        partition.catch_up().await?;
+        let settings = partition.feed().namespaces().settings(namespace);
+        Ok(Intake { node, partition, namespace, settings })
+    }
+
+    /// Whether it is certain that there is nothing to seal or check.
+    pub fn is_needless(node: &Node, partition: &Partition, namespace: &str, topic: &str) -> bool {
+        partition.has_caught_up()
+            && partition.feed().namespaces().settings(namespace).is_none()
+            && !node.is_reserved_topic(namespace, topic)
+    }
+
+    /// Rejects a topic that a business of the namespace uses. `field` is the path of the topic in the request.
+    pub fn check_topic(&self, field: &str, topic: &str) -> Result<(), Error> {
+        if !self.node.is_reserved_topic(self.namespace, topic) {
+            return Ok(());
+        }
+        let namespace = self.namespace;
+        Err(Error::invalid(
+            field,
+            format!(
+                "expected a topic of your own: {topic} is reserved for the gifts, orders and payments of the namespace \
+                 {namespace}. Use their calls, or choose another topic or namespace"
+            ),
+        ))
+    }
+
+    /// As [`check_topic`](Self::check_topic), but accepts a request that cannot create a trigger because its id is taken.
+    /// The topic may have been free when the request was first sent. `prefix` is the path of the request.
+    pub fn check_schedule(&self, prefix: &str, command: &Schedule) -> Result<(), Error> {
+        if !self.node.is_reserved_topic(self.namespace, &command.topic) {
+            return Ok(());
+        }
+        let find = |rows: &dyn Read| read::get_at(rows, self.namespace, &command.id, self.partition.present());
+        if matches!(command.if_exists(), IfExists::Same | IfExists::Keep) && self.partition.find_local(find)?.is_some()
+        {
+            return Ok(());
+        }
+        self.check_topic(&format!("{prefix}topic"), &command.topic)
+    }
+
+    /// Seals the payload of the record `id` if the namespace is sealed, and returns the key that was used. The same id and payload give the
+    /// same bytes. Fails if this node lacks the key.
+    pub fn seal(&self, id: &str, payload: &mut Bytes) -> Result<Option<Key>, Error> {
+        let Some(settings) = &self.settings else { return Ok(None) };
+        if settings.key_hash.is_empty() || payload.is_empty() {
+            return Ok(None);
+        }
+        let key = self.partition.keyring().key_with_hash(self.namespace, &settings.key_hash);
+        let key = key.map_err(|why| Error::NoPayloadKey { node: self.node.raft().id(), why })?;
+        *payload = key.seal(id, payload);
+        Ok(Some(key))
+    }
+
+    /// As [`seal`](Self::seal). The fingerprint is keyed too, because a plain one would confirm a guessed payload.
+    pub fn seal_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
+        if command.if_exists() != IfExists::Same {
+            return self.seal_operation(command);
+        }
+        if let Some(key) = self.seal(&command.id, &mut command.payload)? {
+            command.fingerprint = key.fingerprint(command.fingerprint);
+        }
+        Ok(())
+    }
+
+    /// As [`seal_schedule`](Self::seal_schedule), where only apply can tell a repeat: with a condition, and in a transaction. A request that
+    /// was first sent before the namespace was sealed keeps its plain fingerprint, which is stored already.
+    pub fn seal_operation(&self, command: &mut Schedule) -> Result<(), Error> {
+        let Some(key) = self.seal(&command.id, &mut command.payload)? else { return Ok(()) };
+        let (plain, present) = (command.fingerprint, self.partition.present());
+        if !self
+            .partition
+            .find_local(|rows| read::has_fingerprint(rows, &command.namespace, &command.id, plain, present))?
+        {
+            command.fingerprint = key.fingerprint(plain);
+        }
+        Ok(())
+    }
+
+    /// Counts the triggers that a call creates against the quotas. Keep the result until the command is answered.
+    ///
+    /// `count_new` tells how many they are. It leaves out those that exist, so that a repeated request is never refused.
+    pub async fn admit(
+        &self,
+        count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
+    ) -> Result<Admission, Error> {
+        let Some(settings) = &self.settings else { return Ok(Admission::default()) };
+        let Intake { node, partition, namespace, .. } = *self;
+        let (quotas, clock, partitions) = (node.quotas(), node.clock(), node.partitions());
+        let asked = quota::Asked { quotas, clock, partitions, partition, namespace, settings };
+        // The future is large, and most namespaces have no quota.
+        Box::pin(asked.admit(&count_new)).await
+    }
+
+    /// As [`admit`](Self::admit), for these triggers. Alerts for operators are never refused.
+    pub async fn admit_schedules(&self, commands: &[&Schedule]) -> Result<Admission, Error> {
+        let alerts = self.node.config().alerts_namespace.as_ref();
+        let count_new = |rows: &dyn Read| {
+            let mut new = 0;
+            for command in
+                commands.iter().filter(|command| command.topic != ALERT_TOPIC || Some(&command.namespace) != alerts)
+            {
+                let found = read::get_at(rows, &command.namespace, &command.id, self.partition.present())?;
+                new += u64::from(found.is_none());
+            }
+            Ok(new)
+        };
+        self.admit(count_new).await
+    }
+}

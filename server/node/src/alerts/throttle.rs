@@ -1,0 +1,47 @@
+//! Lets the first alert of a kind through, and then one every ten minutes with the number left out.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const QUIET: Duration = Duration::from_secs(600);
+/// Kinds that are remembered, and so alerts that wait while no partition has a leader.
+const KINDS_MAX: usize = 1_000;
+const TEXT_CHARS_MAX: usize = 1_000;
+
+pub struct Throttle(BTreeMap<String, Kind>);
+
+#[derive(Default)]
+struct Kind {
+    /// The first of those that are not told yet.
+    text: String,
+    untold: u64,
+    told_at: Option<Duration>,
+}
+
+impl Throttle {
+    pub const fn new() -> Throttle {
+        Throttle(BTreeMap::new())
+    }
+
+    pub fn add(&mut self, kind: &str, text: &str) {
+        if self.0.len() < KINDS_MAX || self.0.contains_key(kind) {
+            let kind = self.0.entry(kind.to_owned()).or_default();
+            if kind.untold == 0 {
+                kind.text = text.chars().take(TEXT_CHARS_MAX).collect();
+            }
+            kind.untold += 1;
+        }
+    }
+
+    /// The next text to send at this time of the monotonic clock.
+    pub fn next(&mut self, now: Duration) -> Option<String> {
+        let may_tell = |kind: &Kind| kind.told_at.is_none_or(|at| now >= at + QUIET);
+        self.0.retain(|_, kind| kind.untold > 0 || !may_tell(kind));
+        let kind = self.0.values_mut().find(|kind| may_tell(kind))?;
+        if kind.told_at.replace(now).is_none() {
+            kind.untold -= 1;
+            return Some(kind.text.clone());
+        }
+        Some(format!("{} more since the last alert, such as: {}", std::mem::take(&mut kind.untold), kind.text))
+    }
+}

@@ -1,0 +1,65 @@
+//! The set of drained nodes, and the file that keeps this node drained across a restart.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+/// The nodes off which an operator took leadership, as this one did or was told; clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct Drained(Arc<Mutex<BTreeSet<u64>>>);
+
+impl Drained {
+    /// Whether a node is one.
+    pub fn contains(&self, node: u64) -> bool {
+        self.lock().contains(&node)
+    }
+
+    /// Remembers whether a node is one.
+    pub fn set(&self, node: u64, drained: bool) {
+        if drained {
+            self.lock().insert(node);
+        } else {
+            self.lock().remove(&node);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+        self.0.lock().expect("the lock of the drained nodes is never held over a panic")
+    }
+}
+
+/// The mark in the data directory. It is empty, so that it needs no block of a full disk.
+const FILE: &str = "DRAINED";
+
+/// Returns whether the node of this data directory is drained.
+pub fn is_marked(dir: &Path) -> bool {
+    dir.join(FILE).exists()
+}
+
+/// Sets or removes the mark durably. Blocks.
+pub fn mark(dir: &Path, drained: bool) -> io::Result<()> {
+    if drained {
+        File::create(dir.join(FILE))?.sync_all()?;
+    } else if let Err(error) = fs::remove_file(dir.join(FILE))
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        return Err(error);
+    }
+    File::open(dir)?.sync_all()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mark_can_be_set_and_removed_twice() {
+        let dir = tempfile::tempdir().unwrap();
+        for drained in [false, true, true, false, false] {
+            mark(dir.path(), drained).unwrap();
+            assert_eq!(is_marked(dir.path()), drained);
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Passing a call on to the node that leads the partition: once, and only once.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes};
+use http::uri::PathAndQuery;
+use hyper_util::rt::TokioIo;
+use raft::{Connection, Transport};
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::metadata::MetadataMap;
+use tonic::service::interceptor::InterceptedService;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Request, Response, Status};
+
+use crate::error::Error;
+use crate::replica::machine::Adapter;
+use crate::security::api_keys::{Credential, Keys};
+use crate::security::tls::Tls;
+
+/// Metadata that says a call was passed on already; its receiver answers itself.
+const MARKER: &str = "bosingak-forwarded";
+
+/// Metadata with the id of the key that made the call. It is believed only beside a secret of nodes.
+pub const KEY_ID: &str = "bosingak-key-id";
+
+/// The largest answer taken from another node: more than any of them gives.
+pub const ANSWER_BYTES_MAX: usize = 80 << 20;
+
+/// Connections to the client ports of other nodes, opened when needed.
+pub struct Forwarder {
+    tls: Arc<Tls>,
+    raft: raft::Node<Adapter>,
+    channels: Mutex<HashMap<String, Channel>>,
+    keys: Keys,
+}
+
+/// A connection on which calls show that a node passes them on.
+pub(crate) type Passage = InterceptedService<Channel, Credential>;
+
+impl Forwarder {
+    /// None is open yet.
+    pub fn new(keys: Keys, tls: Arc<Tls>, raft: raft::Node<Adapter>) -> Forwarder {
+        Forwarder { tls, raft, channels: Mutex::default(), keys }
+    }
+
+    /// The connection to a node.
+    ///
+    /// # Errors
+    ///
+    /// The address is none.
+    pub fn channel(&self, endpoint: &str) -> Result<Passage, Error> {
+        Ok(InterceptedService::new(self.open(endpoint)?, Credential(self.keys.clone())))
+    }
+
+    fn open(&self, endpoint: &str) -> Result<Channel, Error> {
+        let mut channels = self.channels.lock().expect("never held over a panic");
+        if let Some(channel) = channels.get(endpoint) {
+            return Ok(channel.clone());
+        }
+        let (tls, raft, address) = (self.tls.clone(), self.raft.clone(), endpoint.to_owned());
+        let connector = tower::service_fn(move |_| connect(tls.clone(), raft.members(), address.clone()));
+        let channel = Endpoint::from_shared(format!("http://{endpoint}"))
+            .map_err(|error| Error::Internal(format!("address of a node {endpoint:?}: {error}")))?
+            .connect_timeout(Duration::from_secs(1))
+            .http2_keep_alive_interval(Duration::from_secs(10))
+            .keep_alive_timeout(Duration::from_secs(5))
+            .connect_with_connector_lazy(connector);
+        channels.insert(endpoint.to_string(), channel.clone());
+        Ok(channel)
+    }
+}
+
+/// Connects to the member at an address, which has to prove that it is that node. While a node is replaced, two may have one address.
+async fn connect(
+    tls: Arc<Tls>,
+    members: Vec<raft::Member>,
+    address: String,
+) -> io::Result<TokioIo<Box<dyn Connection>>> {
+    let mut failure = io::Error::other(format!("no member has the address {address}"));
+    for member in members {
+        if member.endpoint == address {
+            match tls.connect(member.node, &address).await {
+                Ok(stream) => return Ok(TokioIo::new(stream)),
+                Err(error) => failure = error,
+            }
+        }
+    }
+    Err(failure)
+}
+
+/// Whether the call was passed on to this node.
+pub fn is_forwarded(metadata: &MetadataMap) -> bool {
+    metadata.contains_key(MARKER)
+}
+
+/// A request that is passed on, with what is left of its time.
+pub fn forwarded<T>(message: T, left: Duration) -> Request<T> {
+    let mut request = forwarded_stream(message);
+    request.set_timeout(left);
+    request
+}
+
+/// A stream that is passed on, for as long as both sides want.
+pub fn forwarded_stream<T>(messages: T) -> Request<T> {
+    crate::metrics::forwarded();
+    let mut request = Request::new(messages);
+    request.metadata_mut().insert(MARKER, tonic::metadata::MetadataValue::from_static("1"));
+    request
+}
+
+/// Another node's refusal, as an error of ours. A broken connection means that the node is gone or was never reached:
+/// the outcome is unknown, and the caller repeats with the same ids.
+pub fn failed(status: Status) -> Error {
+    if crate::wire::status::reason_of(&status).is_some() {
+        return Error::Passed(Box::new(status));
+    }
+    match status.code() {
+        tonic::Code::Unavailable | tonic::Code::Cancelled | tonic::Code::DeadlineExceeded | tonic::Code::Unknown => {
+            Error::OutcomeUnknown { reason: format!("the leader's node did not answer: {}", status.message()) }
+        }
+        _ => Error::Passed(Box::new(status)),
+    }
+}
+
+/// How long a call may take: the caller's grpc-timeout, at most `cap`.
+pub fn time_left(metadata: &MetadataMap, cap: Duration) -> Duration {
+    let given = metadata.get("grpc-timeout").and_then(|value| value.to_str().ok()).and_then(parse_timeout);
+    given.map_or(cap, |given| given.min(cap))
+}
+
+/// `5S`, `100m`, `20u`: up to eight digits and a unit.
+fn parse_timeout(text: &str) -> Option<Duration> {
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    if digits.is_empty() || digits.len() > 8 {
+        return None;
+    }
+    let number: u64 = digits.parse().ok()?;
+    Some(match unit {
+        "H" => Duration::from_secs(number * 3_600),
+        "M" => Duration::from_secs(number * 60),
+        "S" => Duration::from_secs(number),
+        "m" => Duration::from_millis(number),
+        "u" => Duration::from_micros(number),
+        "n" => Duration::from_nanos(number),
+        _ => return None,
+    })
+}
+
+/// Has the leader answer.
+pub(crate) async fn pass_on(channel: Passage, path: &'static str, request: Request<Bytes>) -> Result<Bytes, Error> {
+    let mut leader = tonic::client::Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+    let unavailable = |error: Box<dyn std::error::Error + Send + Sync>| Status::unavailable(error.to_string());
+    let answer = async {
+        leader.ready().await.map_err(|error| unavailable(error.into()))?;
+        leader.unary(request, PathAndQuery::from_static(path), AsBytes).await
+    };
+    answer.await.map(Response::into_inner).map_err(failed)
+}
+
+/// Messages as they are sent.
+#[derive(Clone, Copy, Debug)]
+pub struct AsBytes;
+
+impl Codec for AsBytes {
+    type Encode = Bytes;
+    type Decode = Bytes;
+    type Encoder = AsBytes;
+    type Decoder = AsBytes;
+
+    fn encoder(&mut self) -> AsBytes {
+        AsBytes
+    }
+
+    fn decoder(&mut self) -> AsBytes {
+        AsBytes
+    }
+}
+
+impl Encoder for AsBytes {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn encode(&mut self, message: Bytes, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        buffer.put(message);
+        Ok(())
+    }
+}
+
+impl Decoder for AsBytes {
+    type Item = Bytes;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
+        Ok(Some(buffer.copy_to_bytes(buffer.remaining())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shorter_time_counts() {
+        let mut metadata = MetadataMap::new();
+        let cap = Duration::from_secs(10);
+        assert_eq!(time_left(&metadata, cap), cap);
+        for (text, expected) in
+            [("100m", 100), ("2S", 2_000), ("1H", 10_000), ("x", 10_000), ("5é", 10_000), ("", 10_000)]
+        {
+            let value = tonic::metadata::MetadataValue::try_from(text.as_bytes()).expect("bytes");
+            metadata.insert("grpc-timeout", value);
+            assert_eq!(time_left(&metadata, cap), Duration::from_millis(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_was_passed_on_says_so() {
+        let request = forwarded((), Duration::from_secs(1));
+        assert!(is_forwarded(request.metadata()));
+        assert!(!is_forwarded(&MetadataMap::new()));
+    }
+}

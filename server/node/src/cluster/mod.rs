@@ -1,0 +1,42 @@
+//! State that nodes exchange outside the log, so that it works without a quorum.
+//!
+//! - `protocol`: the requests between nodes.
+//! - `clocks`, `feature_levels`, `reports`: the clock, the build and the key files of each node.
+//! - `drained`, `pins`: the operator's choices of where leaders run.
+//! - `forward`: connections that carry calls to a leader.
+//! - `quota`, `shares`, `reserved_topics`: limits that span all partitions.
+
+pub(crate) mod clocks;
+pub mod drained;
+pub(crate) mod feature_levels;
+pub mod forward;
+pub(crate) mod pins;
+pub(crate) mod protocol;
+pub mod quota;
+pub mod reports;
+pub(crate) mod reserved_topics;
+pub mod shares;
+
+use crate::error::Error;
+
+/// Returns the error for an operator's request that the state of the cluster does not allow.
+pub fn wrong_state(partition: u32, reason: String) -> Error {
+    Error::Domain { partition, refusal: domain::Refusal::named("WRONG_STATE", reason, []) }
+}
+
+/// Formats partition numbers for a message, as in "partitions 0, 2".
+pub fn partition_list(numbers: &[u32]) -> String {
+    let list: Vec<String> = numbers.iter().map(u32::to_string).collect();
+    format!("{} {}", if list.len() == 1 { "partition" } else { "partitions" }, list.join(", "))
+}
+
+/// Returns the commands that give a member new replicas.
+pub fn replace_commands(member: &raft::Member) -> String {
+    format!("`bosingak cluster remove-node {}`, then {}", member.node, add_command(member))
+}
+
+/// Returns the command that adds a node.
+pub(crate) fn add_command(member: &raft::Member) -> String {
+    let raft::Member { node, endpoint, peer_endpoint } = member;
+    format!("`bosingak cluster add-node {node} --endpoint {endpoint} --peer-endpoint {peer_endpoint}`")
+}

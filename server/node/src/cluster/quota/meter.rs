@@ -1,0 +1,133 @@
+//! The arithmetic of one namespace's quotas on one node. Times are those of the monotonic clock.
+
+use std::time::Duration;
+
+use scheduler::command::NamespaceSettings;
+
+use crate::error::Exceeded;
+
+/// How often a node tells the others what it admitted.
+pub(super) const REPORT_EVERY: Duration = Duration::from_millis(800);
+/// Over how many such periods the rate is measured.
+const PERIODS: usize = 5;
+
+#[derive(Default)]
+pub(super) struct Meter {
+    /// Triggers of admitted calls that have no answer yet.
+    under_way: u64,
+    /// The rate that the tokens are for. They are full when it changes, so an excess under the old rate is forgotten.
+    rate: u32,
+    /// At most those of one second; negative after an excess.
+    tokens: f64,
+    filled_at: Duration,
+    /// Taken here since the last report.
+    unreported: u64,
+    /// Taken on all nodes in the current period, and in those before it.
+    current: u64,
+    periods: [u64; PERIODS],
+}
+
+impl Meter {
+    /// Takes room for `count` triggers, beside the `pending` ones.
+    pub fn take(
+        &mut self,
+        settings: &NamespaceSettings,
+        pending: u64,
+        count: u64,
+        now: Duration,
+    ) -> Result<(), Exceeded> {
+        let limit = settings.pending_max;
+        if limit > 0 && pending + count > limit {
+            return Err(Exceeded::Pending { limit, used: pending });
+        }
+        if limit > 0 && pending + self.under_way + count > limit {
+            return Err(Exceeded::Undecided { limit, used: pending + self.under_way });
+        }
+        if settings.schedules_per_second > 0 {
+            self.fill(settings.schedules_per_second, now);
+            // One token admits a call of any size. Otherwise one that is larger than the rate would never pass.
+            if self.tokens < 1.0 {
+                let rate = f64::from(self.rate);
+                let retry_after = Duration::from_millis(((1.0 - self.tokens) * 1_000.0 / rate).ceil() as u64);
+                let used = (rate - self.tokens).ceil() as u64;
+                return Err(Exceeded::Rate { limit: self.rate.into(), used, retry_after });
+            }
+            self.spend(count);
+            self.unreported += count;
+        }
+        self.under_way += count;
+        Ok(())
+    }
+
+    /// A call that took room for `count` triggers is over.
+    pub fn answered(&mut self, count: u64) {
+        self.under_way -= count;
+    }
+
+    /// Another node admitted `count` triggers under this rate.
+    pub fn taken_elsewhere(&mut self, rate: u32, count: u64, now: Duration) {
+        self.fill(rate, now);
+        self.spend(count);
+    }
+
+    /// Returns the rate, and what was taken here in the period.
+    pub fn end_period(&mut self) -> (u32, u64) {
+        self.periods.rotate_right(1);
+        self.periods[0] = std::mem::take(&mut self.current);
+        (self.rate, std::mem::take(&mut self.unreported))
+    }
+
+    /// What all nodes took in the last periods.
+    pub fn per_second(&self) -> u32 {
+        let seconds = REPORT_EVERY.as_secs_f64() * PERIODS as f64;
+        (self.periods.iter().sum::<u64>() as f64 / seconds).ceil() as u32
+    }
+
+    fn fill(&mut self, rate: u32, now: Duration) {
+        let full = f64::from(rate);
+        let filled = self.tokens + full * now.saturating_sub(self.filled_at).as_secs_f64();
+        self.tokens = if rate == self.rate { filled.min(full) } else { full };
+        (self.rate, self.filled_at) = (rate, now.max(self.filled_at));
+    }
+
+    fn spend(&mut self, count: u64) {
+        self.tokens -= count as f64;
+        self.current = self.current.saturating_add(count);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rate(schedules_per_second: u32) -> NamespaceSettings {
+        NamespaceSettings { schedules_per_second, ..Default::default() }
+    }
+
+    /// Red when reports are ignored, or an excess is forgiven: three nodes would admit up to three times the rate.
+    #[test]
+    fn three_busy_nodes_keep_the_rate_on_average() {
+        let mut nodes: [Meter; 3] = Default::default();
+        let mut admitted = 0;
+        for ms in 0..100_000 {
+            let now = Duration::from_millis(ms);
+            for node in 0..3 {
+                admitted += u32::from(nodes[node].take(&rate(100), 0, 1, now).is_ok());
+                if (ms + 250 * node as u64).is_multiple_of(800) {
+                    let (rate, count) = nodes[node].end_period();
+                    [1, 2].into_iter().for_each(|other| nodes[(node + other) % 3].taken_elsewhere(rate, count, now));
+                }
+            }
+        }
+        assert!((9_900..=10_400).contains(&admitted), "{admitted} in 100 s");
+    }
+
+    #[test]
+    fn a_large_call_passes_and_is_paid_off_until_the_rate_changes() {
+        let mut meter = Meter::default();
+        assert_eq!(meter.take(&rate(10), 0, 1_000, Duration::ZERO), Ok(()));
+        let exceeded = Exceeded::Rate { limit: 10, used: 990, retry_after: Duration::from_millis(98_100) };
+        assert_eq!(meter.take(&rate(10), 0, 1, Duration::from_secs(1)), Err(exceeded));
+        assert_eq!(meter.take(&rate(5), 0, 1, Duration::from_secs(1)), Ok(()));
+    }
+}

@@ -1,0 +1,85 @@
+//! The latest warnings, key hashes and zone data version of each node.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message;
+
+/// How long files may differ: they are copied to one node after the other.
+const DIFFERENCE_MAX: Duration = Duration::from_secs(60);
+
+/// What a node tells the others.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Report {
+    /// A hash of the keys file; empty if it has none that can be read.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub keys: Bytes,
+    /// A hash of the gift key in use; empty without one.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub gift_key: Bytes,
+    /// Its own warnings.
+    #[prost(string, repeated, tag = "3")]
+    pub warnings: Vec<String>,
+    /// The version of its zone data.
+    #[prost(string, tag = "50")]
+    pub zone_data: String,
+}
+
+/// The last reports of this node and the others. Clones share them.
+#[derive(Clone, Default)]
+pub struct Reports(Arc<Mutex<Known>>);
+
+#[derive(Default)]
+pub struct Known {
+    pub own: Option<Report>,
+    pub others: BTreeMap<u64, Other>,
+    /// Reports so far that named other zone data than ours.
+    pub zone_differences: u64,
+}
+
+#[derive(Default)]
+pub struct Other {
+    pub warnings: Vec<String>,
+    pub keys: Difference,
+    pub gift_key: Difference,
+    pub zone_data: String,
+}
+
+/// Since when a hash differs from ours, on the monotonic clock.
+#[derive(Default)]
+pub struct Difference(Option<Duration>);
+
+impl Difference {
+    fn note(&mut self, differs: bool, now: Duration) {
+        self.0 = differs.then(|| self.0.unwrap_or(now));
+    }
+
+    pub fn lasts(&self, now: Duration) -> bool {
+        self.0.is_some_and(|since| now.saturating_sub(since) >= DIFFERENCE_MAX)
+    }
+}
+
+impl Reports {
+    /// The report of this node, for another.
+    pub fn answer(&self) -> Result<Bytes, String> {
+        Ok(self.lock().own.as_ref().ok_or("this node is starting")?.encode_to_vec().into())
+    }
+
+    pub fn note(&self, node: u64, theirs: Report, ours: &Report, now: Duration) {
+        let mut known = self.lock();
+        known.zone_differences += u64::from(theirs.zone_data != ours.zone_data);
+        let other = known.others.entry(node).or_default();
+        other.keys.note(theirs.keys != ours.keys, now);
+        // A node without a gift key seals nothing.
+        let both_seal = !theirs.gift_key.is_empty() && !ours.gift_key.is_empty();
+        other.gift_key.note(both_seal && theirs.gift_key != ours.gift_key, now);
+        other.warnings = theirs.warnings;
+        other.zone_data = theirs.zone_data;
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

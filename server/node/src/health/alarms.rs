@@ -1,0 +1,235 @@
+//! What is wrong, in plain words. Status, metrics and health tell by the same functions whether a partition is led and a node answers.
+
+use std::time::Duration;
+
+use super::report::{Missing, Report, Survey};
+use crate::cluster::{add_command, partition_list, replace_commands};
+use crate::node::{Node, SILENT_MAX};
+
+/// What is said of a canary that is overdue.
+pub fn canary(partition: u32, age: Duration) -> String {
+    format!("partition {partition} may not be firing: no canary came through for {} s", age.as_secs())
+}
+
+/// Returns the alarms that this node knows without asking another, worst first.
+pub fn of(node: &Node) -> Vec<String> {
+    of_cluster(node, &Survey::from([(node.raft().id(), Ok(Report::of(node)))]))
+}
+
+/// Returns the alarms of all nodes in a survey, worst first.
+pub fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
+    let mut alarms: Vec<String> =
+        node.overdue_canaries().into_iter().map(|(partition, age)| canary(partition, age)).collect();
+    let (groups, members, unreachable) = (node.raft().status(), node.raft().members(), node.unreachable());
+    alarms.extend(groups.iter().filter_map(|status| without_leader(status, &unreachable)));
+    alarms.extend(vacant(&groups));
+    alarms.extend(unreachable.iter().map(|node| format!("node {node} is unreachable")));
+    for member in &members {
+        let report = survey.get(&member.node).and_then(|report| report.as_ref().ok());
+        alarms.extend(cannot_vote(&groups, member, report));
+    }
+    for (id, report) in survey.iter().filter(|(id, _)| !unreachable.contains(id)) {
+        match report {
+            Ok(report) => alarms.extend(reported(&groups, &unreachable, *id, report)),
+            Err(Missing::NoAnswer(reason)) => alarms.push(format!("node {id} did not report its health: {reason}")),
+            Err(Missing::Unreachable | Missing::OlderBuild) => {}
+        }
+    }
+    alarms.extend(node.clock_verdict().alarms);
+    // Both nodes of a pair report a difference, so one list is enough. A node without a gift key has none.
+    let own_first = survey.get(&node.raft().id()).into_iter().chain(survey.values()).flatten();
+    alarms.extend(own_first.map(|it| &it.gift_key_alarms).find(|it| !it.is_empty()).into_iter().flatten().cloned());
+    let is_drained = |member: &raft::Member| matches!(survey.get(&member.node), Some(Ok(report)) if report.drained);
+    if !members.is_empty() && members.iter().all(is_drained) {
+        alarms.push("all nodes are drained, so none is ready; run `bosingak cluster undrain NODE`".into());
+    }
+    alarms
+}
+
+/// Returns the alarms that only this node can know: about its replicas, disk and clock, and the partitions it leads.
+pub fn own(node: &Node, groups: &[raft::GroupStatus], unreachable: &[u64]) -> Vec<String> {
+    let mut alarms: Vec<String> = groups.iter().filter_map(replica).collect();
+    if let Err(error) = node.disk().check() {
+        alarms.push(format!("writes are refused: {error}"));
+    }
+    for partition in node.partitions() {
+        if let Some(hold) = partition.clock_hold() {
+            alarms.push(format!("clock of partition {}: {hold}", partition.number()));
+        }
+    }
+    let named = alarms.into_iter().map(|text| format!("node {}: {text}", node.raft().id()));
+    named.chain(groups.iter().flat_map(|status| silent(status, unreachable))).collect()
+}
+
+/// Returns a node's own alarms, and the connections that it lacks although this node has them.
+fn reported(groups: &[raft::GroupStatus], unreachable: &[u64], node: u64, report: &Report) -> Vec<String> {
+    let mut alarms = report.alarms.clone();
+    let cut_off = report.unreachable.iter().filter(|other| !unreachable.contains(other));
+    alarms.extend(cut_off.map(|other| format!("node {node} cannot reach node {other}")));
+    let lacks_leader = |partition: &u32| report.replica(*partition).is_some_and(|it| it.votes && !it.led);
+    let partitions: Vec<u32> = groups.iter().filter(|it| it.led).map(|it| it.partition).filter(lacks_leader).collect();
+    if !partitions.is_empty() {
+        alarms.push(format!("node {node} has no contact with the leader of {}", partition_list(&partitions)));
+    }
+    alarms
+}
+
+/// Returns the partitions that list a node as a member although it has no data of them.
+pub fn lost_replicas(groups: &[raft::GroupStatus], node: u64, report: &Report) -> Vec<u32> {
+    let listed = groups.iter().filter(|group| group.replicas.iter().any(|replica| replica.node == node));
+    listed.map(|group| group.partition).filter(|it| report.replica(*it).is_some_and(|it| it.vacant)).collect()
+}
+
+/// Returns the alarm for a member that has lost its data, or that was not completely added or removed.
+fn cannot_vote(groups: &[raft::GroupStatus], member: &raft::Member, report: Option<&Report>) -> Option<String> {
+    let node = member.node;
+    let lost = report.map(|report| lost_replicas(groups, node, report)).unwrap_or_default();
+    if !lost.is_empty() {
+        let (lost, commands) = (partition_list(&lost), replace_commands(member));
+        return Some(format!("node {node} cannot vote: it has no data of {lost}. Run {commands}"));
+    }
+    let known = groups.iter().filter(|group| !group.replicas.is_empty());
+    let without = known.filter(|group| !group.replicas.iter().any(|it| it.node == node && it.voter));
+    let partitions: Vec<u32> = without.map(|group| group.partition).collect();
+    (!partitions.is_empty()).then(|| {
+        let (partitions, add) = (partition_list(&partitions), add_command(member));
+        format!("node {node} cannot vote in {partitions}. Unless a change is in progress, run {add} or remove the node")
+    })
+}
+
+/// Nobody leads, and whether anybody could.
+fn without_leader(status: &raft::GroupStatus, unreachable: &[u64]) -> Option<String> {
+    if status.led || status.health != raft::Health::Running {
+        return None;
+    }
+    let partition = status.partition;
+    let voters: Vec<u64> = status.replicas.iter().filter(|it| it.voter).map(|it| it.node).collect();
+    let lost = voters.iter().filter(|voter| unreachable.contains(voter)).count();
+    Some(match lost * 2 >= voters.len() && lost > 0 {
+        true => format!("partition {partition} has no leader: {lost} of its {} voters are unreachable", voters.len()),
+        false => format!("partition {partition} has no leader"),
+    })
+}
+
+/// What is wrong with the replica here.
+fn replica(status: &raft::GroupStatus) -> Option<String> {
+    let partition = status.partition;
+    match &status.health {
+        raft::Health::Halted(reason) => Some(format!("partition {partition} halted on this node: {reason}")),
+        raft::Health::Rebuilding => Some(format!("partition {partition} is being rebuilt on this node")),
+        _ => None,
+    }
+}
+
+/// Partitions without a replica here.
+fn vacant(groups: &[raft::GroupStatus]) -> Option<String> {
+    let vacant: Vec<String> = groups
+        .iter()
+        .filter(|status| status.health == raft::Health::Vacant)
+        .map(|status| status.partition.to_string())
+        .collect();
+    match vacant.len() {
+        0 => None,
+        all if all == groups.len() => {
+            Some("this node is a member of no partition: it is starting, waits to be added, or was removed".into())
+        }
+        _ => Some(format!("this node is no member of partitions {}", vacant.join(", "))),
+    }
+}
+
+/// Replicas that do not answer their leader here, though their nodes answer.
+fn silent(status: &raft::GroupStatus, unreachable: &[u64]) -> Vec<String> {
+    let silent = status.replicas.iter().filter(|replica| !unreachable.contains(&replica.node));
+    let silent = silent.filter_map(|replica| Some((replica.node, replica.silent.filter(|it| *it > SILENT_MAX)?)));
+    silent
+        .map(|(node, since)| {
+            format!("node {node} is silent for {} s in partition {}", since.as_secs(), status.partition)
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::report::Replica;
+
+    fn group(partition: u32, health: raft::Health, led: bool) -> raft::GroupStatus {
+        let replica = |node| raft::ReplicaStatus {
+            node,
+            endpoint: String::new(),
+            peer_endpoint: String::new(),
+            voter: node <= 3,
+            matched: None,
+            silent: (node > 1).then(|| Duration::from_secs(2 * node)),
+        };
+        raft::GroupStatus {
+            partition,
+            health,
+            leadership: raft::Leadership::default(),
+            led,
+            last_index: 0,
+            committed_index: 0,
+            applied_index: 0,
+            checkpoint_index: 0,
+            checkpoint_age: None,
+            purged_index: 0,
+            replicas: (1..=4).map(replica).collect(),
+            rebuilds: 0,
+        }
+    }
+
+    /// Turns red when a partition that nobody leads is passed over, or learners are counted among its voters.
+    #[test]
+    fn nobody_leads() {
+        use raft::Health::{Halted, Running};
+        let said = |health, led, unreachable: &[u64]| without_leader(&group(7, health, led), unreachable);
+        assert_eq!(said(Running, true, &[2, 3]), None);
+        assert_eq!(said(Running, false, &[]).unwrap(), "partition 7 has no leader");
+        assert_eq!(said(Running, false, &[2, 4]).unwrap(), "partition 7 has no leader");
+        let lost = said(Running, false, &[2, 3, 4]).unwrap();
+        assert_eq!(lost, "partition 7 has no leader: 2 of its 3 voters are unreachable");
+        assert_eq!(said(Halted("odd".into()), false, &[]), None, "said by the replica's own alarm");
+    }
+
+    /// Turns red when a node that has no part in anything is well, or one that has part in some.
+    #[test]
+    fn a_node_without_replicas_says_so() {
+        use raft::Health::{Running, Vacant};
+        let of = |groups: [raft::Health; 2]| {
+            let groups: Vec<_> = (0..).zip(groups).map(|(number, health)| group(number, health, true)).collect();
+            vacant(&groups)
+        };
+        assert_eq!(of([Running, Running]), None);
+        assert_eq!(of([Running, Vacant]).unwrap(), "this node is no member of partitions 1");
+        assert!(of([Vacant, Vacant]).unwrap().contains("waits to be added"));
+    }
+
+    #[test]
+    fn a_member_that_cannot_vote_is_an_alarm_with_a_remedy() {
+        let groups = [0, 1].map(|partition| group(partition, raft::Health::Running, true));
+        let member = |node| raft::Member { node, endpoint: "a:1".into(), peer_endpoint: "a:2".into() };
+        let replicas = [false, true].map(|vacant| Replica { vacant, ..Replica::default() });
+        let report = Report { replicas: replicas.into(), ..Report::default() };
+        assert_eq!(cannot_vote(&groups, &member(3), None), None);
+        let lost = cannot_vote(&groups, &member(3), Some(&report)).unwrap();
+        assert!(lost.contains("no data of partition 1") && lost.contains("remove-node 3"), "{lost}");
+        let learner = cannot_vote(&groups, &member(4), None).unwrap();
+        assert!(learner.contains("in partitions 0, 1") && learner.contains("add-node 4 --endpoint a:1"), "{learner}");
+    }
+
+    #[test]
+    fn a_broken_link_between_two_other_nodes_is_an_alarm() {
+        let groups = [group(0, raft::Health::Running, true)];
+        let replicas = vec![Replica { votes: true, ..Replica::default() }];
+        let report = Report { replicas, unreachable: vec![3, 4], ..Report::default() };
+        let expected = ["node 2 cannot reach node 3", "node 2 has no contact with the leader of partition 0"];
+        assert_eq!(reported(&groups, &[4], 2, &report), expected);
+    }
+
+    /// Turns red when a replica that is silent on a node that answers is passed over.
+    #[test]
+    fn a_replica_may_be_silent_where_its_node_answers() {
+        let said = silent(&group(7, raft::Health::Running, true), &[3]);
+        assert_eq!(said, ["node 2 is silent for 4 s in partition 7", "node 4 is silent for 8 s in partition 7"]);
+    }
+}

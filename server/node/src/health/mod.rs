@@ -1,0 +1,6 @@
+//! The health of the cluster: `report` collects it from all nodes, and `alarms`, `warnings` and `drain` judge it.
+
+pub mod alarms;
+pub mod drain;
+pub mod report;
+pub mod warnings;

@@ -1,0 +1,223 @@
+//! The health of one node as it reports it to another, and the survey that collects the reports of all members.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message;
+use proto::admin::v1;
+use proto::admin::v1::cluster_service_client::ClusterServiceClient;
+
+use super::alarms;
+use crate::call::Call;
+use crate::cluster::protocol::{ASK_HEALTH, UNKNOWN_QUESTION};
+use crate::node::Node;
+
+/// How long a survey for a status waits for a node.
+pub const QUICK: Duration = Duration::from_millis(500);
+/// How long a survey waits for a node before a change is accepted or rejected.
+pub const PATIENT: Duration = Duration::from_secs(2);
+/// Reports share a connection with heartbeats, so they must stay small.
+const ALARMS_MAX: usize = 64;
+
+/// The report of each member, or the reason why there is none.
+pub type Survey = BTreeMap<u64, Result<Report, Missing>>;
+
+/// The reason why a member has no report.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Missing {
+    /// It has been silent for a while, and was not asked.
+    Unreachable,
+    /// It was asked in vain.
+    NoAnswer(String),
+    /// It answers its peers, but its build has no reports, and its client port gave no status.
+    OlderBuild,
+}
+
+/// The facts that only a node itself knows.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Report {
+    /// See [`super::alarms::own`].
+    #[prost(string, repeated, tag = "1")]
+    pub alarms: Vec<String>,
+    /// One for each partition, in order.
+    #[prost(message, repeated, tag = "2")]
+    pub replicas: Vec<Replica>,
+    /// The members that it cannot reach.
+    #[prost(uint64, repeated, tag = "3")]
+    pub unreachable: Vec<u64>,
+    #[prost(bool, tag = "4")]
+    pub drained: bool,
+    /// Why it hands leadership to other nodes, as in "it is drained". Empty if it does not.
+    #[prost(string, tag = "5")]
+    pub unfit: String,
+    /// Its alarms about gift keys that differ.
+    #[prost(string, repeated, tag = "6")]
+    pub gift_key_alarms: Vec<String>,
+    /// The report was derived from the status of a build that has no reports.
+    #[prost(bool, tag = "7")]
+    pub older_build: bool,
+}
+
+/// One partition on the reporting node.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Replica {
+    /// The node has no data of the partition.
+    #[prost(bool, tag = "1")]
+    pub vacant: bool,
+    /// The replica runs and is a voter.
+    #[prost(bool, tag = "2")]
+    pub votes: bool,
+    /// The replica is in contact with a leader.
+    #[prost(bool, tag = "3")]
+    pub led: bool,
+    /// The entries that each replica lacks. Empty unless the node leads.
+    #[prost(btree_map = "uint64, uint64", tag = "4")]
+    pub lag: BTreeMap<u64, u64>,
+    #[prost(string, tag = "5")]
+    pub clock_hold: String,
+}
+
+impl Report {
+    /// Returns the report of this node. Does not block.
+    pub fn of(node: &Node) -> Report {
+        let me = node.raft().id();
+        let (groups, unreachable) = (node.raft().status(), node.unreachable());
+        let replicas = groups.iter().zip(node.partitions()).map(|(group, partition)| Replica {
+            vacant: group.health == raft::Health::Vacant,
+            votes: group.health == raft::Health::Running && group.replicas.iter().any(|it| it.node == me && it.voter),
+            led: group.led,
+            lag: lag(group),
+            clock_hold: partition.clock_hold().unwrap_or_default(),
+        });
+        let drained = node.drained().contains(me);
+        let reasons = [
+            (drained, "it is drained"),
+            (node.disk().check().is_err(), "its disk is nearly full"),
+            (node.clock_verdict().wrong.contains(&me), "its clock is wrong"),
+        ];
+        let mut alarms = alarms::own(node, &groups, &unreachable);
+        alarms.truncate(ALARMS_MAX);
+        Report {
+            alarms,
+            replicas: replicas.collect(),
+            unreachable,
+            drained,
+            unfit: reasons.into_iter().find(|(applies, _)| *applies).map_or("", |(_, reason)| reason).to_owned(),
+            gift_key_alarms: super::warnings::gift_key_alarms(node),
+            older_build: false,
+        }
+    }
+
+    /// Derives a report from the status of release 0.1.0 or 0.2.0, whose texts are known.
+    fn of_older_build(status: v1::StatusResponse) -> Report {
+        let node = status.node;
+        let own_alarm = |text: String| {
+            let marks = [" on this node", "writes are refused", "clock of partition"];
+            match marks.iter().any(|mark| text.contains(mark)) {
+                true => Some(format!("node {node}: {text}")),
+                false => text.contains(" is silent for ").then_some(text),
+            }
+        };
+        let replica = |partition: v1::PartitionStatus| Replica {
+            vacant: partition.health() == v1::ReplicaHealth::Vacant,
+            votes: partition.health() == v1::ReplicaHealth::Running && partition.voters.contains(&node),
+            led: partition.leader != 0,
+            lag: partition.lag,
+            clock_hold: partition.clock_hold,
+        };
+        let drained = status.nodes.iter().any(|it| it.node == node && it.draining);
+        Report {
+            alarms: status.alarms.into_iter().filter_map(own_alarm).take(ALARMS_MAX).collect(),
+            replicas: status.partitions.into_iter().map(replica).collect(),
+            unreachable: status.nodes.iter().filter(|it| !it.reachable).map(|it| it.node).collect(),
+            drained,
+            unfit: if drained { "it is drained".to_owned() } else { String::new() },
+            gift_key_alarms: Vec::new(),
+            older_build: true,
+        }
+    }
+
+    pub fn replica(&self, partition: u32) -> Option<&Replica> {
+        self.replicas.get(partition as usize)
+    }
+}
+
+/// Returns the entries that each replica lacks. Only a leader knows them.
+pub fn lag(group: &raft::GroupStatus) -> BTreeMap<u64, u64> {
+    let replicas = group.replicas.iter().filter(|_| group.leadership.we_lead);
+    replicas.map(|it| (it.node, group.last_index.saturating_sub(it.matched.unwrap_or(0)))).collect()
+}
+
+/// Asks all reachable members at the same time, and waits at most `within`. This node's report is always included.
+pub async fn survey(node: &Node, call: Call, within: Duration) -> Survey {
+    let (me, members, unreachable) = (node.raft().id(), node.raft().members(), &node.unreachable());
+    let asked = members.iter().filter(|member| member.node != me).map(|member| async move {
+        match unreachable.contains(&member.node) {
+            true => (member.node, Err(Missing::Unreachable)),
+            false => (member.node, ask(node, member, call, within).await),
+        }
+    });
+    let mut survey: Survey = futures::future::join_all(asked).await.into_iter().collect();
+    survey.insert(me, Ok(Report::of(node)));
+    survey
+}
+
+async fn ask(node: &Node, member: &raft::Member, call: Call, within: Duration) -> Result<Report, Missing> {
+    let deadline = tokio::time::Instant::now() + within;
+    match node.raft().call(member.node, Bytes::from_static(&[ASK_HEALTH]), within).await {
+        Ok(answer) => Report::decode(answer).map_err(|error| Missing::NoAnswer(error.to_string())),
+        Err(raft::CallError::Refused(reason)) if reason.starts_with(UNKNOWN_QUESTION) => {
+            let status = tokio::time::timeout_at(deadline, Box::pin(older_status(node, member, call))).await;
+            status.ok().flatten().map(Report::of_older_build).ok_or(Missing::OlderBuild)
+        }
+        Err(error) => Err(Missing::NoAnswer(error.to_string())),
+    }
+}
+
+async fn older_status(node: &Node, member: &raft::Member, call: Call) -> Option<v1::StatusResponse> {
+    let mut client = ClusterServiceClient::new(node.forwarder().channel(&member.endpoint).ok()?);
+    let status = client.status(call.passed_on(v1::StatusRequest {})).await.ok()?.into_inner();
+    (status.node == member.node).then_some(status)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_status_of_an_older_build_yields_its_own_alarms() {
+        let alarms = ["node 1 is unreachable", "partition 0 halted on this node: odd", "writes are refused: full"];
+        let partition = |health: v1::ReplicaHealth| v1::PartitionStatus {
+            health: health.into(),
+            voters: vec![1, 2, 3],
+            ..Default::default()
+        };
+        let report = Report::of_older_build(v1::StatusResponse {
+            node: 3,
+            alarms: alarms.map(String::from).into(),
+            partitions: [v1::ReplicaHealth::Halted, v1::ReplicaHealth::Running].map(partition).into(),
+            ..Default::default()
+        });
+        assert_eq!(report.alarms, ["node 3: partition 0 halted on this node: odd", "node 3: writes are refused: full"]);
+        assert_eq!(report.replicas.iter().map(|it| it.votes).collect::<Vec<_>>(), [false, true]);
+    }
+
+    /// Nodes of different builds exchange these bytes, so they must not change.
+    #[test]
+    fn the_encoding_is_stable() {
+        let replica = Replica { vacant: true, votes: true, led: true, lag: [(2, 9)].into(), clock_hold: "c".into() };
+        let report = Report {
+            alarms: vec!["a".into()],
+            replicas: vec![replica],
+            unreachable: vec![3],
+            drained: true,
+            unfit: "u".into(),
+            gift_key_alarms: vec!["g".into()],
+            older_build: false,
+        };
+        let bytes = b"\x0a\x01a\x12\x0f\x08\x01\x10\x01\x18\x01\x22\x04\x08\x02\x10\x09\x2a\x01c\
+                      \x1a\x01\x03\x20\x01\x2a\x01u\x32\x01g";
+        assert_eq!(report.encode_to_vec(), bytes);
+    }
+}

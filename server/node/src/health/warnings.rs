@@ -1,0 +1,182 @@
+//! What works but should be changed. Nodes exchange their warnings and the hashes of their key files, so each can tell about all.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use prost::Message;
+use sha2::{Digest, Sha256};
+
+use super::report::{Missing, Survey};
+use crate::cluster::protocol::ASK_REPORT;
+use crate::cluster::reports::{Difference, Other, Report};
+use crate::config::Config;
+use crate::node::Node;
+use crate::security::preflight::{is_client_port_exposed, is_exposed};
+
+const ASK_EVERY: Duration = Duration::from_secs(2);
+/// The warnings of all nodes. One that several nodes have is listed once.
+pub fn of(node: &Node, of_series: Vec<String>) -> Vec<String> {
+    let mut by_node = BTreeMap::from([(node.raft().id(), local(node))]);
+    by_node.extend(node.reports().lock().others.iter().map(|(id, other)| (*id, other.warnings.clone())));
+    let mut by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (id, warnings) in by_node {
+        warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
+    }
+    let mut all = differences(node, |other| &other.keys, "api.keys_file", "copy one file to all nodes");
+    all.extend(zone_difference(node));
+    all.extend(of_series);
+    for (text, ids) in by_text {
+        all.push(format!("{} {}: {text}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", ")));
+    }
+    all
+}
+
+/// Returns the warnings about nodes that are drained, or too old to report their health.
+pub fn of_survey(survey: &Survey) -> Vec<String> {
+    let warning = |id: u64| match &survey[&id] {
+        Ok(report) if report.drained => {
+            Some(format!("node {id} is drained; run `bosingak cluster undrain {id}` to take it back"))
+        }
+        Err(Missing::OlderBuild) => {
+            Some(format!("node {id} runs an older build, and its alarms are unknown; ask it with --address"))
+        }
+        _ => None,
+    };
+    survey.keys().copied().filter_map(warning).collect()
+}
+
+/// The nodes that have each version of the zone data, as far as this one knows.
+pub fn zone_versions(node: &Node) -> BTreeMap<String, Vec<u64>> {
+    let mut by_version = BTreeMap::from([(node.zones().version().to_owned(), vec![node.raft().id()])]);
+    let known = node.reports().lock();
+    for (id, other) in &known.others {
+        by_version.entry(other.zone_data.clone()).or_default().push(*id);
+    }
+    by_version
+}
+
+fn zone_difference(node: &Node) -> Option<String> {
+    let describe = |(version, mut ids): (String, Vec<u64>)| {
+        ids.sort_unstable();
+        let ids: Vec<String> = ids.iter().map(u64::to_string).collect();
+        format!("{version} on {} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
+    };
+    let all: Vec<String> = zone_versions(node).into_iter().map(describe).collect();
+    (all.len() > 1).then(|| format!("zone data differs between nodes: {}. Install the newest on all", all.join("; ")))
+}
+
+/// `None` unless all members are known to have this node's zone data. The number is the same for as long as none was seen to have other data.
+pub fn zone_agreement(node: &Node) -> Option<u64> {
+    let (members, known) = (node.raft().members(), node.reports().lock());
+    let has_ours = |id: u64| known.others.get(&id).is_some_and(|other| other.zone_data == node.zones().version());
+    members
+        .iter()
+        .all(|member| member.node == node.raft().id() || has_ours(member.node))
+        .then_some(known.zone_differences)
+}
+
+/// Different gift keys are an alarm: what one node seals, the other cannot open.
+pub(crate) fn gift_key_alarms(node: &Node) -> Vec<String> {
+    differences(node, |other| &other.gift_key, "gift.key_file", "install the cluster's key and restart that node")
+}
+
+fn differences(node: &Node, of: fn(&Other) -> &Difference, option: &str, advice: &str) -> Vec<String> {
+    let (me, now, known) = (node.raft().id(), node.clock().mono(), node.reports().lock());
+    let others = known.others.iter().filter(|(_, other)| of(other).lasts(now));
+    others.map(|(id, _)| format!("{option} differs between node {me} and node {id}; {advice}")).collect()
+}
+
+/// Logs the warnings of the start, then keeps the reports current until dropped.
+pub async fn exchange(node: Node) {
+    for warning in local(&node) {
+        tracing::warn!("{warning}");
+    }
+    loop {
+        let this = node.clone();
+        let Ok(ours) = tokio::task::spawn_blocking(move || report(&this)).await else { return };
+        node.reports().lock().own = Some(ours.clone());
+        let others: Vec<u64> =
+            node.raft().members().iter().map(|it| it.node).filter(|id| *id != node.raft().id()).collect();
+        let asked = others.iter().map(|id| node.raft().call(*id, Bytes::from_static(&[ASK_REPORT]), ASK_EVERY));
+        for (id, answer) in others.iter().zip(futures::future::join_all(asked).await) {
+            // An older build refuses the question.
+            if let Some(theirs) = answer.ok().and_then(|answer| Report::decode(answer).ok()) {
+                node.reports().note(*id, theirs, &ours, node.clock().mono());
+            }
+        }
+        let unreachable = node.unreachable();
+        node.reports().lock().others.retain(|id, _| others.contains(id) && !unreachable.contains(id));
+        tokio::time::sleep(ASK_EVERY).await;
+    }
+}
+
+fn report(node: &Node) -> Report {
+    Report {
+        keys: node.config().api_keys_file.as_deref().and_then(keys_hash).unwrap_or_default(),
+        gift_key: node.gift_vault().map(|vault| vault.hash(&["comparison of nodes"], "")).unwrap_or_default(),
+        warnings: local(node),
+        zone_data: node.zones().version().to_owned(),
+    }
+}
+
+/// Comments, layout, encoding and the order of rows do not count.
+fn keys_hash(path: &Path) -> Option<Bytes> {
+    let mut file: serde_json::Value =
+        input::file::parse(&input::file::read(path).ok()?, |text| toml::from_str(text)).ok()?;
+    file.sort_all_objects();
+    if let Some(rows) = file.get_mut("keys").and_then(serde_json::Value::as_array_mut) {
+        rows.sort_by_cached_key(ToString::to_string);
+    }
+    Some(Bytes::copy_from_slice(&Sha256::digest(file.to_string())))
+}
+
+fn local(node: &Node) -> Vec<String> {
+    let mut warnings = of_config(node.config());
+    warnings.extend(node.tls().warnings());
+    warnings.extend(payload_key_warnings(node));
+    // Linux adds this to the path of a running program whose file was replaced.
+    if std::env::current_exe().is_ok_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {
+        warnings.push("bosingakd was replaced on disk; restart the node to run the new build".into());
+    }
+    warnings
+}
+
+/// The warnings that follow from a configuration and its files.
+pub fn of_config(config: &Config) -> Vec<String> {
+    let (mut warnings, tls) = (Vec::new(), config.tls.as_ref());
+    if is_exposed(config) && tls.is_none() {
+        warnings.push("no TLS: traffic can be read, and anybody can act as a node; see `bosingak setup`".into());
+    }
+    if is_client_port_exposed(config) && (config.api_keys_file.is_none() || config.anonymous) {
+        warnings.push("anybody may call, without a key; set api.keys_file, then remove api.anonymous".into());
+    }
+    let secrets = [
+        ("api.keys_file", config.api_keys_file.as_ref()),
+        ("gift.key_file", config.gift_key_file.as_ref()),
+        ("tls.private_key_file", tls.map(|tls| &tls.node.private_key)),
+        ("tls.public_private_key_file", tls.and_then(|tls| tls.public.as_ref()).map(|pair| &pair.private_key)),
+    ];
+    for (option, path) in secrets {
+        if let Some(path) = path.filter(|path| path.metadata().is_ok_and(|it| it.permissions().mode() & 0o004 != 0)) {
+            warnings.push(format!("other users can read {option}; run `chmod o= {}`", path.display()));
+        }
+    }
+    warnings
+}
+
+/// What is wrong with this node's keys of sealed namespaces.
+fn payload_key_warnings(node: &Node) -> Vec<String> {
+    let Some(first) = node.partitions().first() else { return Vec::new() };
+    let all = first.feed().namespaces().all();
+    let sealed = all.iter().filter(|(_, settings)| !settings.key_hash.is_empty());
+    let warning = |namespace: &str, hash: &[u8]| match first.keyring().key_with_hash(namespace, hash) {
+        Ok(_) => first.keyring().exposed_file(namespace).map(|path| {
+            format!("other users can read the key of namespace {namespace}; run `chmod o= {}`", path.display())
+        }),
+        Err(why) => Some(format!("new payloads of the sealed namespace {namespace} are refused: {why}")),
+    };
+    sealed.filter_map(|(namespace, settings)| warning(namespace, &settings.key_hash)).collect()
+}

@@ -1,0 +1,558 @@
+//! Runs the dispatcher of a partition while this node leads it: on a thread of its own, since it reads rows.
+//!
+//! It delivers only inside a lease that a majority acknowledged, in the term it was made for. A leader that was stopped
+//! and wakes up after another one was elected finds its lease run out and delivers nothing.
+
+mod inputs;
+mod messages;
+pub mod outbox;
+mod pollers;
+mod standing;
+mod unseal;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use leader::driver::{Driver, LEASE_PAUSE, Proposal};
+use leader::dues::Fed;
+use leader::rows::Source;
+use scheduler::command::Kind;
+use scheduler::dispatcher::{
+    Action, Cause, Config, Decision, Extended, Origin, Outcome, OutcomeResult, SessionId, Term, Withdrawal,
+};
+use scheduler::lane::{Class, LaneId};
+use scheduler::read;
+use scheduler::reply::{Effect, Refusal, Reply};
+use scheduler::store::StoreError;
+use scheduler::time::{Delay, Now, Timestamp, Uptime};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+pub use messages::{Event, Handle, Outbound};
+pub use outbox::{Outbox, Unread, outbox};
+pub use pollers::{Activity, PollerName, is_poller};
+pub use standing::Standing;
+
+use super::canary;
+use super::late_triggers::LateTriggers;
+use super::leader_clock::LeaderClock;
+use super::proposer::Proposer;
+use super::targets::Targets;
+use crate::error::Error;
+use crate::metrics::lateness::Lateness;
+use crate::replica::feed::Feed;
+use crate::replica::machine::{Adapter, Rows};
+use crate::security::payload_keys::Keyring;
+use inputs::{Decided, Deciding, Inputs};
+use pollers::Pollers;
+
+/// Events of executors that may wait; more make their streams wait.
+const EVENTS_MAX: usize = 1_024;
+
+/// What sessions are told when they have to go elsewhere.
+const TERM_OVER: &str = "another node leads the partition";
+
+/// What a dispatcher works with.
+pub struct Context {
+    /// Which partition.
+    pub partition: u32,
+    /// Its term and where it begins.
+    pub term: Term,
+    /// The group led.
+    pub group: raft::Group<Adapter>,
+    /// What was applied.
+    pub feed: Arc<Feed>,
+    /// The partition's time.
+    pub clock: Arc<LeaderClock>,
+    /// Takes its proposals.
+    pub proposer: Proposer,
+    /// From when on a trigger is late,
+    pub late_bound: Duration,
+    /// and who remembers it.
+    pub late: LateTriggers,
+    /// Opens sealed payloads.
+    pub keyring: Keyring,
+}
+
+/// A running dispatcher. Dropping it stops it.
+pub struct Running {
+    handle: Handle,
+    stop: Option<oneshot::Sender<Option<String>>>,
+    /// Closed when the thread has ended.
+    ended: oneshot::Receiver<()>,
+}
+
+impl Running {
+    /// Starts the thread.
+    ///
+    /// # Errors
+    ///
+    /// The system has no thread to give.
+    pub fn start(context: Context) -> std::io::Result<Running> {
+        let (handle, inbox) = Handle::new(EVENTS_MAX);
+        let (stop, stopped) = oneshot::channel();
+        let (alive, ended) = oneshot::channel();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+        std::thread::Builder::new().name(format!("dispatch-{}", context.partition)).spawn(move || {
+            let _alive: oneshot::Sender<()> = alive;
+            runtime.block_on(Runner::new(context).run(inbox, stopped));
+        })?;
+        Ok(Running { handle, stop: Some(stop), ended })
+    }
+
+    /// Talks to it.
+    pub fn handle(&self) -> Handle {
+        self.handle.clone()
+    }
+
+    /// Waits until it has ended by itself.
+    pub async fn ended(&mut self) {
+        let _ = (&mut self.ended).await;
+    }
+
+    /// Stops it; its sessions are told where the leader is.
+    pub fn stop(mut self, leader: Option<String>) {
+        if let Some(stop) = self.stop.take() {
+            let _ = stop.send(leader);
+        }
+    }
+}
+
+struct Runner {
+    context: Context,
+    driver: Driver,
+    /// The origin of the driver's monotonic clock.
+    began: Instant,
+    sessions: HashMap<SessionId, Outbox>,
+    /// The session that completes canaries: they are no part of what is measured of others.
+    canary: Option<SessionId>,
+    calls: HashMap<u64, Call>,
+    calls_made: u64,
+    lateness: Lateness,
+    targets: Targets,
+    actions: Vec<Action>,
+    /// The last log index that the driver has seen.
+    index: u64,
+    pollers: Pollers,
+    renewals: u64,
+    /// On a virtual clock: lanes that a limit held back at their last poll, and the time until which that is certain.
+    held_back: HashMap<LaneId, (Cause, Uptime)>,
+    /// Status requests. They are answered after dispatching, so that causes and timers are current.
+    status_requests: Vec<oneshot::Sender<Standing>>,
+}
+
+struct Call {
+    /// False for an abort, which the metrics of outcomes do not count.
+    is_report: bool,
+    missing: usize,
+    results: Vec<OutcomeResult>,
+    reply: oneshot::Sender<Vec<OutcomeResult>>,
+}
+
+impl Runner {
+    fn new(context: Context) -> Runner {
+        let config = Config {
+            late_bound: Delay::from_millis(u64::try_from(context.late_bound.as_millis()).unwrap_or(u64::MAX)),
+            late_except: Some(canary::NAMESPACE.into()),
+            partition: context.partition,
+            ..Config::default()
+        };
+        let driver = Driver::new(config, context.term, now(&context.clock), Duration::ZERO);
+        Runner {
+            context,
+            driver,
+            began: Instant::now(),
+            sessions: HashMap::new(),
+            canary: None,
+            calls: HashMap::new(),
+            calls_made: 0,
+            lateness: Lateness::default(),
+            targets: Targets::default(),
+            actions: Vec::new(),
+            index: 0,
+            pollers: Pollers::default(),
+            renewals: 0,
+            held_back: HashMap::new(),
+            status_requests: Vec::new(),
+        }
+    }
+
+    async fn run(mut self, inbox: mpsc::Receiver<Event>, mut stopped: oneshot::Receiver<Option<String>>) {
+        let ended = tokio::select! {
+            biased;
+            leader = &mut stopped => Ok(leader),
+            error = self.work(inbox) => Err(error),
+        };
+        let (reason, leader) = match ended {
+            Err(error) if self.is_in_term() => {
+                tracing::error!(partition = self.context.partition, %error, "the dispatcher stopped");
+                (error, Err(()))
+            }
+            // The next one may have taken over its feed already.
+            Err(_) => (TERM_OVER.to_owned(), stopped.await.map_err(drop)),
+            Ok(leader) => (TERM_OVER.to_owned(), leader.map_err(drop)),
+        };
+        let leader = leader.ok().flatten();
+        for session in self.sessions.into_values() {
+            session.send(Outbound::GoAway { reason: reason.clone(), leader: leader.clone() });
+        }
+    }
+
+    /// Works until something breaks; says what.
+    async fn work(&mut self, events: mpsc::Receiver<Event>) -> String {
+        let (progress, entries) = self.context.feed.follow();
+        self.index = progress.index;
+        if let Err(error) = self.begin(progress.watermark.max(self.context.term.watermark)) {
+            return self.unreadable(error).await;
+        }
+        let mut inputs = Inputs { entries, decisions: FuturesUnordered::new(), events };
+        loop {
+            let may_send = self.may_send();
+            let mut again = false;
+            if may_send {
+                match self.poll() {
+                    Ok(more) => again = more,
+                    Err(error) => return self.unreadable(error).await,
+                }
+                for mut action in std::mem::take(&mut self.actions) {
+                    again |= self.unseal(&mut action);
+                    self.perform(action, &mut inputs.decisions);
+                }
+                if let Some(noted) = self.driver.dispatcher.take_noted() {
+                    crate::metrics::noted(&noted);
+                    self.context.late.remember(self.context.partition, noted.late);
+                }
+            }
+            for reply in std::mem::take(&mut self.status_requests) {
+                let _ = reply.send(self.standing(!inputs.decisions.is_empty()));
+            }
+            let wake = self.driver.dispatcher.next_wake();
+            let floors = self.driver.floors_at().map(|at| self.began + at);
+            let clock = self.context.clock.clock().clone();
+            let wake = async {
+                match wake {
+                    _ if !may_send => tokio::time::sleep(LEASE_PAUSE).await,
+                    _ if again => {}
+                    Some(at) => clock.sleep_until_mono(Duration::from_millis(at.as_millis())).await,
+                    None => std::future::pending().await,
+                }
+            };
+            let wake = async {
+                tokio::select! {
+                    () = wake => {}
+                    () = sleep_until(floors) => {}
+                }
+            };
+            let came = match inputs.next(wake).await {
+                Ok(came) => came,
+                Err(why) => return why,
+            };
+            if let Err(error) = self.take_in(came.entries) {
+                return self.unreadable(error).await;
+            }
+            let (now, elapsed) = (self.now(), self.began.elapsed());
+            for Decided { proposal, decision } in came.decisions {
+                self.driver.decided(now, elapsed, proposal, decision);
+            }
+            for event in came.events {
+                if let Err(error) = self.hear(event) {
+                    return self.unreadable(error).await;
+                }
+            }
+            let level = self.context.feed.progress().borrow().level;
+            self.driver.raise_floors(elapsed, level);
+        }
+    }
+
+    /// What these rows hold is for another replica to deliver: this one halts, or it would lead and deliver nothing.
+    async fn unreadable(&self, error: StoreError) -> String {
+        let reason = error.to_string();
+        // A replica that is being opened again may be there by now, and nothing is wrong with it.
+        if error.0 != NOT_OPEN {
+            self.context.group.halt(&reason).await;
+        }
+        reason
+    }
+
+    /// Whether this node is certain to lead, in the term this dispatcher was made for.
+    fn may_send(&self) -> bool {
+        self.is_in_term() && self.context.group.lease_valid()
+    }
+
+    fn is_in_term(&self) -> bool {
+        let leadership = self.context.group.leadership();
+        let leadership = leadership.borrow();
+        leadership.we_lead && leadership.term == self.context.term.term
+    }
+
+    fn now(&self) -> Now {
+        now(&self.context.clock)
+    }
+
+    fn poll(&mut self) -> Result<bool, StoreError> {
+        let store = self.store()?;
+        // Whoever has hung up gets nothing more, also when that was told to nobody.
+        let gone = self.sessions.iter().filter(|(_, outbox)| outbox.is_closed()).map(|(session, _)| *session);
+        for session in gone.collect::<Vec<_>>() {
+            self.close(session);
+        }
+        let now = self.now();
+        self.driver.dispatcher.poll(now, &Source(&Rows(&store)), &mut self.actions)
+    }
+
+    fn perform(&mut self, action: Action, decisions: &mut FuturesUnordered<Deciding>) {
+        match action {
+            // None of its payloads could be opened.
+            Action::Deliver { deliveries, .. } if deliveries.is_empty() => {}
+            Action::Deliver { session, deliveries } => {
+                let now = self.context.clock.now();
+                if self.canary == Some(session) {
+                    crate::metrics::canaries_delivered(now, &deliveries);
+                } else {
+                    crate::metrics::delivered(now, &deliveries);
+                    self.lateness.add(now, &deliveries);
+                    crate::metrics::targets(self.context.partition, self.targets.count(&deliveries, now));
+                }
+                let dispatcher = &self.driver.dispatcher;
+                self.pollers.deliver(session, &deliveries, |lane, position| dispatcher.holds(lane, position));
+                self.send(session, Outbound::Deliveries(deliveries));
+            }
+            // In a later term of this node, another dispatcher may have delivered what this one withheld.
+            Action::Propose { command, .. }
+                if (matches!(command, Kind::Abort(_)) || Withdrawal::is_proposal(&command)) && !self.is_in_term() => {}
+            Action::Propose { ticket, command } => {
+                let proposal = Proposal::of(ticket, &command);
+                let proposed = self.context.proposer.propose_internal(command);
+                decisions.push(Box::pin(async move { Decided { proposal, decision: decision(proposed).await } }));
+            }
+            Action::Results { to: Origin::Session(session), results } => {
+                if self.canary == Some(session) {
+                    crate::metrics::canaries_completed(&results);
+                } else {
+                    crate::metrics::outcomes(&results);
+                }
+                self.send(session, Outbound::Results(results));
+            }
+            Action::Results { to: Origin::Call(number), results } => {
+                if self.calls.get(&number).is_none_or(|call| call.is_report) {
+                    crate::metrics::outcomes(&results);
+                }
+                let Some(mut call) = self.calls.remove(&number) else { return };
+                call.missing = call.missing.saturating_sub(results.len());
+                call.results.extend(results);
+                if call.missing == 0 {
+                    let _ = call.reply.send(call.results);
+                } else {
+                    self.calls.insert(number, call);
+                }
+            }
+            Action::Revoke { session, lease } => {
+                self.send(session, Outbound::Extended(Extended { extended: Vec::new(), lost: vec![lease] }));
+            }
+            Action::Assigned { session, topic, owned, version } => {
+                self.send(session, Outbound::Assigned { topic, owned, version });
+            }
+        }
+    }
+
+    /// Sends something to a session. One that has hung up, or does not read, ends with that; its leases run out.
+    fn send(&mut self, session: SessionId, outbound: Outbound) {
+        if self.sessions.get(&session).is_some_and(|outbox| !outbox.send(outbound)) {
+            self.close(session);
+        }
+    }
+
+    fn close(&mut self, session: SessionId) {
+        self.forget(session);
+        self.driver.dispatcher.close(session);
+    }
+
+    /// Drops the runner's own records of a session. Call it before the dispatcher closes the session.
+    fn forget(&mut self, session: SessionId) {
+        self.sessions.remove(&session);
+        if self.pollers.close(Instant::now().into_std(), session) {
+            self.remember_held_back();
+        }
+    }
+
+    fn hear(&mut self, event: Event) -> Result<(), StoreError> {
+        let now = self.now();
+        match event {
+            // Whoever asked has given up, and may be asking again: what it holds is read for nobody.
+            Event::Open { reply, .. } if reply.is_closed() => {}
+            Event::Open { hello, outbound, reply } => {
+                let is_canary = *hello.executor == *canary::EXECUTOR;
+                let poll = hello.poll.then(|| {
+                    let name = PollerName { namespace: hello.namespace.clone(), executor: hello.executor.clone() };
+                    (name, hello.topics.clone())
+                });
+                let rows = self.store()?.snapshot();
+                let welcome = self.driver.dispatcher.open(now, hello, &Source(&Rows(&rows)))?;
+                if let Some(old) = welcome.replaced.and_then(|old| self.sessions.remove(&old)) {
+                    let reason = "a newer stream of this executor took over".to_string();
+                    old.send(Outbound::GoAway { reason, leader: None });
+                }
+                let session = welcome.session;
+                self.sessions.insert(session, outbound);
+                if let Some((name, topics)) = poll {
+                    self.pollers.open(Instant::now().into_std(), session, name, topics);
+                }
+                if is_canary {
+                    self.canary = Some(session);
+                }
+                if reply.send(welcome).is_err() {
+                    self.close(session);
+                }
+            }
+            Event::Credit(session, credit) => self.driver.dispatcher.credit(now, session, credit),
+            Event::Drain(session) => self.driver.dispatcher.drain(session),
+            Event::Close(session) => self.close(session),
+            Event::Abandon(session) => {
+                self.forget(session);
+                self.driver.dispatcher.abandon(now, session);
+            }
+            Event::Extend { session, leases, not_started } => {
+                if not_started {
+                    self.driver.dispatcher.not_started(now, &leases);
+                }
+                let extended = self.driver.dispatcher.extend(now, leases);
+                self.send(session, Outbound::Extended(extended));
+            }
+            Event::ExtendByCall { executor, namespace, leases, not_started, reply } => {
+                if not_started {
+                    self.driver.dispatcher.not_started(now, &leases);
+                }
+                let rows = self.store()?.snapshot();
+                let answer = self.driver.extend_by_call(now, executor, namespace, leases, &Rows(&rows))?;
+                self.renewals += u64::from(!answer.extended.is_empty());
+                let _ = reply.send(answer);
+            }
+            Event::Seen(name, activity) => self.pollers.see(Instant::now().into_std(), name, activity),
+            Event::Report(session, executor, outcomes) => {
+                if *executor == *domain::triggers::INTERNAL {
+                    self.withdraw_payments(&outcomes)?;
+                }
+                self.driver.dispatcher.report(now, Origin::Session(session), &executor, outcomes);
+            }
+            Event::Call { executor, outcomes, reply } => {
+                let origin =
+                    self.begin_call(Call { is_report: true, missing: outcomes.len(), results: Vec::new(), reply });
+                self.driver.dispatcher.report(now, origin, &executor, outcomes);
+            }
+            Event::Abort { command, generation, reply } => {
+                let origin = self.begin_call(Call { is_report: false, missing: 1, results: Vec::new(), reply });
+                let rows = self.store()?.snapshot();
+                self.driver.dispatcher.abort(origin, command, generation, &Source(&Rows(&rows)))?;
+            }
+            Event::Status(reply) => self.status_requests.push(reply),
+            Event::Holds { rows, reply } => {
+                let held = rows.into_iter().map(|(lane, position)| self.driver.dispatcher.holds(lane, position));
+                let _ = reply.send(held.collect());
+            }
+        }
+        Ok(())
+    }
+
+    /// Withdraws the undelivered payments of orders whose holds these internal triggers end.
+    fn withdraw_payments(&mut self, outcomes: &[Outcome]) -> Result<(), StoreError> {
+        let snapshot = self.store()?.snapshot();
+        let rows = Rows(&snapshot);
+        for Outcome { lease, .. } in outcomes {
+            if let Some(withdrawal) = domain::sale::withdrawal(&rows, &lease.namespace, &lease.id)? {
+                self.driver.dispatcher.withdraw(withdrawal, &Source(&rows))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn begin_call(&mut self, call: Call) -> Origin {
+        self.calls_made += 1;
+        self.calls.retain(|_, call| !call.reply.is_closed());
+        self.calls.insert(self.calls_made, call);
+        Origin::Call(self.calls_made)
+    }
+
+    fn begin(&mut self, watermark: Timestamp) -> Result<(), StoreError> {
+        let (now, topics) = (self.now(), read::topics(&Rows(&self.store()?.snapshot()))?);
+        topics.iter().for_each(|topic| self.targets.set(topic, now.time, self.context.late_bound));
+        self.driver.begin(now, watermark, topics);
+        Ok(())
+    }
+
+    fn take_in(&mut self, entries: Vec<Fed>) -> Result<(), StoreError> {
+        let now = self.now();
+        for fed in entries {
+            self.index = fed.index;
+            for effect in &fed.effects {
+                if let Effect::Inserted { lane, .. } = effect
+                    && lane.class() == Class::Dead
+                    && let Some(topic) = self.context.feed.topics().get(lane.topic().0 as usize)
+                {
+                    crate::alerts::dead_letter(topic);
+                }
+            }
+            self.driver.take_in(now, fed, |id| {
+                let topic = read::topic(&Rows(&store_of(&self.context)?.snapshot()), id)?;
+                Ok(topic.inspect(|topic| self.targets.set(topic, now.time, self.context.late_bound)))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn store(&self) -> Result<raft::Store, StoreError> {
+        store_of(&self.context)
+    }
+}
+
+fn store_of(context: &Context) -> Result<raft::Store, StoreError> {
+    context.group.store().ok_or_else(|| StoreError(NOT_OPEN.into()))
+}
+
+/// What is said of rows that are nowhere to be read at the moment.
+const NOT_OPEN: &str = "the partition is not open on this node";
+
+fn now(clock: &LeaderClock) -> Now {
+    let up = u64::try_from(clock.clock().mono().as_millis()).unwrap_or(u64::MAX);
+    Now { time: clock.now(), up: Uptime::from_millis(up) }
+}
+
+async fn sleep_until(at: Option<Instant>) {
+    match at {
+        Some(at) => tokio::time::sleep_until(at).await,
+        None => std::future::pending().await,
+    }
+}
+
+async fn decision(proposed: Result<super::proposer::Awaited, Error>) -> Decision {
+    let answer = match proposed {
+        Ok(awaited) => awaited.answer().await,
+        Err(error) => Err(error),
+    };
+    match answer {
+        Ok(answer) => Decision::Applied { index: answer.index, time: answer.time, reply: answer.reply },
+        // Too large for the log, today and tomorrow: whoever reported it is told.
+        Err(Error::Invalid(_)) => {
+            let refusal = Refusal::Invalid { field: "result", expected: "what an entry of the log has room for" };
+            Decision::Applied { index: 0, time: Timestamp::MIN, reply: Reply::Refused(refusal) }
+        }
+        // When the term is over, so is this dispatcher.
+        Err(_) => Decision::Again,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::leadership::proposer::propose_error;
+
+    /// Red when a command that no entry has room for is answered like one that can be proposed again: it would be, for ever.
+    #[tokio::test]
+    async fn what_is_too_large_for_the_log_is_refused_once() {
+        let refused = |error| decision(Err(propose_error(0, error)));
+        let too_large = refused(raft::ProposeError::TooLarge { bytes: 9, limit: 8 }).await;
+        assert!(matches!(too_large, Decision::Applied { reply: Reply::Refused(_), .. }), "{too_large:?}");
+        assert_eq!(refused(raft::ProposeError::NoQuorum).await, Decision::Again);
+    }
+}

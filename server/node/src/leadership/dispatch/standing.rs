@@ -1,0 +1,84 @@
+//! The dispatcher's report on its state, for status calls, metrics and the virtual clock.
+
+use std::cell::LazyCell;
+use std::collections::HashSet;
+use std::time::Instant;
+
+use scheduler::dispatcher::{Cause, Status};
+use scheduler::time::Timestamp;
+
+use super::Runner;
+use super::pollers::TopicName;
+use crate::leadership::targets::Targets;
+use crate::metrics::lateness::Lateness;
+
+/// The state of a dispatcher after it has dispatched all that it could.
+pub struct Standing {
+    /// Its sessions and lanes. Each connected polling worker has one session.
+    pub status: Status,
+    /// The topics that a worker has polled in the last ten minutes.
+    pub polled: Vec<TopicName>,
+    /// The lateness of its deliveries.
+    pub lateness: Lateness,
+    /// How late the work of each topic may be.
+    pub targets: Targets,
+    /// The last log index that it has seen.
+    pub index: u64,
+    /// It waits for the result of a proposal.
+    pub is_proposing: bool,
+    /// The number of calls in this term that renewed a lease without a stream.
+    pub renewals: u64,
+    /// The next time at which it may have something to do without an event.
+    pub wake: Option<Timestamp>,
+}
+
+impl Runner {
+    pub(super) fn standing(&mut self, is_proposing: bool) -> Standing {
+        let now = self.now();
+        let mut status = self.driver.dispatcher.status(now);
+        let mut wake = self.driver.dispatcher.next_wake();
+        self.held_back.retain(|_, (_, until)| *until > now.up);
+        for lane in status.lanes.iter_mut().filter(|lane| lane.cause == Some(Cause::NoExecutor)) {
+            if let Some(&(cause, until)) = self.held_back.get(&lane.lane) {
+                lane.cause = Some(cause);
+                wake = wake.into_iter().chain([until]).min();
+            }
+        }
+        let topics = self.context.feed.topics();
+        let names: LazyCell<HashSet<(&str, &str)>, _> =
+            LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
+        self.pollers.prune(|lane, position| self.driver.dispatcher.holds(lane, position));
+        self.pollers.add_to(&mut status, Instant::now(), |namespace, topic| names.contains(&(namespace, topic)));
+        Standing {
+            status,
+            polled: self.pollers.served(Instant::now()),
+            lateness: self.lateness.clone(),
+            targets: self.targets.clone(),
+            index: self.index,
+            is_proposing,
+            renewals: self.renewals,
+            wake: wake.map(|at| now.time.after(at.since(now.up))),
+        }
+    }
+
+    /// Remembers the lanes that a limit holds back, before a poll ends and the dispatcher forgets that cause.
+    ///
+    /// A virtual clock would otherwise wait for a poll to take this work, while the work waits for the clock.
+    pub(super) fn remember_held_back(&mut self) {
+        if !self.context.clock.clock().is_virtual() {
+            return;
+        }
+        let Some(until) = self.driver.dispatcher.next_wake() else { return };
+        for lane in self.driver.dispatcher.status(self.now()).lanes {
+            match lane.cause {
+                Some(Cause::NoExecutor) => {}
+                Some(cause @ (Cause::RateLimit | Cause::Concurrency | Cause::Grace))
+                    if lane.ready > 0 || lane.unread =>
+                {
+                    self.held_back.insert(lane.lane, (cause, until));
+                }
+                _ => _ = self.held_back.remove(&lane.lane),
+            }
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Opens sealed payloads on their way to executors. Work whose payload cannot be opened becomes a dead letter.
+
+use prost::Message;
+use prost::encoding::{WireType, decode_key, decode_varint};
+use scheduler::dispatcher::{Action, Delivery, Done, HeldLease, Origin, Outcome};
+use scheduler::record::Trigger;
+use scheduler::sealed::is_sealed;
+
+use super::Runner;
+use crate::security::payload_keys::Keyring;
+use crate::security::vault::Unreadable;
+
+/// The executor that receipts of such dead letters name.
+const EXECUTOR: &str = "bosingakd";
+/// Calls are counted from 1, so nobody waits for these verdicts.
+const NOBODY: Origin = Origin::Call(0);
+/// The number of the field `payload` of a [`Trigger`].
+const PAYLOAD_FIELD: u32 = 2;
+
+impl Runner {
+    /// Opens the payloads of deliveries, and takes out those that stay closed. Returns whether the dispatcher has failures to propose.
+    pub(super) fn unseal(&mut self, action: &mut Action) -> bool {
+        let Action::Deliver { session, deliveries } = action else { return false };
+        let mut failures = Vec::new();
+        deliveries.retain_mut(|delivery| {
+            let opened = open(&self.context.keyring, delivery).is_ok();
+            failures.extend((!opened).then(|| failure(delivery)));
+            opened
+        });
+        if failures.is_empty() {
+            return false;
+        }
+        let (now, count) = (self.now(), failures.len() as u32);
+        self.driver.dispatcher.report(now, NOBODY, &EXECUTOR.into(), failures);
+        // The executor never sees them, so it would not give this credit back.
+        self.driver.dispatcher.credit(now, *session, count);
+        true
+    }
+}
+
+fn open(keyring: &Keyring, delivery: &mut Delivery) -> Result<(), Unreadable> {
+    if payload_of(&delivery.row.value).is_some_and(is_sealed) {
+        let mut trigger = Trigger::decode(delivery.row.value.clone()).map_err(|_| Unreadable)?;
+        trigger.payload = keyring.open(&delivery.topic.namespace, trigger.payload)?;
+        delivery.row.value = trigger.encode_to_vec().into();
+    }
+    Ok(())
+}
+
+/// The payload in an encoded [`Trigger`]. Only the shard key can stand before it, so plain work is not decoded here.
+fn payload_of(mut value: &[u8]) -> Option<&[u8]> {
+    loop {
+        let (number @ ..=PAYLOAD_FIELD, WireType::LengthDelimited) = decode_key(&mut value).ok()? else { return None };
+        let length = usize::try_from(decode_varint(&mut value).ok()?).ok()?;
+        let (field, rest) = value.split_at_checked(length)?;
+        if number == PAYLOAD_FIELD {
+            return Some(field);
+        }
+        value = rest;
+    }
+}
+
+fn failure(Delivery { topic, row, token, .. }: &Delivery) -> Outcome {
+    let (namespace, generation) = (topic.namespace.clone(), row.position.generation);
+    let error = format!("the payload is sealed, and the leader's {namespace}.key is missing or holds another key");
+    let lease = HeldLease { namespace, id: row.id.clone(), generation, token: *token, attempt: row.attempt };
+    Outcome { sequence: 0, lease, result: Done::Fail { error } }
+}

@@ -1,0 +1,341 @@
+//! Gathers concurrent commands of a partition into log entries, and moves time when nobody asks for anything.
+//!
+//! [`leader::queue`] decides when there is an entry. This is its lock, its timers and the way to the log.
+
+#[cfg(test)]
+mod tests;
+
+mod reply;
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use leader::dues::NextEntry;
+use leader::entry::{self, Commands};
+use leader::queue::{BUSY_COMMANDS, GATHER_BYTES, Limits, Queue, Waiting};
+use scheduler::command::Kind;
+use scheduler::time::Timestamp;
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+pub use reply::{Answer, Awaited, AwaitedAll, propose_error, refusal};
+
+use super::common_level::CommonLevel;
+use super::leader_clock::LeaderClock;
+use crate::config::ProposerConfig;
+use crate::error::Error;
+use crate::replica::disk::DiskGuard;
+use crate::replica::feed::Feed;
+use crate::replica::machine::Adapter;
+use reply::ReplyTo;
+
+/// The queue of one partition; cheap to clone.
+#[derive(Clone)]
+pub struct Proposer(Arc<Shared>);
+
+struct Shared {
+    partition: u32,
+    config: ProposerConfig,
+    disk: DiskGuard,
+    /// The origin of the queue's clock.
+    began: Instant,
+    state: Mutex<State>,
+    wake: Notify,
+}
+
+struct State {
+    queue: Queue<ReplyTo>,
+    standing: Standing,
+    /// Why moments counted from now are refused, while they are.
+    hold: Option<String>,
+}
+
+impl State {
+    fn check_clock(&self) -> Result<(), Error> {
+        self.hold.clone().map_or(Ok(()), |reason| Err(Error::ClockHeld { reason }))
+    }
+}
+
+/// What this node is to the partition.
+enum Standing {
+    Leading,
+    Following { leader: Option<String> },
+    Stopping,
+}
+
+/// What a term's proposals need.
+pub struct Term<'a> {
+    /// Its number.
+    pub term: u64,
+    /// The group led.
+    pub group: &'a raft::Group<Adapter>,
+    /// What was applied.
+    pub feed: &'a Feed,
+    /// What may be stamped.
+    pub clock: &'a LeaderClock,
+    /// The feature level all members know.
+    pub level: &'a CommonLevel,
+}
+
+impl Proposer {
+    /// An empty queue that refuses everything until this node leads.
+    pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard) -> Proposer {
+        let ProposerConfig { entry_bytes_max, outstanding_max, queue_bytes_max } = config;
+        let queue =
+            Queue::new(Limits { entry_bytes_max, outstanding_max, queue_bytes_max, busy_commands: BUSY_COMMANDS });
+        let state = Mutex::new(State { queue, standing: Standing::Following { leader: None }, hold: None });
+        Proposer(Arc::new(Shared { partition, config, disk, began: Instant::now(), state, wake: Notify::new() }))
+    }
+
+    /// Queues a command a client asked for.
+    ///
+    /// # Errors
+    ///
+    /// Nothing was tried: this node does not lead, the queue or the disk is full, or the command needs to know the
+    /// present moment and time is held.
+    pub fn propose(&self, kind: Kind) -> Result<Awaited, Error> {
+        self.0.disk.check()?;
+        let (reply, awaited) = ReplyTo::one(ReplyTo::Client);
+        self.enqueue(Commands::of(kind), reply).map(|()| awaited)
+    }
+
+    /// Queues commands of one client for one entry, of at most [`bulk_bytes_max`](Self::bulk_bytes_max).
+    ///
+    /// # Errors
+    ///
+    /// As [`propose`](Self::propose).
+    pub fn propose_all(&self, commands: Commands) -> Result<AwaitedAll, Error> {
+        self.0.disk.check()?;
+        let (reply, awaited) = ReplyTo::all();
+        self.enqueue(commands, reply).map(|()| awaited)
+    }
+
+    /// How many bytes of commands may be queued together.
+    pub fn bulk_bytes_max(&self) -> usize {
+        self.0.config.entry_bytes_max.min(GATHER_BYTES)
+    }
+
+    /// Queues a command of the node's own, which frees room rather than take it: a full disk is no reason to refuse it.
+    ///
+    /// # Errors
+    ///
+    /// As [`propose`](Self::propose).
+    pub fn propose_internal(&self, kind: Kind) -> Result<Awaited, Error> {
+        let (reply, awaited) = ReplyTo::one(ReplyTo::Node);
+        self.enqueue(Commands::of(kind), reply).map(|()| awaited)
+    }
+
+    fn enqueue(&self, commands: Commands, reply: ReplyTo) -> Result<(), Error> {
+        let wake = {
+            let mut state = self.lock();
+            match &state.standing {
+                Standing::Leading => {}
+                Standing::Following { leader } => {
+                    return Err(Error::NotLeader { partition: self.0.partition, leader: leader.clone() });
+                }
+                Standing::Stopping => return Err(Error::ShuttingDown),
+            }
+            if commands.is_relative() {
+                state.check_clock()?;
+            }
+            if state.queue.is_full(&commands) {
+                crate::metrics::overloaded();
+                return Err(Error::Overloaded {
+                    what: "the queue of the proposer",
+                    retry_after: Duration::from_millis(100),
+                });
+            }
+            state.queue.push(commands, reply)
+        };
+        if wake {
+            self.0.wake.notify_one();
+        }
+        Ok(())
+    }
+
+    /// For a business command that counts a delay from now: the proposer cannot see that in its bytes.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::ClockHeld`] while time is held.
+    pub fn check_clock(&self) -> Result<(), Error> {
+        self.lock().check_clock()
+    }
+
+    /// Whether commands are taken here.
+    pub fn is_leading(&self) -> bool {
+        matches!(self.lock().standing, Standing::Leading)
+    }
+
+    /// Bytes of commands waiting.
+    pub fn queued_bytes(&self) -> usize {
+        self.lock().queue.bytes()
+    }
+
+    /// While there is a reason, moments counted from now are refused with it.
+    pub fn set_hold(&self, hold: Option<String>) {
+        self.lock().hold = hold;
+    }
+
+    /// This node leads: commands are taken.
+    pub fn lead(&self) {
+        let mut state = self.lock();
+        if !matches!(state.standing, Standing::Stopping) {
+            state.standing = Standing::Leading;
+        }
+    }
+
+    /// Another node leads. Commands not proposed yet are refused, with the leader's client address if it is known.
+    pub fn follow(&self, leader: Option<String>) {
+        let mut state = self.lock();
+        if !matches!(state.standing, Standing::Stopping) {
+            state.standing = Standing::Following { leader: leader.clone() };
+        }
+        state.hold = None;
+        let refused = state.queue.clear();
+        drop(state);
+        for waiting in refused {
+            waiting.reply.fail(Error::NotLeader { partition: self.0.partition, leader: leader.clone() });
+        }
+    }
+
+    /// The node is about to stop: no further command is taken; those waiting are still proposed.
+    pub fn stop(&self) {
+        self.lock().standing = Standing::Stopping;
+        self.0.wake.notify_one();
+    }
+
+    /// Proposes until dropped: what is queued, and bare entries when time has to move. Runs while this node leads in
+    /// the term, after it has applied what earlier terms left.
+    pub async fn run(&self, term: Term<'_>) {
+        let slots = Arc::new(Slots::default());
+        loop {
+            let under_way = slots.under_way();
+            if let Some(batch) = self.next(under_way) {
+                self.submit(&term, batch, &slots).await;
+                continue;
+            }
+            let (lingers_until, bare_from) = {
+                let state = self.lock();
+                (state.queue.lingers_until().filter(|_| under_way == 0), state.queue.bare_from())
+            };
+            let time_needs_entry = async {
+                if under_way > 0 {
+                    // Its publication wakes us.
+                    return std::future::pending().await;
+                }
+                match term.feed.next_entry() {
+                    NextEntry::Never => std::future::pending().await,
+                    NextEntry::Owed => self.sleep_until(Some(bare_from)).await,
+                    NextEntry::At(at) => {
+                        self.sleep_until(Some(bare_from)).await;
+                        term.clock.sleep_until(at).await;
+                    }
+                }
+            };
+            let mut progress = term.feed.progress();
+            progress.mark_unchanged();
+            tokio::select! {
+                () = time_needs_entry => {
+                    let batch = self.lock().queue.take(self.0.began.elapsed());
+                    if batch.is_empty() {
+                        crate::metrics::bare_entry();
+                    }
+                    self.submit(&term, batch, &slots).await;
+                }
+                () = self.sleep_until(lingers_until) => {}
+                () = self.0.wake.notified() => {}
+                () = slots.freed.notified() => {}
+                _ = progress.changed() => {}
+            }
+        }
+    }
+
+    /// See [`Queue::next`].
+    fn next(&self, under_way: usize) -> Option<Vec<Waiting<ReplyTo>>> {
+        let mut state = self.lock();
+        for _ in 0..state.queue.forget(ReplyTo::is_given_up) {
+            crate::metrics::given_up();
+        }
+        state.queue.next(self.0.began.elapsed(), under_way)
+    }
+
+    fn stamp(&self, term: &Term<'_>) -> Timestamp {
+        let time = term.clock.now();
+        self.lock().hold = term.clock.hold();
+        time
+    }
+
+    /// By the machine's own clock, also when the partition's is virtual.
+    async fn sleep_until(&self, at: Option<Duration>) {
+        match at {
+            Some(at) => tokio::time::sleep_until(self.0.began + at).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    async fn submit(&self, term: &Term<'_>, batch: Vec<Waiting<ReplyTo>>, slots: &Arc<Slots>) {
+        let time = self.stamp(term);
+        // Never below what is in force: what was applied last is not older than what this node was told.
+        let level = term.level.in_term(term.term).max(term.feed.progress().borrow().level);
+        let payload = entry::encode(time, batch.iter().map(|waiting| &waiting.commands), level);
+        let commands = batch.iter().map(|waiting| waiting.commands.count()).sum();
+        crate::metrics::proposed(commands, payload.len());
+        let started = Instant::now();
+        let slot = Slots::take(slots);
+        let partition = self.0.partition;
+        // In this order entries enter the log, so that their times never step back.
+        match term.group.submit(term.term, payload).await {
+            Ok(pending) => {
+                let this = self.clone();
+                tokio::spawn(async move {
+                    let outcome = pending.outcome().await;
+                    if outcome.is_ok() {
+                        this.lock().queue.decided(this.0.began.elapsed(), started - this.0.began, commands);
+                    }
+                    drop(slot);
+                    crate::metrics::decided(started.elapsed(), outcome.is_ok());
+                    reply::answer(partition, batch, outcome);
+                });
+            }
+            Err(error) => {
+                drop(slot);
+                crate::metrics::decided(started.elapsed(), false);
+                reply::answer(partition, batch, Err(error));
+                // The end of the term is about to be told; until then do not spin.
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.state.lock().expect("the queue's lock is never held over a panic")
+    }
+}
+
+/// How many entries are under way.
+#[derive(Default)]
+struct Slots {
+    taken: std::sync::atomic::AtomicUsize,
+    freed: Notify,
+}
+
+impl Slots {
+    fn under_way(&self) -> usize {
+        self.taken.load(std::sync::atomic::Ordering::Acquire)
+    }
+
+    fn take(this: &Arc<Slots>) -> Slot {
+        this.taken.fetch_add(1, std::sync::atomic::Ordering::AcqRel);
+        Slot(this.clone())
+    }
+}
+
+struct Slot(Arc<Slots>);
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.0.taken.fetch_sub(1, std::sync::atomic::Ordering::AcqRel);
+        self.0.freed.notify_one();
+    }
+}

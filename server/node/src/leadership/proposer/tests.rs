@@ -1,0 +1,94 @@
+//! What is refused, given up and answered.
+
+use scheduler::command::{Cancel, Command, Schedule, When};
+use scheduler::reply::Reply;
+
+use super::*;
+use crate::replica::machine::Answers;
+
+fn cancel(id: &str) -> Kind {
+    Kind::Cancel(Cancel { id: id.into(), ..Default::default() })
+}
+
+fn proposer(queue_bytes_max: usize) -> Proposer {
+    let config = ProposerConfig { entry_bytes_max: 1_024, outstanding_max: 3, queue_bytes_max };
+    Proposer::new(7, config, DiskGuard::none())
+}
+
+#[test]
+fn only_the_leader_takes_commands_and_says_who_else_does() {
+    let proposer = proposer(1 << 20);
+    proposer.follow(Some("10.0.0.2:7300".into()));
+    match proposer.propose(cancel("a")) {
+        Err(Error::NotLeader { partition: 7, leader: Some(leader) }) => assert_eq!(leader, "10.0.0.2:7300"),
+        other => panic!("{:?}", other.map(drop)),
+    }
+    proposer.lead();
+    assert!(proposer.propose(cancel("a")).is_ok());
+    proposer.stop();
+    assert!(matches!(proposer.propose(cancel("a")), Err(Error::ShuttingDown)));
+}
+
+#[tokio::test]
+async fn losing_leadership_refuses_what_was_not_proposed() {
+    let proposer = proposer(1 << 20);
+    proposer.lead();
+    let awaited = proposer.propose(cancel("a")).expect("queued");
+    proposer.follow(None);
+    assert!(matches!(awaited.answer().await, Err(Error::NotLeader { leader: None, .. })));
+    assert_eq!(proposer.queued_bytes(), 0);
+}
+
+#[test]
+fn the_queue_is_bounded_by_bytes() {
+    let proposer = proposer(200);
+    proposer.lead();
+    let big = || Kind::Schedule(Schedule { payload: vec![0; 150].into(), ..Default::default() });
+    let kept = proposer.propose(big()).expect("one always fits");
+    match proposer.propose(big()) {
+        Err(Error::Overloaded { retry_after, .. }) => assert!(!retry_after.is_zero()),
+        other => panic!("{:?}", other.map(drop)),
+    }
+    assert_eq!(proposer.next(0).expect("a batch").len(), 1);
+    assert!(proposer.propose(big()).is_ok());
+    drop(kept);
+}
+
+#[test]
+fn what_a_client_gave_up_is_not_proposed_and_what_the_node_needs_is() {
+    let proposer = proposer(1 << 20);
+    proposer.lead();
+    drop(proposer.propose(cancel("given up")).expect("queued"));
+    assert!(proposer.next(0).is_none());
+    assert_eq!(proposer.queued_bytes(), 0);
+    drop(proposer.propose_internal(cancel("the node's own")).expect("queued"));
+    drop(proposer.propose(cancel("given up, but too late")).expect("queued"));
+    assert_eq!(proposer.next(0).expect("a batch").len(), 2);
+}
+
+#[tokio::test]
+async fn commands_in_bulk_get_their_own_replies() {
+    let proposer = proposer(1 << 20);
+    proposer.lead();
+    let mut two = Commands::of(cancel("b"));
+    assert!(two.push(&Command { kind: Some(cancel("c")) }, proposer.bulk_bytes_max()));
+    let first = proposer.propose(cancel("a")).expect("queued");
+    let bulk = proposer.propose_all(two).expect("queued");
+    let last = proposer.propose(cancel("d")).expect("queued");
+    let replies = ["a", "b", "c", "d"].map(|id| Reply::Business(id.into()));
+    let answers = Answers { time: Timestamp::MIN, replies: replies.to_vec() };
+    reply::answer(7, proposer.next(0).expect("a batch"), Ok(raft::Proposed { index: 1, reply: answers }));
+    assert_eq!(first.answer().await.expect("applied").reply, replies[0]);
+    assert_eq!(bulk.replies().await.expect("applied"), replies[1..3]);
+    assert_eq!(last.answer().await.expect("applied").reply, replies[3]);
+}
+
+#[test]
+fn while_time_is_held_moments_counted_from_now_are_refused() {
+    let proposer = proposer(1 << 20);
+    proposer.lead();
+    proposer.lock().hold = Some("clocks differ".into());
+    let schedule = |when| Kind::Schedule(Schedule { when: Some(when), ..Default::default() });
+    assert!(matches!(proposer.propose(schedule(When::After(5))), Err(Error::ClockHeld { .. })));
+    assert!(proposer.propose(schedule(When::At(5))).is_ok());
+}

@@ -1,0 +1,54 @@
+//! One node without its client port: the replicas of all partitions, the work of a leader, and what the node knows about
+//! the other nodes. The request handlers in the crates above reach all of it through [`Node`].
+//!
+//! # Invariants
+//!
+//! - `time::clock` is the only module of the server that reads the wall clock. A leader puts the time into each log entry,
+//!   and nothing after the commit compares with a clock.
+//! - Overload is rejected before a command is proposed. Every queue has a limit.
+//! - `wire` is the only module that maps errors to gRPC codes and HTTP statuses.
+//! - A row or an entry that cannot be read halts the replica.
+//!
+//! # Modules, in reading order
+//!
+//! A module imports only modules that are above it in this list.
+//!
+//! - [`config`]: the options, their sources and their bounds.
+//! - [`error`], [`validate`]: the errors of a call, and the checks of request fields.
+//! - [`time`]: the clock and the time zone data.
+//! - [`alerts`], [`metrics`]: reports to operators.
+//! - [`wire`]: errors, timestamps and receipts in the types of the protocol.
+//! - [`security`]: API keys, TLS and encryption keys.
+//! - [`ports`]: limits on connections and request bodies.
+//! - [`replica`]: the state machine of a partition, and what it keeps in memory.
+//! - [`leadership`]: the tasks of a leader, which propose commands and dispatch triggers.
+//! - [`partition`]: one partition on this node. Handlers read its rows and commit commands through it.
+//! - [`cluster`]: state that nodes exchange outside the log, such as clocks, feature levels and quotas.
+//! - [`call`]: the deadline and origin of a call.
+//! - [`Node`]: all of the above, composed.
+//! - [`admission`]: the checks before a leader accepts new triggers.
+//! - [`health`]: alarms and warnings.
+//! - [`peers`]: requests to and from other nodes.
+//! - [`tasks`]: opens a node, and lists its background tasks.
+
+pub mod admission;
+pub mod alerts;
+pub mod call;
+pub mod cluster;
+pub mod config;
+pub mod error;
+pub mod health;
+pub mod leadership;
+pub mod metrics;
+mod node;
+pub mod partition;
+pub mod peers;
+pub mod ports;
+pub mod replica;
+pub mod security;
+pub mod tasks;
+pub mod time;
+pub mod validate;
+pub mod wire;
+
+pub use node::Node;

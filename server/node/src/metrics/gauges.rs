@@ -1,0 +1,71 @@
+//! Writes the metrics that are read at scrape time, in the text format of Prometheus.
+
+use std::fmt::Write;
+
+/// A page being written.
+pub struct Page {
+    text: String,
+    /// Of every line.
+    labels: String,
+    name: &'static str,
+}
+
+impl Page {
+    pub fn new(labels: &[(&str, String)]) -> Page {
+        Page { text: String::new(), labels: written(labels), name: "" }
+    }
+
+    /// Returns the finished page.
+    pub fn into_text(self) -> String {
+        self.text
+    }
+
+    /// Begins a gauge.
+    pub fn gauge(&mut self, name: &'static str, help: &str) {
+        self.begin(name, help, "gauge");
+    }
+
+    /// Begins a counter.
+    pub fn counter(&mut self, name: &'static str, help: &str) {
+        self.begin(name, help, "counter");
+    }
+
+    fn begin(&mut self, name: &'static str, help: &str, kind: &str) {
+        self.name = name;
+        // Writing to a string does not fail.
+        let _ = writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+    }
+
+    /// A value of what was begun last.
+    pub fn value(&mut self, labels: &[(&str, String)], value: f64) {
+        let (name, of_all, own) = (self.name, &self.labels, written(labels));
+        let comma = if own.is_empty() { "" } else { "," };
+        let _ = writeln!(self.text, "{name}{{{of_all}{comma}{own}}} {value}");
+    }
+}
+
+fn written(labels: &[(&str, String)]) -> String {
+    let escaped = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+    let labels = labels.iter().map(|(key, value)| format!("{key}=\"{}\"", escaped(value)));
+    labels.collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Turns red when `written` leaves quotes as they are.
+    #[test]
+    fn a_page_is_what_prometheus_reads() {
+        let mut page = Page::new(&[("cluster", "the \"old\\new\" one".into())]);
+        page.gauge("bosingak_things", "How many");
+        page.value(&[("partition", "3".into())], 1.5);
+        page.value(&[], 0.0);
+        let labels = r#"cluster="the \"old\\new\" one""#;
+        let expected = format!(
+            "# HELP bosingak_things How many\n# TYPE bosingak_things gauge\n\
+             bosingak_things{{{labels},partition=\"3\"}} 1.5\nbosingak_things{{{labels}}} 0\n"
+        );
+        assert_eq!(page.text, expected);
+    }
+}

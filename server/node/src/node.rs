@@ -1,0 +1,418 @@
+//! The state of one node, which its tasks and all request handlers share.
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use prost::Message;
+use scheduler::time::Timestamp;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+use crate::call::Call;
+use crate::cluster::clocks::{Clocks, Verdict};
+use crate::cluster::drained::Drained;
+use crate::cluster::feature_levels::Levels;
+use crate::cluster::forward::{self, Forwarder};
+use crate::cluster::pins::Pins;
+use crate::cluster::quota::Quotas;
+use crate::cluster::reports::Reports;
+use crate::cluster::reserved_topics::ReservedTopics;
+use crate::config::Config;
+use crate::error::Error;
+use crate::leadership::late_triggers::LateTriggers;
+use crate::partition::Partition;
+use crate::ports::{PeerTransport, Ports};
+use crate::replica::disk::DiskGuard;
+use crate::replica::feed::Feed;
+use crate::replica::machine::Adapter;
+use crate::replica::recount::Recounter;
+use crate::replica::routing;
+use crate::security::api_keys::Keys;
+use crate::security::payload_keys::Keyring;
+use crate::security::tls::Tls;
+use crate::security::vault::Vault;
+use crate::time::clock::Clock;
+use crate::time::zones::Zones;
+
+/// How long a node, or a replica on one that answers, may be silent. Nodes ask each other more than once a second.
+pub const SILENT_MAX: Duration = Duration::from_secs(3);
+
+/// What every service shares; cheap to clone.
+#[derive(Clone)]
+pub struct Node(Arc<Shared>);
+
+/// A handle that does not keep the node alive.
+pub(crate) struct WeakNode(Weak<Shared>);
+
+impl WeakNode {
+    pub fn upgrade(&self) -> Option<Node> {
+        self.0.upgrade().map(Node)
+    }
+}
+
+struct Shared {
+    config: Config,
+    clock: Clock,
+    zones: Zones,
+    raft: raft::Node<Adapter>,
+    partitions: Vec<Partition>,
+    tls: Arc<Tls>,
+    ports: Ports,
+    reports: Reports,
+    quotas: Quotas,
+    reserved_topics: ReservedTopics,
+    forwarder: Forwarder,
+    keys: Keys,
+    disk: DiskGuard,
+    late: LateTriggers,
+    levels: Levels,
+    gift_vault: Option<Vault>,
+    drained: Drained,
+    pins: Pins,
+    clocks: Clocks,
+    /// A shutdown has begun; streams go on until `stopping`.
+    leaving: CancellationToken,
+    stopping: CancellationToken,
+    /// Nodes of the same process, this one among them: they share a virtual clock.
+    companions: OnceLock<Vec<Weak<Shared>>>,
+}
+
+impl Node {
+    /// Opens the data directory, and starts Raft on the peer port.
+    pub async fn open(config: Config, me: raft::Member, listener: TcpListener, clock: Clock) -> anyhow::Result<Node> {
+        let (tls, reports) = (Tls::open(&config)?, Reports::default());
+        let ports = Ports::new(&config)?;
+        let transport = PeerTransport { tls: tls.clone(), port: ports.peers.clone() };
+        let zones = Zones::open(config.time_zone_database.as_deref())?;
+        let (quotas, keyring) = (Quotas::default(), Keyring::of(config.payload_key_directory.as_deref())?);
+        let recounter = Recounter::start()?;
+        let feeds: Vec<Arc<Feed>> = (0..config.partitions).map(|p| Feed::new(p, recounter.clone())).collect();
+        let raft = raft::Node::open(raft_config(&config, me.clone(), transport), listener, {
+            let feeds = feeds.clone();
+            move |partition| Adapter::new(feeds[partition as usize].clone())
+        })
+        .await?;
+        let disk = DiskGuard::new(config.free_space_min_bytes);
+        disk.measure(&config.data);
+        raft.set_full(disk.check().is_err());
+        let late = LateTriggers::default();
+        let partitions: Vec<Partition> = raft
+            .groups()
+            .iter()
+            .zip(feeds)
+            .map(|(group, feed)| {
+                let (disk, late, clock) = (disk.clone(), late.clone(), clock.clone());
+                Partition::new(me.node, group.clone(), feed, &config, disk, late, clock, keyring.clone())
+            })
+            .collect();
+        let drained = Drained::default();
+        let is_drained = crate::cluster::drained::is_marked(&config.data);
+        if is_drained {
+            tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to take it back", me.node);
+        }
+        drained.set(me.node, is_drained);
+        raft.set_draining(is_drained);
+        let keys = Keys::open(config.api_keys_file.as_deref())?;
+        let may_create = crate::security::preflight::may_create_gift_key(&config);
+        let gift_vault = config.gift_key_file.as_deref().map(|file| Vault::open(file, may_create)).transpose()?;
+        Ok(Node(Arc::new(Shared {
+            zones,
+            forwarder: Forwarder::new(keys.clone(), tls.clone(), raft.clone()),
+            tls,
+            ports,
+            reports,
+            quotas,
+            reserved_topics: ReservedTopics::default(),
+            keys,
+            drained,
+            pins: Pins::open(&config.data, config.partitions),
+            clocks: Clocks::default(),
+            leaving: CancellationToken::new(),
+            stopping: CancellationToken::new(),
+            companions: OnceLock::new(),
+            config,
+            clock,
+            raft,
+            partitions,
+            disk,
+            late,
+            levels: Levels::default(),
+            gift_vault,
+        })))
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakNode {
+        WeakNode(Arc::downgrade(&self.0))
+    }
+
+    /// Its configuration.
+    pub fn config(&self) -> &Config {
+        &self.0.config
+    }
+
+    /// Its clocks.
+    pub fn clock(&self) -> &Clock {
+        &self.0.clock
+    }
+
+    /// The present as clients are told: that of its clock, or the newest time in a log when that is later.
+    pub fn present(&self) -> Timestamp {
+        let watermarks = self.0.partitions.iter().map(|partition| partition.feed().watermark());
+        watermarks.fold(self.0.clock.wall(), Timestamp::max)
+    }
+
+    /// Its time zones.
+    pub fn zones(&self) -> &Zones {
+        &self.0.zones
+    }
+
+    /// Its groups.
+    pub fn raft(&self) -> &raft::Node<Adapter> {
+        &self.0.raft
+    }
+
+    /// Its partitions, by number.
+    pub fn partitions(&self) -> &[Partition] {
+        &self.0.partitions
+    }
+
+    /// What the builds of the other nodes know.
+    pub fn levels(&self) -> &Levels {
+        &self.0.levels
+    }
+
+    /// Who may call.
+    pub fn keys(&self) -> &Keys {
+        &self.0.keys
+    }
+
+    /// Its certificates.
+    pub fn tls(&self) -> &Arc<Tls> {
+        &self.0.tls
+    }
+
+    /// Returns the limits and connections of its ports.
+    pub fn ports(&self) -> &Ports {
+        &self.0.ports
+    }
+
+    /// What the nodes report about their files.
+    pub fn reports(&self) -> &Reports {
+        &self.0.reports
+    }
+
+    /// Its keys of sealed payloads.
+    pub fn keyring(&self) -> &Keyring {
+        self.0.partitions[0].keyring()
+    }
+
+    /// Returns whether a business of the namespace uses this topic, so that callers may not schedule work on it.
+    pub(crate) fn is_reserved_topic(&self, namespace: &str, topic: &str) -> bool {
+        self.0.reserved_topics.contains(self.partitions(), namespace, topic)
+    }
+
+    /// What namespaces use of their quotas.
+    pub fn quotas(&self) -> &Quotas {
+        &self.0.quotas
+    }
+
+    /// Connections to other nodes.
+    pub fn forwarder(&self) -> &Forwarder {
+        &self.0.forwarder
+    }
+
+    /// Whether the disk has room.
+    pub fn disk(&self) -> &DiskGuard {
+        &self.0.disk
+    }
+
+    /// What was late most recently in the partitions led here.
+    pub fn late(&self) -> &LateTriggers {
+        &self.0.late
+    }
+
+    /// The partition a trigger lives in.
+    pub fn partition_of(&self, namespace: &str, id: &str) -> &Partition {
+        let number = routing::partition(namespace, id, self.0.config.partitions);
+        &self.0.partitions[number as usize]
+    }
+
+    /// The partition of a slot.
+    ///
+    /// # Panics
+    ///
+    /// Never: whatever the slot, the partition is one of them.
+    pub fn partition_of_slot(&self, slot: u16) -> &Partition {
+        &self.0.partitions[usize::from(slot) % self.0.partitions.len()]
+    }
+
+    /// Returns the key that encrypts codes and links. Fails if `gift.key_file` is not set.
+    pub fn gift_vault(&self) -> Result<&Vault, Error> {
+        self.0.gift_vault.as_ref().ok_or(Error::NotConfigured { what: "gift.key_file" })
+    }
+
+    /// Forwards a request to the leader of a partition, and returns the response. Returns `None` if this node leads.
+    pub async fn forward_to_leader<R: proto::calls::Request>(
+        &self,
+        partition: &Partition,
+        message: &R,
+        call: Call,
+    ) -> Result<Option<R::Response>, Error> {
+        if partition.proposer().is_leading() {
+            return Ok(None);
+        }
+        let error = partition.not_leader();
+        let Some(leader) = call.pass_on_to(&error) else { return Err(error) };
+        let channel = self.forwarder().channel(&leader)?;
+        let request = call.passed_on(message.encode_to_vec().into());
+        // Passing on is rare and its future is kilobytes: those who are answered here do not carry it.
+        let answer = Box::pin(forward::pass_on(channel, R::CALL.path, request)).await.map_err(|error| match error {
+            Error::Passed(status) if status.code() == tonic::Code::Unimplemented => {
+                Error::UpgradeUnfinished { partition: partition.number() }
+            }
+            error => error,
+        })?;
+        let unreadable = |error| Error::Internal(format!("the leader's answer to {}: {error}", R::CALL.name));
+        R::Response::decode(answer).map(Some).map_err(unreadable)
+    }
+
+    /// A partition by its number.
+    ///
+    /// # Errors
+    ///
+    /// There is no such partition.
+    pub fn partition(&self, number: u32) -> Result<&Partition, Error> {
+        self.0.partitions.get(number as usize).ok_or_else(|| {
+            let count = self.0.partitions.len();
+            Error::invalid("partition", format!("expected 0 to {}, got {number}", count - 1))
+        })
+    }
+
+    /// Introduces the nodes of one process to each other. Only the first time counts.
+    pub fn introduce(nodes: &[Node]) {
+        for node in nodes {
+            let companions = nodes.iter().map(|one| Arc::downgrade(&one.0)).collect();
+            let _ = node.0.companions.set(companions);
+        }
+    }
+
+    /// The nodes of this process, this one among them.
+    pub fn companions(&self) -> Vec<Node> {
+        match self.0.companions.get() {
+            Some(companions) => companions.iter().filter_map(Weak::upgrade).map(Node).collect(),
+            None => vec![self.clone()],
+        }
+    }
+
+    /// Ends when the node is about to stop.
+    pub async fn stopping(&self) {
+        self.0.stopping.cancelled().await;
+    }
+
+    /// Marks the start of a shutdown, so that load balancers send calls elsewhere.
+    pub fn begin_leaving(&self) {
+        self.0.leaving.cancel();
+    }
+
+    /// Rejects new commands, and ends all streams.
+    pub fn begin_stopping(&self) {
+        self.partitions().iter().for_each(|partition| partition.proposer().stop());
+        self.0.stopping.cancel();
+    }
+
+    /// Whether a shutdown has begun.
+    pub fn is_leaving(&self) -> bool {
+        self.0.leaving.is_cancelled() || self.0.stopping.is_cancelled()
+    }
+
+    /// Whether load balancers should send calls here: it is neither drained nor shutting down.
+    pub fn wants_calls(&self) -> bool {
+        !self.is_leaving() && !self.0.drained.contains(self.0.raft.id())
+    }
+
+    /// Off which nodes an operator took leadership.
+    pub fn drained(&self) -> &Drained {
+        &self.0.drained
+    }
+
+    /// Returns the leaders that an operator chose.
+    pub fn pins(&self) -> &Pins {
+        &self.0.pins
+    }
+
+    /// Returns the measured offsets of the other nodes' clocks.
+    pub(crate) fn clocks(&self) -> &Clocks {
+        &self.0.clocks
+    }
+
+    /// Compares the clocks of all members.
+    pub(crate) fn clock_verdict(&self) -> Verdict {
+        self.0.clocks.verdict(self.0.raft.id(), &self.0.raft.members(), self.0.clock.mono())
+    }
+
+    /// Whether every partition is up here and has a leader.
+    pub fn is_ready(&self) -> bool {
+        self.partitions().iter().all(|partition| partition.group().store().is_some() && partition.has_leader())
+    }
+
+    /// Waits until every partition is up here and has a leader.
+    pub async fn ready(&self) {
+        for partition in self.partitions() {
+            partition.led().await;
+        }
+    }
+
+    /// Partitions whose canary is overdue, and since when the newest one that came through was due.
+    pub fn overdue_canaries(&self) -> Vec<(u32, Duration)> {
+        let overdue = |partition: &Partition| Some((partition.number(), partition.canary_overdue()?));
+        self.partitions().iter().filter_map(overdue).collect()
+    }
+
+    /// Members that have not answered lately, by number.
+    pub fn unreachable(&self) -> Vec<u64> {
+        let silences = self.0.raft.silences().into_iter();
+        silences.filter(|(_, silence)| *silence > SILENT_MAX).map(|(node, _)| node).collect()
+    }
+}
+
+/// Whether others reach this node by what it takes for its addresses. One that joined was named by an operator, maybe by addresses that it does
+/// not know of; and nobody is reached at 0.0.0.0.
+fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
+    let told = config.advertise_client.is_some() && config.advertise_peers.is_some();
+    let somewhere =
+        |endpoint: &str| endpoint.parse::<SocketAddr>().map_or(true, |address| !address.ip().is_unspecified());
+    (told || !config.join) && somewhere(&member.endpoint) && somewhere(&member.peer_endpoint)
+}
+
+/// The shortest and the longest time between two looks at whether a checkpoint is due.
+const CHECKPOINTS_LOOKED_AT: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(5));
+
+fn raft_config(config: &Config, member: raft::Member, transport: PeerTransport) -> raft::Config {
+    raft::Config {
+        transport: Arc::new(transport),
+        announce: knows_its_addresses(config, &member),
+        partitions: config.partitions,
+        timing: raft::Timing {
+            heartbeat: config.heartbeat,
+            election_min: config.election_min,
+            election_max: config.election_max,
+        },
+        checkpoints: raft::Checkpoints {
+            log_bytes: config.checkpoint_log_bytes,
+            age: config.checkpoint_age,
+            log_bytes_max: config.log_max_bytes,
+            // A short age is kept to, and not looked at too late.
+            interval: (config.checkpoint_age / 4).clamp(CHECKPOINTS_LOOKED_AT.0, CHECKPOINTS_LOOKED_AT.1),
+            ..Default::default()
+        },
+        log: raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() },
+        sync_delay: config.sync_delay,
+        store: raft::StoreConfig {
+            memory_bytes: usize::try_from(config.cache_bytes + config.write_buffer_bytes).unwrap_or(usize::MAX),
+            write_buffer_bytes: usize::try_from(config.write_buffer_bytes).unwrap_or(usize::MAX),
+            ..Default::default()
+        },
+        ..raft::Config::new(config.cluster.clone(), member, config.data.clone())
+    }
+}

@@ -1,0 +1,92 @@
+//! Commands of the business domains: proposed here, answered in the domains' words.
+
+use bytes::Bytes;
+use domain::{Answered, Business, Command, Kind, Own, Refusal, Reply};
+use prost::Message;
+use scheduler::command::{Business as Wrapped, Kind as Proposed};
+use scheduler::reply::{Refusal as Refused, Reply as Answer};
+
+use super::Partition;
+use crate::error::Error;
+use crate::validate::Violations;
+
+impl Partition {
+    /// Proposes a command of the scheduler, and waits until a majority has stored it. A rejection is an error.
+    pub async fn decide(&self, command: Proposed) -> Result<Answer, Error> {
+        self.proposer().propose(command)?.answer().await?.accepted(self.number())
+    }
+
+    /// Proposes a command of gifts, products, shops or payments, and waits until a majority has stored it. A rejection
+    /// is an error.
+    pub async fn commit(&self, namespace: &str, kind: Kind) -> Result<Reply, Error> {
+        let mut v = Violations::new();
+        v.not_reserved_namespace("namespace", namespace);
+        v.finish(())?;
+        let command = Proposed::Business(Wrapped { namespace: namespace.to_owned(), body: encode(kind) });
+        reply_of(self.decide(command).await)
+    }
+
+    /// Like [`commit`](Self::commit), for a business that has its own command and answer types.
+    pub async fn commit_as<B: Business>(
+        &self,
+        namespace: &str,
+        command: B::Command,
+    ) -> Result<Answered<B::Answer>, Error> {
+        require_level(self, B::LEVEL)?;
+        self.commit(namespace, Kind::Own(Own::of::<B>(&command))).await?.own::<B>().map_err(unreadable)
+    }
+
+    /// Like [`commit_as`](Self::commit_as), for small commands that must succeed while the disk is low, such as an audit
+    /// entry or the end of a session.
+    pub async fn commit_despite_disk<B: Business>(
+        &self,
+        namespace: &str,
+        command: B::Command,
+    ) -> Result<Answered<B::Answer>, Error> {
+        require_level(self, B::LEVEL)?;
+        let answer = self.proposer().propose_internal(wrapped::<B>(namespace, &command))?.answer().await?;
+        reply_of(answer.accepted(self.number()))?.own::<B>().map_err(unreadable)
+    }
+}
+
+/// Wraps the command of a business for a log entry.
+pub fn wrapped<B: Business>(namespace: &str, command: &B::Command) -> Proposed {
+    Proposed::Business(Wrapped { namespace: namespace.to_owned(), body: encode(Kind::Own(Own::of::<B>(command))) })
+}
+
+/// Rejects a request until the feature level that it needs is in force in the partition.
+pub fn require_level(partition: &Partition, level: u32) -> Result<(), Error> {
+    if partition.writes_at() < level { Err(Error::UpgradeUnfinished { partition: partition.number() }) } else { Ok(()) }
+}
+
+fn reply_of(answer: Result<Answer, Error>) -> Result<Reply, Error> {
+    match answer.map_err(refused)? {
+        Answer::Business(body) => Reply::decode(body).map_err(unreadable),
+        other => Err(Error::Internal(format!("a business command was answered {other:?}"))),
+    }
+}
+
+fn unreadable(error: prost::DecodeError) -> Error {
+    Error::Internal(format!("the reply of a domain cannot be read: {error}"))
+}
+
+/// The bytes of a command.
+pub fn encode(kind: Kind) -> Bytes {
+    Command { kind: Some(kind) }.encode_to_vec().into()
+}
+
+/// A refusal in the domain's own words.
+pub fn refused(error: Error) -> Error {
+    match error {
+        Error::Refused { partition, refusal: Refused::Business(body) } => of_domain(partition, body),
+        other => other,
+    }
+}
+
+/// What a domain said when it refused.
+pub fn of_domain(partition: u32, body: Bytes) -> Error {
+    match Refusal::decode(body) {
+        Ok(refusal) => Error::Domain { partition, refusal },
+        Err(error) => Error::Internal(format!("the refusal of a domain cannot be read: {error}")),
+    }
+}

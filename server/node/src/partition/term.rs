@@ -1,0 +1,196 @@
+//! Runs the tasks of a leader for each term in which this node leads the partition.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use scheduler::machine::FEATURE_LEVEL;
+use scheduler::read;
+use scheduler::time::Timestamp;
+
+use super::{Partition, is_led, voters};
+use crate::leadership::leader_clock::LeaderClock;
+use crate::leadership::proposer::Term;
+use crate::leadership::{canary, dispatch, internal_executor};
+
+/// How long sessions of a lost term wait to be told who leads.
+const LEADER_KNOWN_WITHIN: Duration = Duration::from_millis(500);
+
+/// How long a leader that cannot go on waits for its term to end before it tries again to end it.
+const TERM_ENDS_WITHIN: Duration = Duration::from_secs(1);
+
+/// How long a term waits at its start for clocks that agree.
+const AGREE_WITHIN: Duration = Duration::from_secs(1);
+
+impl Partition {
+    /// Takes part for as long as the node runs: leads whenever elected.
+    pub async fn run(self) {
+        let mut leadership = self.0.group.leadership();
+        loop {
+            let now = leadership.borrow_and_update().clone();
+            crate::metrics::leader_changed();
+            if now.we_lead {
+                tracing::info!(partition = self.0.number, term = now.term, "leads");
+                self.0.proposer.lead();
+                self.0.leadership.send_replace(now.clone());
+                let ended = async {
+                    // A change that keeps term and leader is no end of the term.
+                    while leadership.changed().await.is_ok() {
+                        let new = leadership.borrow_and_update();
+                        if !new.we_lead || new.term != now.term {
+                            return;
+                        }
+                    }
+                };
+                let mut running = None;
+                tokio::select! {
+                    () = self.lead(now.term, &mut running) => {}
+                    () = ended => {}
+                }
+                self.0.dispatcher.send_replace(None);
+                *self.leader_clock_slot() = None;
+                self.0.proposer.follow(self.leader_endpoint());
+                self.0.caught_up.send_replace(false);
+                self.0.leadership.send_replace(raft::Leadership::default());
+                if let Some(running) = running {
+                    tokio::spawn(self.clone().part(running));
+                }
+                tracing::info!(partition = self.0.number, term = now.term, "leads no more");
+            } else {
+                self.0.proposer.follow(self.elsewhere(&now));
+                self.0.leadership.send_replace(now);
+                if leadership.changed().await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Ends the sessions of a term that is over. They are told who leads now, which takes an election to know; until then
+    /// they stay open and get nothing, since deliveries need the term.
+    async fn part(self, running: dispatch::Running) {
+        let mut leadership = self.0.group.leadership();
+        let known = leadership.wait_for(|now| is_led(self.0.node, now));
+        let _ = tokio::time::timeout(LEADER_KNOWN_WITHIN, known).await;
+        running.stop(self.leader_endpoint());
+    }
+
+    /// One term, until dropped.
+    async fn lead(&self, term: u64, running: &mut Option<dispatch::Running>) {
+        // What earlier terms left must be applied first: the first stamp has to be at or after the newest one in the log.
+        let first_index = loop {
+            match self.0.group.read_barrier().await {
+                Ok(index) => break index + 1,
+                Err(error) => {
+                    tracing::debug!(partition = self.0.number, term, %error, "waits to have applied earlier terms");
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
+            }
+        };
+        self.0.caught_up.send_replace(true);
+        let status = match self.read_local(|rows| read::status(rows)) {
+            Ok(status) => status,
+            Err(error) => {
+                tracing::error!(partition = self.0.number, term, %error, "cannot lead");
+                return self.give_up(term).await;
+            }
+        };
+        let voters = voters(&self.0.group);
+        let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), status.watermark(), voters));
+        for (node, sample) in self.samples().iter() {
+            clock.sample(*node, *sample);
+        }
+        *self.leader_clock_slot() = Some(clock.clone());
+        self.agree(&clock).await;
+        let replicas = self.0.group.status().replicas;
+        if !replicas.is_empty() && replicas.iter().all(|replica| replica.node == self.0.node) {
+            // There is nobody to ask what their build knows.
+            self.0.common_level.set(term, FEATURE_LEVEL);
+        }
+        let propose = self.0.proposer.run(Term {
+            term,
+            group: &self.0.group,
+            feed: &self.0.feed,
+            clock: &clock,
+            level: &self.0.common_level,
+        });
+        let dispatch = async {
+            let context = dispatch::Context {
+                partition: self.0.number,
+                term: scheduler::dispatcher::Term {
+                    epoch: status.epoch,
+                    term,
+                    first_index,
+                    watermark: status.watermark(),
+                },
+                group: self.0.group.clone(),
+                feed: self.0.feed.clone(),
+                clock: clock.clone(),
+                proposer: self.0.proposer.clone(),
+                late_bound: self.0.late_bound,
+                late: self.0.late.clone(),
+                keyring: self.0.keyring.clone(),
+            };
+            match dispatch::Running::start(context) {
+                Ok(started) => {
+                    self.0.dispatcher.send_replace(Some(started.handle()));
+                    running.insert(started).ended().await;
+                    self.0.dispatcher.send_replace(None);
+                }
+                Err(error) => tracing::error!(partition = self.0.number, %error, "no thread for the dispatcher"),
+            }
+            // A second one in this term would count its tokens from the start again.
+            self.give_up(term).await
+        };
+        let canary = canary::Term {
+            partition: (self.0.number, self.0.partitions),
+            canary: &self.0.canary,
+            proposer: &self.0.proposer,
+            feed: &self.0.feed,
+            clock: &clock,
+            dispatcher: self.0.dispatcher.subscribe(),
+        };
+        let internal = internal_executor::run(self.0.number, &self.0.feed, self.0.dispatcher.subscribe());
+        tokio::join!(propose, dispatch, canary.run(), internal);
+    }
+
+    /// Somebody else shall lead, or this node in a new term; until dropped.
+    async fn give_up(&self, term: u64) {
+        loop {
+            if !self.resign().await
+                && let Err(error) = self.0.group.end_term(term).await
+            {
+                tracing::warn!(partition = self.0.number, term, %error, "cannot end the term");
+            }
+            tokio::time::sleep(TERM_ENDS_WITHIN).await;
+        }
+    }
+
+    /// Waits a moment for clocks that agree, so that a term does not begin at the time at which the last one ended.
+    async fn agree(&self, clock: &LeaderClock) {
+        let give_up = tokio::time::Instant::now() + AGREE_WITHIN;
+        let mut now = clock.now();
+        while clock.hold().is_some() && tokio::time::Instant::now() < give_up {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            now = clock.now();
+        }
+        let fresh = self.0.feed.watermark() == Timestamp::MIN;
+        if clock.hold().is_some() && fresh {
+            // Nothing is pending that a wrong clock could fire, and a time near 1970 is of no use to anybody.
+            now = clock.accept();
+            tracing::warn!(partition = self.0.number, %now, "begins at this node's clock; no majority of clocks agreed");
+        }
+        self.0.proposer.set_hold(clock.hold());
+        tracing::debug!(partition = self.0.number, %now, "time of the term begins");
+    }
+
+    /// Hands leadership to any other voter that takes it; whether one did.
+    pub async fn resign(&self) -> bool {
+        let status = self.0.group.status();
+        for replica in status.replicas.iter().filter(|replica| replica.voter && replica.node != self.0.node) {
+            if self.0.group.transfer(replica.node).await.is_ok() {
+                return true;
+            }
+        }
+        false
+    }
+}

@@ -1,0 +1,119 @@
+//! What nodes ask each other beside raft: what time it is, how their canaries are and whether they are drained, what their build knows, how far
+//! they have applied, how healthy they are, which leaders are pinned, and to propose settings of a topic or a namespace.
+
+pub mod read_index;
+pub mod settings_sync;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use leader::time_rules::Sample;
+use prost::Message;
+use scheduler::machine::FEATURE_LEVEL;
+use scheduler::time::{Delay, Timestamp};
+
+use crate::cluster::protocol::{
+    ASK_APPLIED, ASK_CLOCK, ASK_HEALTH, ASK_LEVEL, ASK_REPORT, ASK_SET_NAMESPACE, ASK_SET_TOPIC, DRAINED, TELL_PINS,
+    TELL_SCHEDULED, UNKNOWN_QUESTION,
+};
+use crate::health::report::Report;
+use crate::node::{Node, WeakNode};
+use settings_sync::Change;
+
+/// How often the other nodes are asked.
+const ASK_EVERY: Duration = Duration::from_millis(800);
+/// For how long after the start of the node they are asked more often.
+const FRESH_FOR: Duration = Duration::from_secs(5);
+/// An answer that took longer says too little about the time.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(400);
+
+/// Answers the requests of other nodes.
+pub(crate) struct Responder(pub WeakNode);
+
+impl raft::CallHandler for Responder {
+    fn call(&self, _from: u64, request: Bytes) -> Result<Bytes, String> {
+        let node = &self.0.upgrade().ok_or("this node is stopping")?;
+        match request.split_first() {
+            Some((&ASK_CLOCK, _)) => Ok(clock_response(node)),
+            Some((&ASK_REPORT, _)) => node.reports().answer(),
+            Some((&ASK_LEVEL, _)) => Ok(FEATURE_LEVEL.to_be_bytes().to_vec().into()),
+            Some((&ASK_APPLIED, _)) => Ok(read_index::answer(node.partitions())),
+            Some((&ASK_SET_TOPIC, rest)) => set(node, rest, Change::Topic),
+            Some((&ASK_SET_NAMESPACE, rest)) => set(node, rest, Change::Namespace),
+            Some((&TELL_SCHEDULED, rest)) => node.quotas().hear(rest, node.clock().mono()).map(|()| Bytes::new()),
+            Some((&ASK_HEALTH, _)) => Ok(Report::of(node).encode_to_vec().into()),
+            Some((&TELL_PINS, rest)) => node.pins().receive(node.raft(), rest).map(|()| Bytes::new()),
+            _ => Err(format!("{UNKNOWN_QUESTION} of {} bytes", request.len())),
+        }
+    }
+}
+
+fn clock_response(node: &Node) -> Bytes {
+    let mut answer = node.clock().wall().as_millis().to_be_bytes().to_vec();
+    for partition in node.partitions().iter().filter(|partition| partition.leads()) {
+        let Some(age) = partition.canary_age() else { continue };
+        answer.extend(partition.number().to_be_bytes());
+        answer.extend(u32::try_from(age.as_millis()).unwrap_or(u32::MAX).to_be_bytes());
+    }
+    answer.extend(node.drained().contains(node.raft().id()).then_some(DRAINED));
+    answer.into()
+}
+
+fn set<C: Message + Default>(node: &Node, request: &[u8], change: fn(C) -> Change) -> Result<Bytes, String> {
+    let (partition, command) = request.split_first_chunk::<4>().ok_or("too short")?;
+    let partition = node.partitions().get(u32::from_be_bytes(*partition) as usize).ok_or("no such partition")?;
+    let command = C::decode(command).map_err(|error| error.to_string())?;
+    // The sender sees in its own replica whether the change was applied.
+    change(command).propose(partition).map(|_| Bytes::new()).map_err(|error| error.to_string())
+}
+
+/// Asks the other nodes for as long as this one runs. A virtual clock has none to compare with: then only who answers and who is drained counts.
+pub async fn ask(node: Node) {
+    let me = node.raft().id();
+    let started = tokio::time::Instant::now();
+    loop {
+        // At first the others are only starting too, and nothing can be stamped before a majority has answered.
+        let fresh = started.elapsed() < FRESH_FOR;
+        tokio::time::sleep(if fresh { ASK_EVERY / 16 } else { ASK_EVERY }).await;
+        node.raft().set_unhealthy(node.clock_verdict().wrong.contains(&me));
+        for member in node.raft().members().into_iter().filter(|member| member.node != me) {
+            let node = node.clone();
+            tokio::spawn(async move {
+                let (clock, partitions, drained) = (node.clock(), node.partitions(), node.drained());
+                let before = clock.mono();
+                let question = Bytes::from_static(&[ASK_CLOCK]);
+                let Ok(answer) = node.raft().call(member.node, question, ROUND_TRIP_MAX).await else { return };
+                let round_trip = clock.mono().saturating_sub(before);
+                let Some((ms, canaries)) = answer.split_first_chunk::<8>() else { return };
+                drained.set(member.node, canaries.as_chunks::<8>().1.contains(&DRAINED));
+                if round_trip > ROUND_TRIP_MAX || clock.is_virtual() {
+                    return;
+                }
+                let sample =
+                    Sample { wall: Timestamp::from_millis(u64::from_be_bytes(*ms)), mono: before + round_trip / 2 };
+                for (partition, age) in canaries_of(canaries) {
+                    if let Some(partition) = partitions.get(partition as usize) {
+                        partition.told_canary(age, sample.mono);
+                    }
+                }
+                let here = clock.wall();
+                let there = sample.wall.after(Delay::from_millis((round_trip / 2).as_millis() as u64));
+                let offset = there.as_millis() as f64 - here.as_millis() as f64;
+                crate::metrics::peer_clock(member.node, offset / 1_000.0, round_trip);
+                node.clocks().record(member.node, offset as i64, clock.mono());
+                for partition in partitions {
+                    partition.sample(member.node, sample);
+                }
+            });
+        }
+    }
+}
+
+/// Partitions and the ages of their canaries.
+pub fn canaries_of(bytes: &[u8]) -> impl Iterator<Item = (u32, Duration)> + '_ {
+    let (records, _) = bytes.as_chunks::<8>();
+    records.iter().map(|record| {
+        let [a, b, c, d, e, f, g, h] = *record;
+        (u32::from_be_bytes([a, b, c, d]), Duration::from_millis(u32::from_be_bytes([e, f, g, h]).into()))
+    })
+}

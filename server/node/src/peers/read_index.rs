@@ -1,0 +1,48 @@
+//! Lets a follower answer with everything that was acknowledged: it asks each leader how far it has applied, and waits until it is as far.
+//!
+//! Lists read every partition on the node that is asked, and followers hear of commits up to 20 ms late. Without this, a caller could
+//! miss the record that it has just written.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+
+use crate::call::Call;
+use crate::cluster::protocol::ASK_APPLIED;
+use crate::node::Node;
+use crate::partition::Partition;
+
+/// How long a read waits for leaders and replicas together.
+const WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// Waits until this node's replicas have every change that was acknowledged before the call.
+///
+/// A partition whose leader does not answer in time, or runs the first release, is read as it is here. So lists work without a majority.
+pub async fn catch_up(node: &Node, call: Call) {
+    let leaders = node
+        .partitions()
+        .iter()
+        .filter_map(|partition| partition.group().leadership().borrow().leader.as_ref().map(|leader| leader.node));
+    let others: BTreeSet<u64> = leaders.filter(|leader| *leader != node.raft().id()).collect();
+    let followed = join_all(others.into_iter().map(|leader| catch_up_with(node, leader)));
+    // A new leader may not have applied the end of the last term yet.
+    let led = join_all(node.partitions().iter().map(Partition::catch_up));
+    // A caller with a short deadline still gets its answer.
+    let _ = tokio::time::timeout(WAIT_MAX.min(call.left() / 2), async { tokio::join!(followed, led) }).await;
+}
+
+async fn catch_up_with(node: &Node, leader: u64) {
+    let Ok(answer) = node.raft().call(leader, Bytes::from_static(&[ASK_APPLIED]), WAIT_MAX).await else { return };
+    for (partition, index) in node.partitions().iter().zip(answer.as_chunks::<8>().0) {
+        if partition.group().store().is_some() {
+            let _ = partition.group().applied().wait_for(|applied| *applied >= u64::from_be_bytes(*index)).await;
+        }
+    }
+}
+
+/// The answer to [`ASK_APPLIED`]. A leader applies a change before it acknowledges it, and what any replica has applied is committed.
+pub fn answer(partitions: &[Partition]) -> Bytes {
+    partitions.iter().flat_map(|partition| partition.group().applied().borrow().to_be_bytes()).collect()
+}

@@ -1,0 +1,347 @@
+//! The connections of one port, and the choice of which one to close for room.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::sync::CancellationToken;
+
+use super::meter::BodyBudget;
+use super::{Limit, Trust};
+use crate::config::PortLimits;
+
+/// The estimated memory of a request in flight, without its headers and body.
+const REQUEST_BYTES: usize = 8 << 10;
+/// How long a new connection waits for the slot of a closed one before another is closed.
+const CLOSING_TIME: Duration = Duration::from_millis(100);
+
+/// The limits and the connections of one port.
+pub struct Port {
+    pub limits: PortLimits,
+    pub(super) connections_max: usize,
+    pub(super) bodies: Arc<BodyBudget>,
+    anonymous_max: usize,
+    slots: Arc<Semaphore>,
+    table: Mutex<Table>,
+    /// The sum of all [`Held`].
+    held_bytes: AtomicUsize,
+    hits: [AtomicU64; Limit::ALL.len()],
+}
+
+#[derive(Default)]
+struct Table {
+    /// The connections that may be closed, by the order of their latest request.
+    anonymous: BTreeMap<u64, Arc<Connection>>,
+    next_position: u64,
+    protected: usize,
+}
+
+/// The state that a connection shares with its requests.
+pub struct Connection {
+    pub port: Arc<Port>,
+    /// Cancelled when the port needs the connection's slot or memory.
+    pub evicted: CancellationToken,
+    /// The key in [`Table::anonymous`]. This and `is_protected` change only under the table's lock.
+    position: AtomicU64,
+    is_protected: AtomicBool,
+    held_bytes: AtomicUsize,
+    requests_begun: AtomicU64,
+    requests_ended: AtomicU64,
+}
+
+/// Counts a connection as open until it is dropped. It must live as long as the socket.
+pub struct Slot {
+    pub connection: Arc<Connection>,
+    _permit: OwnedSemaphorePermit,
+}
+
+/// Memory that counts against `limits.anonymous_budget` until this is dropped.
+pub struct Held {
+    connection: Arc<Connection>,
+    bytes: usize,
+}
+
+/// A request in flight on an anonymous connection.
+pub struct InFlight(Held);
+
+impl Port {
+    pub(super) fn new(most: usize, anonymous_max: usize, limits: PortLimits, bodies: Arc<BodyBudget>) -> Arc<Port> {
+        Arc::new(Port {
+            limits,
+            connections_max: most,
+            bodies,
+            anonymous_max,
+            slots: Arc::new(Semaphore::new(most)),
+            table: Mutex::default(),
+            held_bytes: AtomicUsize::new(0),
+            hits: Default::default(),
+        })
+    }
+
+    /// Returns a slot for a new connection. At the limit, it closes an anonymous connection and waits for its slot.
+    pub async fn admit(self: &Arc<Self>) -> Slot {
+        let mut permit = self.slots.clone().try_acquire_owned().ok();
+        let permit = loop {
+            if let Some(permit) = permit {
+                break permit;
+            }
+            self.evict_oldest(&mut self.table(), Limit::Connections);
+            permit =
+                tokio::time::timeout(CLOSING_TIME, self.slots.clone().acquire_owned()).await.ok().and_then(Result::ok);
+        };
+        let connection = Arc::new(Connection {
+            port: self.clone(),
+            evicted: CancellationToken::new(),
+            position: AtomicU64::new(0),
+            is_protected: AtomicBool::new(false),
+            held_bytes: AtomicUsize::new(0),
+            requests_begun: AtomicU64::new(0),
+            requests_ended: AtomicU64::new(0),
+        });
+        let mut table = self.table();
+        if table.anonymous.len() >= self.anonymous_max {
+            self.evict_oldest(&mut table, Limit::AnonymousConnections);
+        }
+        table.append(connection.clone());
+        Slot { connection, _permit: permit }
+    }
+
+    /// Counts a connection that was closed, or a request that was rejected.
+    pub fn hit(&self, limit: Limit) {
+        self.hits[limit as usize].fetch_add(1, Relaxed);
+    }
+
+    pub(super) fn hits(&self, limit: Limit) -> u64 {
+        self.hits[limit as usize].load(Relaxed)
+    }
+
+    pub(super) fn open(&self) -> usize {
+        self.connections_max - self.slots.available_permits()
+    }
+
+    pub(super) fn anonymous(&self) -> usize {
+        self.table().anonymous.len()
+    }
+
+    pub(super) fn held_bytes(&self) -> usize {
+        self.held_bytes.load(Relaxed)
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Prefers a connection without a request in flight, but only in the older half: a new one has none either.
+    fn evict_oldest(&self, table: &mut Table, limit: Limit) {
+        let mut older = table.anonymous.iter().take(table.anonymous.len() / 2);
+        let chosen = older.find(|(_, connection)| !connection.is_busy()).or(table.anonymous.first_key_value());
+        if let Some(position) = chosen.map(|(position, _)| *position) {
+            self.evict(table, position, limit);
+        }
+    }
+
+    fn evict_largest(&self) {
+        let mut table = self.table();
+        let held = table.anonymous.iter().map(|(position, one)| (one.held_bytes.load(Relaxed), *position));
+        // Connections that are already closing are not in the table, so their memory closes no others.
+        let is_over = held.clone().map(|(bytes, _)| bytes).sum::<usize>() > self.limits.anonymous_budget_bytes;
+        let largest = held.min_by_key(|(bytes, _)| std::cmp::Reverse(*bytes));
+        if let Some((_, position)) = largest.filter(|_| is_over) {
+            self.evict(&mut table, position, Limit::AnonymousBudget);
+        }
+    }
+
+    fn evict(&self, table: &mut Table, position: u64, limit: Limit) {
+        if let Some(connection) = table.anonymous.remove(&position) {
+            self.hit(limit);
+            connection.evicted.cancel();
+        }
+    }
+}
+
+impl Table {
+    fn append(&mut self, connection: Arc<Connection>) {
+        self.next_position += 1;
+        connection.position.store(self.next_position, Relaxed);
+        self.anonymous.insert(self.next_position, connection);
+    }
+
+    fn remove(&mut self, connection: &Connection) -> Option<Arc<Connection>> {
+        self.anonymous.remove(&connection.position.load(Relaxed))
+    }
+}
+
+impl Connection {
+    pub fn is_protected(&self) -> bool {
+        self.is_protected.load(Relaxed)
+    }
+
+    /// Exempts the connection from eviction, if the share of such callers has room. The last eighth of the port is
+    /// never protected, so a new caller can always get in.
+    pub(super) fn protect(&self, trust: Trust) {
+        let eighths = match trust {
+            _ if self.is_protected() => return,
+            Trust::Anonymous => return,
+            Trust::Key => 6,
+            Trust::Essential => 7,
+        };
+        let mut table = self.port.table();
+        if table.protected < self.port.connections_max * eighths / 8 && table.remove(self).is_some() {
+            table.protected += 1;
+            self.is_protected.store(true, Relaxed);
+        }
+    }
+
+    /// Registers a request, unless the connection is protected.
+    pub fn begin_request<B>(self: &Arc<Self>, request: &http::Request<B>) -> Option<InFlight> {
+        if self.is_protected() {
+            return None;
+        }
+        self.requests_begun.fetch_add(1, Relaxed);
+        {
+            let mut table = self.port.table();
+            if let Some(this) = table.remove(self) {
+                table.append(this);
+            }
+        }
+        let target = request.uri().path_and_query().map_or(0, |target| target.as_str().len());
+        let header = |(name, value): (&http::HeaderName, &http::HeaderValue)| name.as_str().len() + value.len() + 128;
+        Some(InFlight(self.hold(REQUEST_BYTES + target + request.headers().iter().map(header).sum::<usize>())))
+    }
+
+    /// Marks the connection as busy for the rest of its life. A WebSocket has no further requests.
+    pub fn mark_upgraded(&self) {
+        self.requests_begun.fetch_add(1, Relaxed);
+    }
+
+    /// Resolves when the connection is anonymous and has had no request in flight for a whole `limits.idle_timeout`.
+    pub async fn idle(&self) {
+        while !self.is_protected() {
+            let ended = self.requests_ended.load(Relaxed);
+            tokio::time::sleep(self.port.limits.idle_timeout).await;
+            if self.requests_begun.load(Relaxed) == ended && !self.is_protected() {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Counts memory. Over the budget, the port closes the anonymous connection that holds the most.
+    pub fn hold(self: &Arc<Self>, bytes: usize) -> Held {
+        let mut held = Held { connection: self.clone(), bytes: 0 };
+        held.grow(bytes);
+        held
+    }
+
+    fn is_busy(&self) -> bool {
+        self.requests_begun.load(Relaxed) != self.requests_ended.load(Relaxed)
+    }
+}
+
+impl Held {
+    pub(super) fn grow(&mut self, bytes: usize) {
+        let port = &self.connection.port;
+        self.bytes += bytes;
+        self.connection.held_bytes.fetch_add(bytes, Relaxed);
+        if port.held_bytes.fetch_add(bytes, Relaxed) + bytes > port.limits.anonymous_budget_bytes {
+            port.evict_largest();
+        }
+    }
+}
+
+impl InFlight {
+    pub fn connection(&self) -> &Arc<Connection> {
+        &self.0.connection
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        self.connection.held_bytes.fetch_sub(self.bytes, Relaxed);
+        self.connection.port.held_bytes.fetch_sub(self.bytes, Relaxed);
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.0.connection.requests_ended.fetch_add(1, Relaxed);
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        let mut table = self.connection.port.table();
+        if self.connection.is_protected() {
+            table.protected -= 1;
+        }
+        table.remove(&self.connection);
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::config::Config;
+
+    /// A port with budgets of 1 MiB.
+    pub(in crate::ports) fn port(most: usize, anonymous_max: usize) -> Arc<Port> {
+        let limits = PortLimits { anonymous_budget_bytes: 1 << 20, ..Config::for_tests("data".into()).port_limits };
+        Port::new(most, anonymous_max, limits, Arc::new(BodyBudget::new(1 << 20)))
+    }
+
+    async fn admit(port: &Arc<Port>, count: usize) -> Vec<Slot> {
+        futures::future::join_all((0..count).map(|_| port.admit())).await
+    }
+
+    fn evicted(slots: &[Slot]) -> Vec<usize> {
+        (0..slots.len()).filter(|n| slots[*n].connection.evicted.is_cancelled()).collect()
+    }
+
+    #[tokio::test]
+    async fn keys_cannot_take_the_share_of_operators_or_the_way_in() {
+        let port = port(16, 16);
+        let slots = admit(&port, 16).await;
+        for (trust, expected) in [(Trust::Anonymous, 0), (Trust::Key, 12), (Trust::Essential, 14)] {
+            slots.iter().for_each(|slot| slot.connection.protect(trust));
+            assert_eq!(slots.iter().filter(|slot| slot.connection.is_protected()).count(), expected);
+        }
+        assert!(futures::poll!(std::pin::pin!(port.admit())).is_pending());
+        assert_eq!(evicted(&slots), [14]);
+        drop(slots);
+        assert_eq!((port.open(), port.anonymous(), port.table().protected), (0, 0, 0));
+    }
+
+    #[tokio::test]
+    async fn a_silent_connection_is_closed_before_an_older_one_with_a_request() {
+        let port = port(16, 6);
+        let mut slots = admit(&port, 1).await;
+        let _watch = slots[0].connection.begin_request(&http::Request::new(()));
+        slots.extend(admit(&port, 7).await);
+        assert_eq!(evicted(&slots), [1, 2]);
+        assert_eq!(port.hits(Limit::AnonymousConnections), 2);
+    }
+
+    #[tokio::test]
+    async fn over_the_budget_only_the_largest_holder_is_closed() {
+        let port = port(16, 16);
+        let slots = admit(&port, 3).await;
+        let held = [(0, 100), (1, 900), (2, 100), (0, 100)].map(|(n, kib)| slots[n].connection.hold(kib << 10));
+        assert_eq!(evicted(&slots), [1]);
+        drop(held);
+        assert_eq!(port.held_bytes(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_an_anonymous_connection_without_requests_is_idle() {
+        let slots = admit(&port(16, 16), 3).await;
+        slots[0].connection.protect(Trust::Key);
+        let _watch = slots[1].connection.begin_request(&http::Request::new(()));
+        for (slot, expected) in slots.iter().zip([false, false, true]) {
+            let idle = tokio::time::timeout(Duration::from_secs(3_600), slot.connection.idle()).await;
+            assert_eq!(idle.is_ok(), expected);
+        }
+    }
+}

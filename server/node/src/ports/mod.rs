@@ -1,0 +1,187 @@
+//! Limits on what callers can hold on a node's ports: connections, memory and time. See docs/operations/limits.md.
+//!
+//! A new connection is *anonymous*. It becomes *protected* when a request on it shows an API key. A port at its limit
+//! closes an anonymous connection rather than the new one, because the new caller may be an operator.
+//!
+//! - `connections`: the connections of one port, and which of them is closed for room.
+//! - `stream`: the socket of one connection: its first byte, and a caller that does not read.
+//! - `meter`: the memory of one request body, and the budget of all of them.
+//! - `request`, `response`: bodies that report to these.
+//! - `peers`: the same limits on the peer port.
+
+pub mod connections;
+pub mod meter;
+mod peers;
+mod request;
+mod stream;
+
+use std::sync::Arc;
+
+pub(crate) use connections::Port;
+pub use connections::Slot;
+pub use meter::Meter;
+pub(crate) use peers::PeerTransport;
+pub use request::MeteredBody;
+pub use stream::GuardedStream;
+
+use crate::config::{self, Config};
+use crate::metrics as m;
+use crate::metrics::gauges::Page;
+use meter::BodyBudget;
+
+/// The automatic limit of the client port, if the limit of open files allows it.
+const CLIENT_CONNECTIONS_DEFAULT: usize = 16_384;
+/// Anonymous connections of the peer port. Nodes leave this state within one round trip.
+const PEER_HANDSHAKES_MAX: usize = 128;
+
+/// How far the node trusts the caller of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trust {
+    /// The caller has no API key. This includes signed-in users, since anyone can sign up.
+    Anonymous,
+    /// The caller has an API key, or the node requires none.
+    Key,
+    /// A node, an executor or an operator. A part of each limit is reserved for them.
+    Essential,
+}
+
+/// A limit that a caller can hit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    Connections,
+    AnonymousConnections,
+    AnonymousBudget,
+    FirstByte,
+    Idle,
+    HeadSize,
+    BodyTimeout,
+    AnonymousBody,
+    BodyBudget,
+}
+
+impl Limit {
+    /// Every limit, with its label in metrics.
+    const ALL: [(Limit, &str); 9] = [
+        (Limit::Connections, "connections_max"),
+        (Limit::AnonymousConnections, "anonymous_connections_max"),
+        (Limit::AnonymousBudget, "anonymous_budget"),
+        (Limit::FirstByte, "first_byte_timeout"),
+        (Limit::Idle, "idle_timeout"),
+        (Limit::HeadSize, "head_size"),
+        (Limit::BodyTimeout, "body_timeout"),
+        (Limit::AnonymousBody, "anonymous_body_max"),
+        (Limit::BodyBudget, "body_budget"),
+    ];
+}
+
+/// The three ports of a node.
+pub struct Ports {
+    pub client: Arc<Port>,
+    pub peers: Arc<Port>,
+    pub admin: Arc<Port>,
+    bodies: Arc<BodyBudget>,
+}
+
+impl Ports {
+    /// Divides the process's open files among the ports. Fails if `limits.connections_max` does not fit.
+    pub fn new(config: &Config) -> Result<Ports, config::Error> {
+        let (limits, files) = (config.port_limits, open_files_max());
+        let shares = FileShares::of(files);
+        let client = limits.connections_max.unwrap_or(shares.client.min(CLIENT_CONNECTIONS_DEFAULT));
+        if client > shares.client {
+            return Err(config::Error::Unusable(format!(
+                "limits.connections_max = {client}: expected at most {}, because this process may open {files} files; \
+                 raise LimitNOFILE= or `ulimit -Hn`",
+                shares.client
+            )));
+        }
+        let bodies = Arc::new(BodyBudget::new(limits.body_budget_bytes));
+        let port = |most, anonymous_max| Port::new(most, anonymous_max, limits, bodies.clone());
+        Ok(Ports {
+            client: port(client, limits.anonymous_connections_max),
+            peers: port(shares.peers, PEER_HANDSHAKES_MAX),
+            admin: port(shares.admin, shares.admin),
+            bodies,
+        })
+    }
+
+    /// Writes the metrics of the limits.
+    pub fn figures(&self, page: &mut Page) {
+        let ports = [("client", &self.client), ("peers", &self.peers), ("admin", &self.admin)];
+        let mut by_port = |name, help, value: fn(&Port) -> usize| {
+            page.gauge(name, help);
+            for (label, port) in ports {
+                page.value(&[("port", label.into())], value(port) as f64);
+            }
+        };
+        by_port(m::CONNECTIONS_OPEN, "Open connections", Port::open);
+        by_port(m::CONNECTIONS_MAX, "Limit of open connections", |port| port.connections_max);
+        by_port(m::CONNECTIONS_ANONYMOUS, "Open connections that the node may close for room", Port::anonymous);
+        let budgets = [
+            ("body_budget", self.bodies.used(), self.client.limits.body_budget_bytes),
+            ("anonymous_budget", self.client.held_bytes(), self.client.limits.anonymous_budget_bytes),
+        ];
+        page.gauge(m::BUDGET_USED, "Bytes in use of a memory budget of the client port");
+        for (budget, used, _) in budgets {
+            page.value(&[("budget", budget.into())], used as f64);
+        }
+        page.gauge(m::BUDGET_MAX, "Size of a memory budget of the client port");
+        for (budget, _, most) in budgets {
+            page.value(&[("budget", budget.into())], most as f64);
+        }
+        page.counter(m::LIMIT_HITS, "Connections closed and requests rejected because of a limit");
+        for (label, port) in ports {
+            for (limit, name) in Limit::ALL {
+                page.value(&[("port", label.into()), ("limit", name.into())], port.hits(limit) as f64);
+            }
+        }
+    }
+}
+
+/// The most connections that each port may have. The stores take another quarter of the files.
+#[derive(Debug, PartialEq, Eq)]
+struct FileShares {
+    client: usize,
+    peers: usize,
+    admin: usize,
+}
+
+impl FileShares {
+    fn of(files: usize) -> FileShares {
+        FileShares {
+            client: (files / 2).saturating_sub(128).max(16),
+            peers: (files / 16).clamp(32, 4_096),
+            admin: (files / 32).clamp(16, 256),
+        }
+    }
+}
+
+/// Returns the hard limit of open files. The node raises its soft limit to it when it opens its stores.
+fn open_files_max() -> usize {
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    #[expect(unsafe_code, reason = "std has no safe form; the call writes only the value that it is given")]
+    let is_known = unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) } == 0;
+    usize::try_from(limit.rlim_max).ok().filter(|_| is_known).unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_leave_files_for_the_stores_and_the_log() {
+        assert_eq!(FileShares::of(1_024), FileShares { client: 384, peers: 64, admin: 32 });
+        for files in [256, 1_024, 20_000, 1 << 20] {
+            let FileShares { client, peers, admin } = FileShares::of(files);
+            assert!(client + peers + admin + files / 4 + 100 <= files, "{files}");
+        }
+    }
+
+    #[test]
+    fn a_connection_limit_above_the_file_limit_is_rejected() {
+        let mut config = Config::for_tests("data".into());
+        config.port_limits.connections_max = Some(open_files_max());
+        let error = Ports::new(&config).err().expect("rejected").to_string();
+        assert!(error.contains("limits.connections_max") && error.contains("LimitNOFILE"), "{error}");
+    }
+}

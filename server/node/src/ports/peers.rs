@@ -1,0 +1,54 @@
+//! The limits of the peer port. The crate `raft` also limits the connections of each node that has a certificate.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use raft::{Accepted, Transport};
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+
+use super::{GuardedStream, Limit, Port, Trust};
+use crate::security::tls::Tls;
+
+/// Shorter than the handshake deadline of `raft`, so that the metrics count the silent callers.
+const FIRST_BYTE_TIMEOUT_MAX: Duration = Duration::from_secs(4);
+/// The length of the HTTP/2 preface. After it, keep-alive pings detect a silent caller.
+const PREFACE_BYTES: usize = 24;
+
+/// Adds the limits of the peer port to [`Tls`].
+pub(crate) struct PeerTransport {
+    pub tls: Arc<Tls>,
+    pub port: Arc<Port>,
+}
+
+impl PeerTransport {
+    async fn admit(&self, stream: TcpStream) -> io::Result<Accepted> {
+        let slot = self.port.admit().await;
+        let deadline = Instant::now() + self.port.limits.first_byte_timeout.min(FIRST_BYTE_TIMEOUT_MAX);
+        let handshake = tokio::time::timeout_at(deadline, self.tls.accept(stream));
+        let ended = slot.connection.evicted.run_until_cancelled(handshake).await;
+        let accepted =
+            ended.ok_or(io::ErrorKind::ConnectionAborted)?.inspect_err(|_| self.port.hit(Limit::FirstByte))??;
+        let trust = if accepted.node.is_some() { Trust::Essential } else { Trust::Key };
+        let stream = GuardedStream::expecting(accepted.stream, slot, deadline, PREFACE_BYTES, trust);
+        Ok(Accepted { stream: Box::new(stream), node: accepted.node, guard: accepted.guard })
+    }
+}
+
+impl Transport for PeerTransport {
+    fn connect<'a>(&'a self, node: u64, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn raft::Connection>>> {
+        self.tls.connect(node, address)
+    }
+
+    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<Accepted>> {
+        Box::pin(self.admit(stream))
+    }
+}
+
+impl std::fmt::Debug for PeerTransport {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PeerTransport").field("tls", &self.tls).finish_non_exhaustive()
+    }
+}

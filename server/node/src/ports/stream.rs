@@ -1,0 +1,166 @@
+//! The socket of one connection. It keeps the connection's slot, also after an upgrade to WebSocket.
+
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Instant, Sleep};
+use tokio_util::sync::WaitForCancellationFutureOwned;
+
+use super::connections::Held;
+use super::{Limit, Slot, Trust};
+
+/// The estimated size of the write buffers of a connection whose caller does not read.
+const BLOCKED_BYTES: usize = 768 << 10;
+
+/// A stream that fails when its caller stays silent, or when the port evicts it.
+pub struct GuardedStream {
+    stream: Box<dyn raft::Connection>,
+    slot: Slot,
+    greeting: Option<Greeting>,
+    evicted: Pin<Box<WaitForCancellationFutureOwned>>,
+    /// Set while an anonymous caller does not read. The node then reads no further requests from it.
+    blocked: Option<Held>,
+    reader: Option<Waker>,
+}
+
+/// The first bytes, which must arrive in time.
+struct Greeting {
+    missing_bytes: usize,
+    deadline: Pin<Box<Sleep>>,
+    earns: Trust,
+}
+
+impl GuardedStream {
+    /// Expects one byte before `deadline`.
+    pub fn new(stream: Box<dyn raft::Connection>, slot: Slot, deadline: Instant) -> GuardedStream {
+        GuardedStream::expecting(stream, slot, deadline, 1, Trust::Anonymous)
+    }
+
+    /// Expects `bytes` before `deadline`, and then gives the connection the trust `earns`.
+    pub(super) fn expecting(
+        stream: Box<dyn raft::Connection>,
+        slot: Slot,
+        deadline: Instant,
+        bytes: usize,
+        earns: Trust,
+    ) -> GuardedStream {
+        GuardedStream {
+            stream,
+            greeting: Some(Greeting {
+                missing_bytes: bytes,
+                deadline: Box::pin(tokio::time::sleep_until(deadline)),
+                earns,
+            }),
+            evicted: Box::pin(slot.connection.evicted.clone().cancelled_owned()),
+            slot,
+            blocked: None,
+            reader: None,
+        }
+    }
+
+    fn note_read(&mut self, bytes: usize) {
+        let Some(greeting) = &mut self.greeting else { return };
+        greeting.missing_bytes = greeting.missing_bytes.saturating_sub(bytes);
+        if greeting.missing_bytes == 0 {
+            self.slot.connection.protect(greeting.earns);
+            self.greeting = None;
+        }
+    }
+
+    fn note_write(&mut self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        let connection = &self.slot.connection;
+        if written.is_ready() {
+            self.blocked = None;
+            if let Some(reader) = self.reader.take() {
+                reader.wake();
+            }
+        } else if self.blocked.is_none() && !connection.is_protected() {
+            self.blocked = Some(connection.hold(BLOCKED_BYTES));
+        }
+        written
+    }
+
+    /// Resolves when a read should wait no longer.
+    fn poll_failure(&mut self, cx: &mut Context<'_>) -> Poll<io::Error> {
+        if self.greeting.as_mut().is_some_and(|greeting| greeting.deadline.as_mut().poll(cx).is_ready()) {
+            self.greeting = None;
+            self.slot.connection.port.hit(Limit::FirstByte);
+            return Poll::Ready(io::ErrorKind::TimedOut.into());
+        }
+        if self.slot.connection.is_protected() {
+            return Poll::Pending;
+        }
+        self.evicted.as_mut().poll(cx).map(|()| io::ErrorKind::ConnectionAborted.into())
+    }
+}
+
+impl AsyncRead for GuardedStream {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        if self.blocked.is_some() {
+            self.reader = Some(cx.waker().clone());
+        } else if let Poll::Ready(read) = Pin::new(&mut self.stream).poll_read(cx, buffer) {
+            self.note_read(buffer.filled().len() - before);
+            return Poll::Ready(read);
+        }
+        self.poll_failure(cx).map(Err)
+    }
+}
+
+impl AsyncWrite for GuardedStream {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.note_write(written)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        self.note_write(written)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use super::*;
+    use crate::ports::connections::tests::port;
+
+    #[tokio::test]
+    async fn an_anonymous_caller_that_does_not_read_is_not_read_from() {
+        let (port, (ours, mut theirs)) = (port(16, 16), tokio::io::duplex(4));
+        let mut ours =
+            GuardedStream::new(Box::new(ours), port.admit().await, Instant::now() + port.limits.idle_timeout);
+        theirs.write_u8(7).await.expect("written");
+        assert!(futures::poll!(pin!(ours.write_all(&[0; 5]))).is_pending());
+        assert!(futures::poll!(pin!(ours.read_u8())).is_pending());
+        assert_eq!(port.held_bytes(), BLOCKED_BYTES);
+
+        theirs.read_u32().await.expect("read");
+        ours.write_u8(0).await.expect("written");
+        assert_eq!((ours.read_u8().await.expect("read"), port.held_bytes()), (7, 0));
+
+        ours.slot.connection.evicted.cancel();
+        assert_eq!(ours.read_u8().await.expect_err("evicted").kind(), io::ErrorKind::ConnectionAborted);
+    }
+}

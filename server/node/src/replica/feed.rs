@@ -1,0 +1,290 @@
+//! What a replica tells the rest of its node about what it applied: the wheel, the leader's dispatcher, watchers.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use leader::dues::{Counting, Counts, Dues, Fed, NextEntry};
+use scheduler::Topics;
+use scheduler::lane::{Class, LaneId, Position};
+use scheduler::machine::{Applied, Machine};
+use scheduler::record::Topic;
+use scheduler::reply::Effect;
+use scheduler::store::StoreError;
+use scheduler::time::Timestamp;
+use scheduler::wheel::Wheel;
+use tokio::sync::{mpsc, watch};
+
+use super::canary_topic;
+use super::change_buffer::{Change, Changed, Changes, Hold};
+use super::machine::Rows;
+use super::namespaces::Namespaces;
+use super::record_watchers::Records;
+use super::recount::{Recount, Recounter};
+
+/// How far a replica has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Index of the last entry applied and readable.
+    pub index: u64,
+    /// Its time.
+    pub watermark: Timestamp,
+    /// The feature level in force since.
+    pub level: u32,
+}
+
+/// What one replica tells.
+pub struct Feed {
+    partition: u32,
+    inner: Mutex<Inner>,
+    progress: watch::Sender<Progress>,
+    records: Records,
+    namespaces: Namespaces,
+    recounter: Recounter,
+}
+
+struct Inner {
+    dues: Dues,
+    /// Between apply and its publication: the store may be ahead of the wheel, so no split may begin.
+    applying: bool,
+    dispatcher: Option<mpsc::UnboundedSender<Vec<Fed>>>,
+    topics: Arc<Vec<Topic>>,
+    changes: Changes,
+}
+
+impl Feed {
+    /// Of a partition; splits of the wheel are counted by `recounter`.
+    pub fn new(partition: u32, recounter: Recounter) -> Arc<Feed> {
+        Arc::new(Feed {
+            partition,
+            inner: Mutex::new(Inner {
+                dues: Dues::default(),
+                applying: false,
+                dispatcher: None,
+                topics: Arc::default(),
+                changes: Changes::default(),
+            }),
+            progress: watch::Sender::default(),
+            records: Records::default(),
+            namespaces: Namespaces::default(),
+            recounter,
+        })
+    }
+
+    /// Which partition.
+    pub fn partition(&self) -> u32 {
+        self.partition
+    }
+
+    /// How far the replica has come. Told again, unchanged, when [`Feed::next_entry`] may have another answer.
+    pub fn progress(&self) -> watch::Receiver<Progress> {
+        self.progress.subscribe()
+    }
+
+    /// The time of the last entry applied and readable.
+    pub fn watermark(&self) -> Timestamp {
+        self.progress.borrow().watermark
+    }
+
+    /// Who waits for records of the business domains.
+    pub fn records(&self) -> &Records {
+        &self.records
+    }
+
+    /// Settings and counts of namespaces.
+    pub fn namespaces(&self) -> &Namespaces {
+        &self.namespaces
+    }
+
+    /// Entries are being applied: the store may be ahead of what was published.
+    pub(crate) fn applying(&self) {
+        self.lock().applying = true;
+    }
+
+    /// The entries are readable in `store`. Takes them.
+    pub(crate) fn publish(self: &Arc<Self>, store: &raft::Store, applied: &mut Vec<Applied>, topics: &Topics) {
+        let Some(last) = applied.last() else {
+            self.lock().applying = false;
+            return;
+        };
+        let progress = Progress { index: last.index, watermark: last.watermark, level: last.level };
+        let Progress { watermark: before, level, .. } = *self.progress.borrow();
+        if level != 0 && last.level > level {
+            tracing::info!(
+                partition = self.partition,
+                from = level,
+                to = last.level,
+                "goes over to another feature level"
+            );
+        }
+        let mut inner = self.lock();
+        inner.applying = false;
+        let mut released = Vec::new();
+        if applied.iter().any(|one| one.effects.iter().any(|effect| matches!(effect, Effect::LaneChanged { .. })))
+            || topics.len() != inner.topics.len()
+        {
+            let topics: Vec<Topic> = topics.iter().cloned().collect();
+            released = released_since(&inner.topics, &topics, before);
+            inner.topics = Arc::new(topics);
+        }
+        self.namespaces.follow(applied, &inner.topics);
+        for one in applied.iter() {
+            for effect in &one.effects {
+                if let Effect::Changed { namespace, id } = effect
+                    && id.contains(' ')
+                {
+                    self.records.changed(namespace, id, one.index);
+                }
+            }
+        }
+        let fed: Vec<Fed> = applied.drain(..).map(|one| inner.take_in(one)).collect();
+        for (lane, after) in released {
+            inner.changes.push(Change { index: progress.index, what: Changed::Released { lane, after } });
+        }
+        inner.changes.trim();
+        self.begin_splits(&mut inner, store);
+        if let Some(dispatcher) = &inner.dispatcher
+            && dispatcher.send(fed).is_err()
+        {
+            inner.dispatcher = None;
+        }
+        // Under the lock, so that whoever begins to follow knows where.
+        self.progress.send_replace(progress);
+    }
+
+    /// The store is another than before.
+    pub fn restored<D>(self: &Arc<Self>, store: &raft::Store, machine: &Machine<D>) -> Result<(), StoreError>
+    where
+        D: scheduler::domain::Domain,
+    {
+        let progress = Progress { index: machine.applied(), watermark: machine.watermark(), level: machine.level() };
+        let topics = Arc::new(machine.topics().iter().cloned().collect());
+        self.namespaces.load(&Rows(store), &topics)?;
+        let mut inner = self.lock();
+        inner.dues.restore(&Rows(store))?;
+        inner.applying = false;
+        // Whoever followed the store before cannot go on: a dispatcher ends with its term, watches begin anew.
+        inner.dispatcher = None;
+        inner.changes.restart(progress.index);
+        inner.topics = topics;
+        self.begin_splits(&mut inner, store);
+        self.progress.send_replace(progress);
+        Ok(())
+    }
+
+    /// Sends a leader's dispatcher every entry published after the place that is returned.
+    pub fn follow(&self) -> (Progress, mpsc::UnboundedReceiver<Vec<Fed>>) {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let mut inner = self.lock();
+        inner.dispatcher = Some(sender);
+        let progress = *self.progress.borrow();
+        (progress, receiver)
+    }
+
+    /// When an entry is needed to move time.
+    pub fn next_entry(&self) -> NextEntry {
+        self.lock().dues.next_entry()
+    }
+
+    /// Triggers due later than the watermark, all lanes together, canaries left out.
+    pub fn pending(&self) -> u64 {
+        let inner = self.lock();
+        let own = inner.topics.iter().find(|topic| canary_topic::is_own(topic)).map(|topic| topic.id);
+        let lanes = inner.dues.wheel().pending_by_lane();
+        let own: u64 = lanes.iter().filter(|(lane, _)| Some(lane.topic()) == own).map(|(_, count)| count).sum();
+        inner.dues.wheel().pending().saturating_sub(own)
+    }
+
+    /// How many triggers are due in each of the 24 hours from `now` on, canaries left out. Cheap: from the wheel's counts.
+    pub fn due_by_hour(&self, now: Timestamp) -> [u64; 24] {
+        let inner = self.lock();
+        let own = inner.topics.iter().find(|topic| canary_topic::is_own(topic)).map(|topic| topic.id);
+        inner.dues.wheel().by_hour(now, |lane| Some(lane.topic()) != own)
+    }
+
+    /// What `read` takes from the wheel, the topics by their numbers here, and the rows it was taken from. `None`
+    /// while entries are being applied: the rows may be ahead of the wheel.
+    pub fn with_wheel<T>(
+        &self,
+        store: &raft::Store,
+        read: impl Fn(&Wheel) -> T,
+    ) -> Option<(T, Arc<Vec<Topic>>, raft::Snapshot)> {
+        let inner = self.lock();
+        (!inner.applying).then(|| (read(inner.dues.wheel()), inner.topics.clone(), store.snapshot()))
+    }
+
+    /// The topics of this partition.
+    pub fn topics(&self) -> Arc<Vec<Topic>> {
+        self.lock().topics.clone()
+    }
+
+    /// Whether all changes after `index` are kept.
+    pub fn is_kept(&self, index: u64) -> bool {
+        self.lock().changes.after(index).is_some()
+    }
+
+    /// The changes after `index` that are wanted, in order; `None` when not all of them are kept any more.
+    pub fn changes_after(&self, index: u64, is_wanted: impl Fn(&Changed) -> bool) -> Option<Vec<Change>> {
+        let inner = self.lock();
+        Some(inner.changes.after(index)?.filter(|change| is_wanted(&change.what)).cloned().collect())
+    }
+
+    /// Keeps the changes after `index` for a watch.
+    pub fn hold(&self, index: u64) -> Hold {
+        self.lock().changes.hold(index)
+    }
+
+    /// A split has been counted.
+    pub(crate) fn finish_split(self: &Arc<Self>, counting: Counting, counts: Counts, store: &raft::Store) {
+        let mut inner = self.lock();
+        let Some(drift) = inner.dues.finish_split(counting, counts) else { return };
+        if !drift.0.is_empty() {
+            tracing::error!(partition = self.partition, split = ?counting.split, ?drift, "the wheel and the rows had come apart");
+            crate::metrics::wheel_drift();
+        }
+        // While entries are being applied the store may be ahead; their publication begins the splits then.
+        if !inner.applying {
+            self.begin_splits(&mut inner, store);
+        }
+        drop(inner);
+        // Nothing was applied, but the next entry may be needed at another moment.
+        self.progress.send_modify(|_| {});
+    }
+
+    fn begin_splits(self: &Arc<Self>, inner: &mut Inner, store: &raft::Store) {
+        let mut snapshot = None;
+        for counting in inner.dues.begin_splits() {
+            let snapshot = snapshot.get_or_insert_with(|| store.snapshot()).clone();
+            self.recounter.count(Recount { feed: self.clone(), counting, snapshot, store: store.clone() });
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Inner> {
+        self.inner.lock().expect("a panic while feeding has been reported, and the state is lost")
+    }
+}
+
+impl Inner {
+    fn take_in(&mut self, applied: Applied) -> Fed {
+        let index = applied.index;
+        self.dues.take_in(applied, |namespace, id| {
+            // Records of the business domains are told on their own.
+            if !id.contains(' ') {
+                self.changes.push(Change { index, what: Changed::Trigger { namespace, id } });
+            }
+        })
+    }
+}
+
+/// Lanes that let more pass than they did before at the watermark then, and up to where they had.
+fn released_since(before: &[Topic], now: &[Topic], watermark: Timestamp) -> Vec<(LaneId, Position)> {
+    let mut released = Vec::new();
+    // A place whose topic is gone is another's, and nothing of that was held back.
+    for (old, new) in before.iter().zip(now) {
+        for class in [Class::High, Class::Normal, Class::Low] {
+            let passed = old.lanes[class as usize].fired_up_to(watermark);
+            if new.lanes[class as usize].fired_up_to(watermark) > passed {
+                released.push((new.lane(class), passed));
+            }
+        }
+    }
+    released
+}

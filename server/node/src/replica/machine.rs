@@ -1,0 +1,149 @@
+//! The composed state machine as raft sees it: the scheduler's core over RocksDB rows.
+
+use std::ops::ControlFlow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, RwLock};
+
+use bytes::Bytes;
+use domain::Domains;
+use raft::{Batch, Committed, CompactionFilter, Halt};
+use scheduler::machine::{Applied, Machine};
+use scheduler::overlay::Overlay;
+use scheduler::reply::Reply;
+use scheduler::retention::{self, Marks};
+use scheduler::store::{Change, Read, StoreError};
+use scheduler::time::Timestamp;
+
+use super::feed::Feed;
+
+/// The test build `bosingakd-next` cannot apply an entry that contains this text.
+const POISON: &[u8] = b"POISON-ENTRY-DRILL";
+
+/// What the proposer of an entry is answered.
+#[derive(Debug)]
+pub struct Answers {
+    /// Time of the entry.
+    pub time: Timestamp,
+    /// One per command, in order.
+    pub replies: Vec<Reply>,
+}
+
+/// One partition's state machine.
+pub struct Adapter {
+    machine: Machine<Domains>,
+    feed: Arc<Feed>,
+    marks: Arc<RwLock<Marks>>,
+    /// Applied and not yet readable.
+    unpublished: Vec<Applied>,
+}
+
+impl Adapter {
+    /// A state machine that tells `feed` what it applied.
+    pub fn new(feed: Arc<Feed>) -> Adapter {
+        Adapter {
+            machine: Machine::new(Domains),
+            feed,
+            marks: Arc::new(RwLock::new(Marks::default())),
+            unpublished: Vec::new(),
+        }
+    }
+}
+
+impl raft::StateMachine for Adapter {
+    type Reply = Answers;
+
+    fn apply(&mut self, store: &raft::Store, entries: &[Committed], batch: &mut Batch) -> Result<Vec<Answers>, Halt> {
+        self.feed.applying();
+        let started = std::time::Instant::now();
+        let rows = Rows(store);
+        let mut overlay = Overlay::new(&rows);
+        let mut answers = Vec::with_capacity(entries.len());
+        for entry in entries {
+            if cfg!(feature = "next") && entry.payload.windows(POISON.len()).any(|bytes| bytes == POISON) {
+                return Err(Halt { index: entry.index, reason: "this test build halts on purpose".into() });
+            }
+            // A panic would take the group down without naming the entry.
+            let applied =
+                catch_unwind(AssertUnwindSafe(|| self.machine.apply(entry.index, entry.payload.clone(), &mut overlay)));
+            let mut applied = match applied {
+                Ok(Ok(applied)) => applied,
+                Ok(Err(halt)) => return Err(Halt { index: halt.index, reason: halt.reason }),
+                Err(panic) => {
+                    let text = panic.downcast_ref::<String>().map(String::as_str);
+                    let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
+                    return Err(Halt { index: entry.index, reason: format!("apply panicked: {text}") });
+                }
+            };
+            let replies = std::mem::take(&mut applied.replies);
+            answers.push(Answers { time: applied.watermark, replies });
+            self.unpublished.push(applied);
+        }
+        write(&overlay, batch);
+        crate::metrics::applied(started.elapsed());
+        Ok(answers)
+    }
+
+    fn applied(&mut self, store: &raft::Store) {
+        self.feed.publish(store, &mut self.unpublished, self.machine.topics());
+    }
+
+    fn restored(&mut self, store: &raft::Store) -> Result<(), Halt> {
+        self.unpublished.clear();
+        let halt = |error: StoreError| Halt { index: 0, reason: error.to_string() };
+        self.machine.restored(&Rows(store)).map_err(halt)?;
+        self.feed.restored(store, &self.machine).map_err(halt)
+    }
+
+    fn flushed(&mut self, durable: &raft::Snapshot) {
+        match retention::marks(&Rows(durable)) {
+            Ok(marks) => *self.marks.write().expect("the marks' lock is never held over a panic") = marks,
+            // The older marks drop less, which is always allowed.
+            Err(error) => tracing::warn!(%error, "cannot read what compaction may drop"),
+        }
+    }
+
+    fn compaction_filter(&self) -> Option<CompactionFilter> {
+        let marks = self.marks.clone();
+        Some(Arc::new(move |key: &[u8], value: &[u8]| {
+            marks.read().expect("the marks' lock is never held over a panic").drops(key, value)
+        }))
+    }
+}
+
+/// Puts the changes of an overlay into a batch.
+pub fn write(overlay: &Overlay<'_>, batch: &mut Batch) {
+    batch.reserve(overlay.bytes());
+    overlay.each_change(|change| match change {
+        Change::Put { key, value } => batch.put(key, value),
+        Change::Delete { key } => batch.delete(key),
+        Change::DeleteRange { from, to } => batch.delete_range(from, to),
+        Change::Add { key, delta } => batch.add(key, delta),
+    });
+}
+
+/// Rows as the core reads them: those of a store, or as they were at one moment.
+pub struct Rows<'a, R = raft::Store>(pub &'a R);
+
+impl<R: raft::ReadRows> Read for Rows<'_, R> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.0.get(key).map_err(failed)
+    }
+
+    fn get_many(&self, keys: &[Vec<u8>]) -> Result<Option<Vec<Option<Bytes>>>, StoreError> {
+        let keys: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
+        self.0.multi_get(&keys).map(Some).map_err(failed)
+    }
+
+    fn scan(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), StoreError> {
+        self.0.scan(from, to, visit).map_err(failed)
+    }
+}
+
+fn failed(error: raft::StoreError) -> StoreError {
+    StoreError(error.0)
+}

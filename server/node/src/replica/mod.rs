@@ -1,0 +1,12 @@
+//! The replica of a partition on any node. `machine` applies log entries, and `feed` publishes the results to the rest
+//! of the node.
+
+pub(crate) mod canary_topic;
+pub mod change_buffer;
+pub(crate) mod disk;
+pub mod feed;
+pub mod machine;
+mod namespaces;
+pub mod record_watchers;
+pub mod recount;
+pub mod routing;

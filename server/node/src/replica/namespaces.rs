@@ -1,0 +1,107 @@
+//! What a replica keeps in memory about namespaces: their settings, and how many triggers they have pending in its partition.
+//!
+//! Both follow the log, so a leader checks a new trigger without reading a row.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use scheduler::command::NamespaceSettings;
+use scheduler::lane::{Class, LaneId};
+use scheduler::machine::Applied;
+use scheduler::read;
+use scheduler::record::{Namespace, Topic};
+use scheduler::reply::Effect;
+use scheduler::store::{Read, StoreError};
+
+/// The namespaces of one replica, as of the last entry that it applied.
+#[derive(Default)]
+pub struct Namespaces {
+    /// Most namespaces have none.
+    settings: Mutex<BTreeMap<String, Arc<NamespaceSettings>>>,
+    counts: Mutex<Counts>,
+}
+
+#[derive(Default)]
+struct Counts {
+    topics: Arc<Vec<Topic>>,
+    /// By the number of the topic. A number goes to another topic only while its count is 0.
+    by_topic: Vec<u64>,
+    /// The sums that were asked for since the last change.
+    by_namespace: BTreeMap<String, u64>,
+}
+
+impl Namespaces {
+    /// The settings of a namespace; `None` if it has no quota and is not sealed.
+    pub fn settings(&self, namespace: &str) -> Option<Arc<NamespaceSettings>> {
+        lock(&self.settings).get(namespace).cloned()
+    }
+
+    /// The namespaces that have settings.
+    pub fn all(&self) -> BTreeMap<String, Arc<NamespaceSettings>> {
+        lock(&self.settings).clone()
+    }
+
+    /// Triggers of a namespace that have not ended, without dead letters.
+    pub fn pending(&self, namespace: &str) -> u64 {
+        let mut counts = lock(&self.counts);
+        if let Some(sum) = counts.by_namespace.get(namespace) {
+            return *sum;
+        }
+        let own = counts.topics.iter().zip(&counts.by_topic).filter(|(topic, _)| topic.namespace == namespace);
+        let sum = own.map(|(_, count)| count).sum();
+        counts.by_namespace.insert(namespace.to_owned(), sum);
+        sum
+    }
+
+    /// Begins again from these rows.
+    pub(crate) fn load(&self, rows: &dyn Read, topics: &Arc<Vec<Topic>>) -> Result<(), StoreError> {
+        let mut by_topic = vec![0; topics.len()];
+        for (topic, count) in topics.iter().zip(&mut by_topic) {
+            for class in Class::ALL.into_iter().filter(|class| *class != Class::Dead) {
+                *count += read::lane_counts(rows, topic.lane(class))?.0;
+            }
+        }
+        let stored = read::namespaces(rows)?.into_iter();
+        *lock(&self.settings) = stored.filter_map(|row| Some((row.namespace, Arc::new(row.settings?)))).collect();
+        *lock(&self.counts) = Counts { topics: topics.clone(), by_topic, by_namespace: BTreeMap::new() };
+        Ok(())
+    }
+
+    /// Takes in applied entries. `topics` are those after the last of them.
+    pub fn follow(&self, applied: &[Applied], topics: &Arc<Vec<Topic>>) {
+        let mut counts = lock(&self.counts);
+        counts.topics = topics.clone();
+        counts.by_topic.resize(topics.len(), 0);
+        counts.by_namespace.clear();
+        for effect in applied.iter().flat_map(|entry| &entry.effects) {
+            match effect {
+                Effect::Inserted { lane, .. } => counts.add(*lane, 1),
+                Effect::Removed { lane, .. } | Effect::Ended { lane, .. } => counts.add(*lane, -1),
+                Effect::NamespaceChanged(row) => self.set(row),
+                _ => {}
+            }
+        }
+    }
+
+    fn set(&self, row: &Namespace) {
+        let mut all = lock(&self.settings);
+        match &row.settings {
+            Some(settings) => all.insert(row.namespace.clone(), Arc::new(settings.clone())),
+            None => all.remove(&row.namespace),
+        };
+    }
+}
+
+impl Counts {
+    fn add(&mut self, lane: LaneId, delta: i64) {
+        if lane.class() != Class::Dead
+            && let Some(count) = self.by_topic.get_mut(lane.topic().0 as usize)
+        {
+            *count = count.saturating_add_signed(delta);
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,170 @@
+//! What each role may call: of declared calls as their .proto file says, of others as the table here. What is not listed is allowed to nobody but operators and nodes; a test knows every method there is.
+
+use Role::{Executor, Reader, Service, Shop};
+use proto::calls::CALLS;
+use serde::Deserialize;
+
+/// What a key is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// Everything: runs the cluster, and decides what waits for a human.
+    Operator,
+    /// A business: schedules, cancels, reserves, asks.
+    Service,
+    /// Does the work.
+    Executor,
+    /// Takes codes of gifts.
+    Shop,
+    /// Reads what is about no person: states, counts, topics.
+    Reader,
+    /// Another node of the cluster, which asked its own caller already.
+    Node,
+}
+
+impl Role {
+    /// As it is written.
+    pub fn name(self) -> &'static str {
+        match self {
+            Role::Operator => "operator",
+            Role::Service => "service",
+            Role::Executor => "executor",
+            Role::Shop => "shop",
+            Role::Reader => "reader",
+            Role::Node => "node",
+        }
+    }
+
+    /// Whether it may call a method, by its path `/package.Service/Method`.
+    pub fn may_call(self, path: &str) -> bool {
+        match self {
+            Role::Node => true,
+            Role::Operator => !is_declared_for("node", path),
+            _ => is_declared_for(self.name(), path) || allowed(path).is_some_and(|roles| roles.contains(&self)),
+        }
+    }
+}
+
+/// Whether the declaration of a call lists a role.
+pub fn is_declared_for(role: &str, path: &str) -> bool {
+    CALLS.iter().any(|call| call.path == path && call.roles.contains(&role))
+}
+
+/// Whether a session token may call a method.
+pub fn is_for_users(path: &str) -> bool {
+    is_declared_for("user", path)
+        || matches!(path.rsplit('/').next(), Some("WatchGift" | "WatchOrder" | "WatchPlace" | "Leaders"))
+            && allowed(path).is_some()
+}
+
+const ALL: &[Role] = &[Service, Executor, Shop, Reader];
+const OPERATORS_ONLY: &[Role] = &[];
+const SERVICE: &[Role] = &[Service];
+const EXECUTOR: &[Role] = &[Executor];
+
+/// The methods of a service, each with the roles that may call it.
+type Rows = (&'static str, &'static [(&'static str, &'static [Role])]);
+
+/// Who may call which method beside operators and nodes.
+#[rustfmt::skip]
+const METHODS: &[Rows] = &[
+    ("grpc.reflection.v1alpha.ServerReflection", &[("ServerReflectionInfo", ALL)]),
+    ("grpc.reflection.v1.ServerReflection", &[("ServerReflectionInfo", ALL)]),
+    ("bosingak.v1.SchedulerService", &[
+        ("BatchSchedule", SERVICE), ("ScheduleStream", SERVICE), ("BatchCancel", SERVICE), ("Watch", SERVICE),
+    ]),
+    ("bosingak.v1.ExecutorService", &[
+        ("Work", EXECUTOR), ("Poll", EXECUTOR), ("Complete", EXECUTOR), ("ExtendLeases", EXECUTOR), ("Leaders", ALL),
+    ]),
+    ("bosingak.admin.v1.ClusterService", &[
+        ("AddNode", OPERATORS_ONLY), ("RemoveNode", OPERATORS_ONLY), ("DrainNode", OPERATORS_ONLY),
+        ("AdvanceClock", OPERATORS_ONLY),
+    ]),
+    ("bosingak.admin.v1.RecoveryService", &[("Backup", OPERATORS_ONLY)]),
+    ("bosingak.gift.v1.GiftService", &[("WatchGift", SERVICE)]),
+    ("bosingak.sale.v1.SaleService", &[("WatchOrder", SERVICE), ("WatchPlace", SERVICE)]),
+];
+
+/// The roles that may call a method; `None`: it is not known.
+fn allowed(path: &str) -> Option<&'static [Role]> {
+    if path == "/metrics" {
+        return Some(&[Reader]);
+    }
+    let (service, method) = path.strip_prefix('/')?.split_once('/')?;
+    let (_, methods) = METHODS.iter().find(|(name, _)| *name == service)?;
+    methods.iter().find(|(name, _)| *name == method).map(|(_, roles)| *roles)
+}
+
+/// Whether a key with `namespaces` may call it: the method checks the caller's namespaces itself, or tells nothing about any.
+pub fn checks_namespace(path: &str) -> bool {
+    const BY_HAND: &[&str] = &[
+        "BatchSchedule",
+        "ScheduleStream",
+        "BatchCancel",
+        "Watch",
+        "Work",
+        "Poll",
+        "Complete",
+        "ExtendLeases",
+        "WatchGift",
+        "WatchOrder",
+        "WatchPlace",
+        "Leaders",
+        "ServerReflectionInfo",
+    ];
+    CALLS.iter().any(|call| call.path == path) || path.rsplit('/').next().is_some_and(|name| BY_HAND.contains(&name))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use prost::Message;
+
+    use super::*;
+
+    /// Red when a method is added and nobody said who may call it, or one is listed that is not there.
+    #[test]
+    fn every_method_has_its_roles() {
+        let set = prost_types::FileDescriptorSet::decode(proto::DESCRIPTORS).expect("descriptors");
+        let mut there = BTreeSet::new();
+        for file in &set.file {
+            for service in &file.service {
+                for method in &service.method {
+                    there.insert(format!("/{}.{}/{}", file.package(), service.name(), method.name()));
+                }
+            }
+        }
+        let ours = METHODS.iter().filter(|(service, _)| service.starts_with("bosingak."));
+        let listed =
+            ours.flat_map(|(service, methods)| methods.iter().map(move |(method, _)| format!("/{service}/{method}")));
+        let listed: BTreeSet<String> = listed.chain(CALLS.iter().map(|call| call.path.to_owned())).collect();
+        assert_eq!(there, listed);
+        assert!(there.len() > 40, "{there:?}");
+    }
+
+    #[test]
+    fn roles_may_do_their_own() {
+        let cases = [
+            (Role::Operator, "/bosingak.admin.v1.ClusterService/AddNode", true),
+            (Role::Service, "/bosingak.admin.v1.ClusterService/AddNode", false),
+            (Role::Service, "/bosingak.gift.v1.GiftService/Reserve", true),
+            (Role::Executor, "/bosingak.gift.v1.GiftService/Reserve", false),
+            (Role::Executor, "/bosingak.gift.v1.GiftDeliveryService/BeginSend", true),
+            (Role::Service, "/bosingak.gift.v1.GiftDeliveryService/GetLink", false),
+            (Role::Shop, "/bosingak.gift.v1.GiftService/RedeemGift", true),
+            (Role::Shop, "/bosingak.gift.v1.GiftService/GetGift", false),
+            (Role::Reader, "/bosingak.v1.SchedulerService/Forecast", true),
+            (Role::Reader, "/bosingak.v1.SchedulerService/Get", false),
+            (Role::Service, "/bosingak.v1.SchedulerService/NoSuch", false),
+            (Role::Service, "bosingak.v1.SchedulerService/Schedule", false),
+            (Role::Node, "/bosingak.gift.v1.GiftService/ResolveGift", true),
+            (Role::Service, "/bosingak.payment.v1.PaymentService/ResolveRefund", false),
+            (Role::Shop, "/bosingak.sale.v1.SaleService/UseVoucher", true),
+            (Role::Reader, "/bosingak.sale.v1.SaleService/PlaceOrder", false),
+        ];
+        for (role, path, may) in cases {
+            assert_eq!(role.may_call(path), may, "{} {path}", role.name());
+        }
+    }
+}

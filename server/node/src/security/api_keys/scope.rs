@@ -1,0 +1,81 @@
+//! The namespaces and topics that a key is limited to.
+
+use super::Role;
+use crate::validate::Violations;
+
+/// The limits of a key. An empty list does not limit.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Scope {
+    pub namespaces: Vec<String>,
+    /// Names, or prefixes followed by `*`.
+    pub topics: Vec<String>,
+}
+
+impl Scope {
+    /// Checks the fields of a key's row. An error begins with the name of the field.
+    pub(super) fn new(
+        role: Role,
+        namespaces: Option<Vec<String>>,
+        topics: Option<Vec<String>>,
+    ) -> Result<Scope, String> {
+        let mut v = Violations::new();
+        for (field, list) in [("namespaces", &namespaces), ("topics", &topics)] {
+            let is_empty = list.as_ref().is_some_and(|list| list.is_empty() || list.iter().any(String::is_empty));
+            v.require(!is_empty, field, || "expected one or more names; leave the field out to allow all".into());
+        }
+        v.require(topics.is_none() || role == Role::Executor, "topics", || {
+            "expected only with the role executor".into()
+        });
+        let scope = Scope { namespaces: namespaces.unwrap_or_default(), topics: topics.unwrap_or_default() };
+        for namespace in &scope.namespaces {
+            v.namespace("namespaces", namespace.clone());
+        }
+        for topic in scope.topics.iter().filter(|topic| *topic != "*") {
+            v.topic("topics", topic.strip_suffix('*').unwrap_or(topic));
+        }
+        v.finish(scope).map_err(|error| error.to_string())
+    }
+
+    pub fn has_namespace(&self, namespace: &str) -> bool {
+        self.namespaces.is_empty() || self.namespaces.iter().any(|listed| listed == or_default(namespace))
+    }
+
+    pub fn has_topic(&self, topic: &str) -> bool {
+        let matches =
+            |listed: &String| listed.strip_suffix('*').map_or(listed == topic, |prefix| topic.starts_with(prefix));
+        self.topics.is_empty() || self.topics.iter().any(matches)
+    }
+
+    /// Whether it allows everything that `other` allows.
+    pub(super) fn covers(&self, other: &Scope) -> bool {
+        (self.namespaces.is_empty() || !other.namespaces.is_empty())
+            && (self.topics.is_empty() || !other.topics.is_empty())
+            && other.namespaces.iter().all(|namespace| self.has_namespace(namespace))
+            && other.topics.iter().all(|topic| self.has_topic(topic))
+    }
+}
+
+/// The namespace that a request means.
+pub fn or_default(namespace: &str) -> &str {
+    if namespace.is_empty() { "default" } else { namespace }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scope_covers_narrower_ones() {
+        let list = |text: &str| text.split_whitespace().map(String::from).collect();
+        let scope = |(namespaces, topics)| Scope { namespaces: list(namespaces), topics: list(topics) };
+        for (wide, narrow) in [
+            (("", ""), ("shop", "")),
+            (("shop mall", ""), ("shop", "")),
+            (("", ""), ("", "payment.*")),
+            (("", "payment.*"), ("", "payment.refund*")),
+            (("", "payment.refund*"), ("", "payment.refund")),
+        ] {
+            assert!(scope(wide).covers(&scope(narrow)) && !scope(narrow).covers(&scope(wide)), "{wide:?} {narrow:?}");
+        }
+    }
+}

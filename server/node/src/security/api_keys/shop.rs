@@ -1,0 +1,51 @@
+//! Keys of the role `shop`, and their binding to one shop.
+
+use std::sync::PoisonError;
+
+use domain::sale::ShopKey;
+
+use super::{Keys, Role};
+use crate::error::Error;
+use crate::validate::Violations;
+
+/// The longest name of a place where vouchers are used and gifts are redeemed, in characters.
+pub const SHOP_CHARS_MAX: usize = 64;
+
+/// Checks the field `shop` of a key's row, and returns it in the form that requests are compared in.
+pub(super) fn check(role: Role, shop: Option<String>) -> Result<String, String> {
+    let Some(shop) = shop else { return Ok(String::new()) };
+    let mut v = Violations::new();
+    v.require(role == Role::Shop, "shop", || "expected only with the role shop".into());
+    let shop = v.name("shop", &shop, 1..=SHOP_CHARS_MAX);
+    v.finish(shop).map_err(|error| error.to_string())
+}
+
+impl Keys {
+    /// Returns the key with this id if its role is `shop`. An empty id stands for a call without a key.
+    ///
+    /// A forwarded call carries only the id, so the role and the shop come from this node's file. An id that is not in
+    /// it is denied: it could be that of a shop key.
+    pub fn shop_key(&self, id: &str) -> Result<Option<ShopKey>, Error> {
+        if id.is_empty() {
+            return Ok(None);
+        }
+        let current = self.0.as_ref().map(|held| held.current.read().unwrap_or_else(PoisonError::into_inner).clone());
+        let Some(key) = current.as_ref().and_then(|file| file.keys.get(id)) else {
+            tracing::warn!(key = id, "a call was denied: its key is not in this node's api.keys_file");
+            let why = format!("the key {id} is not in the leader's api.keys_file: give all nodes the same file");
+            return Err(Error::Forbidden { why });
+        };
+        Ok((key.role == Role::Shop).then(|| ShopKey { id: id.to_owned(), shop: key.shop.clone() }))
+    }
+}
+
+/// Returns the shop under which a call is recorded. A bound key fills in its own shop, and may name no other.
+pub fn shop_of_call(key: Option<&ShopKey>, named: &str) -> Result<String, Error> {
+    let Some(ShopKey { id, shop }) = key.filter(|key| !key.shop.is_empty()) else { return Ok(named.to_owned()) };
+    let named = input::text::line(named);
+    if named.is_empty() || named == *shop {
+        return Ok(shop.clone());
+    }
+    tracing::warn!(key = id, limit = "shop", "a call was denied");
+    Err(Error::Forbidden { why: format!("the key {id} is limited to the shop {shop:?}") })
+}

@@ -1,0 +1,51 @@
+//! Sealed payloads: a leader encrypts them before it proposes, and nodes decrypt them for executors and readers.
+//!
+//! Keys are files that the operator places on every node. They are in no log, snapshot or backup, so deleting them destroys the payloads.
+
+mod keyring;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use scheduler::sealed::MARK;
+
+pub use keyring::Keyring;
+
+use super::vault::{Unreadable, Vault};
+
+/// The key of one namespace; cheap to clone.
+#[derive(Clone)]
+pub struct Key {
+    namespace: Arc<str>,
+    vault: Vault,
+    hash: Bytes,
+}
+
+impl Key {
+    fn new(namespace: &str, key: [u8; 32]) -> Key {
+        let vault = Vault::new(key);
+        Key { namespace: namespace.into(), hash: vault.hash(&["payload key", namespace], ""), vault }
+    }
+
+    /// Tells this key from others, and nothing about it.
+    pub fn hash(&self) -> &[u8] {
+        &self.hash
+    }
+
+    /// Seals the payload of the record `id`. It can be opened under any id of the namespace, because apply copies payloads into other
+    /// triggers. The same id and payload give the same bytes, so a repeated request has the same content.
+    pub fn seal(&self, id: &str, payload: &[u8]) -> Bytes {
+        [&MARK[..], &self.vault.seal_repeatably(&["payload", &self.namespace], id, payload)].concat().into()
+    }
+
+    /// The fingerprint that is stored for a request with this plain one.
+    pub fn fingerprint(&self, plain: u64) -> u64 {
+        let hash = self.vault.hash(&["fingerprint", &self.namespace], &plain.to_string());
+        u64::from_le_bytes(*hash.first_chunk().expect("a hash has 16 bytes"))
+    }
+
+    fn open(&self, sealed: &[u8]) -> Result<Bytes, Unreadable> {
+        let sealed = sealed.strip_prefix(&MARK).ok_or(Unreadable)?;
+        self.vault.open_bytes(&["payload", &self.namespace], sealed).map(Bytes::from)
+    }
+}

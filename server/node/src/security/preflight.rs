@@ -1,0 +1,63 @@
+//! What is checked before a node opens a port or its data directory.
+
+use super::api_keys::Keys;
+use super::payload_keys::Keyring;
+use super::tls::Tls;
+use super::vault::Vault;
+use crate::config::{Config, Error};
+
+/// Reads the key and certificate files, and changes nothing.
+///
+/// # Errors
+///
+/// The first file that a node could not start with.
+pub fn files(config: &Config) -> Result<(), Error> {
+    let unusable = |error: anyhow::Error| Error::Unusable(format!("{error:#}"));
+    Tls::open(config)?;
+    Keys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
+    Keyring::of(config.payload_key_directory.as_deref()).map_err(unusable)?;
+    if let Some(path) = &config.gift_key_file {
+        let will_be_created = may_create_gift_key(config) && matches!(path.try_exists(), Ok(false));
+        if !will_be_created {
+            Vault::open(path, false).map_err(unusable)?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether a missing gift key is created. A node that has other members, or joins them, needs their key.
+pub(crate) fn may_create_gift_key(config: &Config) -> bool {
+    config.members.len() <= 1 && !config.join
+}
+
+/// Refuses to found a cluster that is open to the network by accident. Nodes of existing clusters pass, so that upgrades do not stop.
+///
+/// # Errors
+///
+/// It names the missing options.
+pub fn founding(config: &Config) -> Result<(), Error> {
+    let mut missing = String::new();
+    if is_exposed(config) && !config.tls_mode_is_set {
+        missing += "\n  tls.mode = \"on\" with certificates, or \"off\" in a network that you trust";
+    }
+    if is_client_port_exposed(config) && config.api_keys_file.is_none() && !config.anonymous {
+        missing += "\n  api.keys_file, or api.anonymous = \"true\" to let anybody do everything";
+    }
+    if missing.is_empty() || config.join || raft::Config::is_used(&config.data) {
+        return Ok(());
+    }
+    Err(Error::Unusable(format!(
+        "{} holds no cluster, and a new one that listens beyond loopback needs{missing}\n\
+         `bosingak setup FOLDER --node 1=HOST` writes certificates, keys and a configuration",
+        config.data.display()
+    )))
+}
+
+/// Whether other machines may reach the client port or the peers' port.
+pub(crate) fn is_exposed(config: &Config) -> bool {
+    is_client_port_exposed(config) || !config.listen_peers.ip().to_canonical().is_loopback()
+}
+
+pub(crate) fn is_client_port_exposed(config: &Config) -> bool {
+    !config.listen_client.ip().to_canonical().is_loopback()
+}

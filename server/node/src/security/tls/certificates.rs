@@ -1,0 +1,145 @@
+//! The certificates of a node, as configurations of its ports and of its connections to other nodes.
+
+use std::sync::Arc;
+use std::time::{Duration, UNIX_EPOCH};
+
+use rustls::ServerConfig;
+use rustls::pki_types::UnixTime;
+use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
+use tls::certificate::{NODE_DOMAIN, is_for};
+use tls::{Connector, Error, Pem, provider};
+use tokio_rustls::TlsAcceptor;
+
+use super::watched::Watched;
+use crate::config::{PairFiles, TlsConfig};
+
+const CA: &str = "tls.ca_file";
+const CERTIFICATE: &str = "tls.certificate_file";
+const PUBLIC: &str = "tls.public_certificate_file";
+
+/// The node's own and the public certificate. A mistake in one does not hold up the renewal of the other.
+pub(super) struct Certificates {
+    own: Watched<Own>,
+    public: Option<Arc<Watched<Public>>>,
+}
+
+/// What is built from the CAs and the node's pair.
+pub(super) struct Own {
+    pub peers: TlsAcceptor,
+    pub clients: TlsAcceptor,
+    pub connector: Connector,
+    /// How errors name the file of the CAs.
+    pub trusted: String,
+    expires: [(&'static str, i64); 2],
+}
+
+struct Public {
+    pair: Arc<CertifiedKey>,
+    expires: i64,
+}
+
+impl Certificates {
+    pub fn open(node: u64, config: &TlsConfig) -> Result<Certificates, Error> {
+        let public = config.public.as_ref().map(Public::watch).transpose()?.map(Arc::new);
+        let PairFiles { certificate, private_key } = &config.node;
+        let (shared, asks_clients) = (public.clone(), config.client_certificates);
+        let own = Watched::open(
+            &[(CERTIFICATE, certificate), ("tls.private_key_file", private_key), (CA, &config.ca)],
+            move |files| Own::new(node, [&files[0], &files[1], &files[2]], shared.clone(), asks_clients),
+        )?;
+        Ok(Certificates { own, public })
+    }
+
+    pub fn own(&self) -> Arc<Own> {
+        self.own.get()
+    }
+
+    pub fn reload(&self) {
+        self.own.reload();
+        self.public.iter().for_each(|public| public.reload());
+    }
+
+    /// What is wrong with changed files.
+    pub fn refused(&self) -> impl Iterator<Item = Error> {
+        self.own.refused().into_iter().chain(self.public.as_ref().and_then(|public| public.refused()))
+    }
+
+    /// For each option, the seconds until the first of its certificates in use expires.
+    pub fn remaining(&self) -> impl Iterator<Item = (&'static str, i64)> {
+        let public = self.public.as_ref().map(|public| (PUBLIC, public.get().expires));
+        self.own().expires.into_iter().chain(public).map(|(file, expires)| (file, expires - now().as_secs() as i64))
+    }
+}
+
+impl Own {
+    fn new(
+        node: u64,
+        [certificate, key, ca]: [&Pem; 3],
+        public: Option<Arc<Watched<Public>>>,
+        asks_clients: bool,
+    ) -> Result<Own, Error> {
+        let own = certificate.with_key(key)?;
+        certificate.verify_node(node, ca, UnixTime::since_unix_epoch(now()))?;
+        let verifier = WebPkiClientVerifier::builder_with_provider(ca.roots()?, provider());
+        let of_peers = verifier.clone().build().map_err(|error| ca.error(error))?;
+        let of_clients = match asks_clients {
+            // Pages and public calls need none, so a missing certificate is refused with the call.
+            true => verifier.allow_unauthenticated().build().map_err(|error| ca.error(error))?,
+            false => WebPkiClientVerifier::no_client_auth(),
+        };
+        let acceptor = |verifier, public| {
+            let mut config = ServerConfig::builder_with_provider(provider())
+                .with_safe_default_protocol_versions()
+                .map_err(|error| certificate.error(error))?
+                .with_client_cert_verifier(verifier)
+                .with_cert_resolver(Arc::new(Resolver { own: own.clone(), public }));
+            config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+            // A resumed session would go on with certificates that were replaced or have expired.
+            config.session_storage = Arc::new(NoServerSessionStorage {});
+            config.send_tls13_tickets = 0;
+            Ok::<_, Error>(TlsAcceptor::from(Arc::new(config)))
+        };
+        Ok(Own {
+            peers: acceptor(of_peers, None)?,
+            clients: acceptor(of_clients, public)?,
+            connector: Connector::new(Some(ca), Some(own))?,
+            trusted: ca.origin.clone(),
+            expires: [(CERTIFICATE, certificate.expires()?), (CA, ca.expires()?)],
+        })
+    }
+}
+
+impl Public {
+    fn watch(files: &PairFiles) -> Result<Watched<Public>, Error> {
+        Watched::open(&[(PUBLIC, &files.certificate), ("tls.public_private_key_file", &files.private_key)], |files| {
+            Ok(Public { pair: files[0].with_key(&files[1])?, expires: files[0].expires()? })
+        })
+    }
+}
+
+/// Chooses a certificate by the name that the caller asks for (SNI).
+struct Resolver {
+    own: Arc<CertifiedKey>,
+    public: Option<Arc<Watched<Public>>>,
+}
+
+impl ResolvesServerCert for Resolver {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let name = hello.server_name().filter(|name| !name.ends_with(NODE_DOMAIN));
+        match (self.public.as_ref().map(|public| public.get()), name) {
+            (Some(public), Some(name)) if is_for(&public.pair.cert[0], name) => Some(public.pair.clone()),
+            _ => Some(self.own.clone()),
+        }
+    }
+}
+
+impl std::fmt::Debug for Resolver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Resolver")
+    }
+}
+
+fn now() -> Duration {
+    crate::time::clock::machine_time().duration_since(UNIX_EPOCH).unwrap_or_default()
+}

@@ -1,0 +1,241 @@
+//! TLS on the ports of a node and on its connections to other nodes. See docs/operations/tls.md.
+
+mod certificates;
+mod watched;
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use client::gathered::Gathered;
+use futures::future::BoxFuture;
+use raft::{Accepted, Connection, Plain, Transport};
+use tls::HandshakeError;
+use tls::certificate::{node_name, node_of};
+use tokio::io::BufReader;
+use tokio::net::TcpStream;
+
+use crate::config::{self, Config};
+use crate::metrics as m;
+use crate::metrics::gauges::Page;
+use certificates::Certificates;
+
+const RELOAD_EVERY: Duration = Duration::from_millis(500);
+/// The first byte of a TLS connection. No HTTP request begins with it.
+const HANDSHAKE_RECORD: u8 = 0x16;
+/// Without a buffer, rustls reads 4 KiB with each system call.
+const READ_BUFFER_BYTES: usize = 64 << 10;
+const DAY_SECONDS: i64 = 86_400;
+const WARNING_DAYS: i64 = 60;
+
+/// Makes and accepts the connections of a node, as `tls.mode` says.
+pub struct Tls {
+    certificates: Option<Certificates>,
+    allows_plain: bool,
+    requires_client_certificates: bool,
+    plain_clients: Arc<PlainCount>,
+    plain_peers: Arc<PlainCount>,
+}
+
+/// How a caller came to the client port.
+pub enum Arrival {
+    /// With TLS.
+    Secure(Option<MissingCertificate>),
+    /// Without TLS, which is allowed.
+    Plain { _counted: Counted },
+    /// Without TLS, which is required.
+    Refused,
+}
+
+/// In the extensions of a request whose connection lacks the client certificate that API keys need.
+#[derive(Clone, Copy)]
+pub struct MissingCertificate;
+
+impl Tls {
+    /// Reads the certificates.
+    ///
+    /// # Errors
+    ///
+    /// A file cannot be read, a key does not match, or other nodes would refuse the certificate.
+    pub fn open(config: &Config) -> Result<Arc<Tls>, config::Error> {
+        let section = config.tls.as_ref();
+        let certificates = section.map(|section| Certificates::open(config.node, section)).transpose();
+        Ok(Arc::new(Tls {
+            certificates: certificates.map_err(|error| config::Error::Unusable(error.to_string()))?,
+            allows_plain: section.is_none_or(|section| section.migrate),
+            requires_client_certificates: section.is_some_and(|section| section.client_certificates),
+            plain_clients: Arc::default(),
+            plain_peers: Arc::default(),
+        }))
+    }
+
+    /// Reads the files now.
+    pub fn reload(&self) {
+        // A change counts when it is seen twice.
+        for _ in 0..2 {
+            self.certificates.iter().for_each(Certificates::reload);
+        }
+    }
+
+    /// Reads changed files until dropped.
+    pub async fn keep_reading(self: Arc<Self>) {
+        while self.certificates.is_some() {
+            tokio::time::sleep(RELOAD_EVERY).await;
+            let this = self.clone();
+            // It fails only when the process ends.
+            let _ = tokio::task::spawn_blocking(move || this.certificates.iter().for_each(Certificates::reload)).await;
+        }
+    }
+
+    /// Takes a connection to the client port. Answers that are ready together leave it together.
+    pub async fn accept_client(&self, stream: TcpStream) -> io::Result<(Box<dyn Connection>, Arrival)> {
+        let Some(certificates) = self.asked_for(&stream).await? else {
+            let arrival = if self.allows_plain {
+                Arrival::Plain { _counted: self.plain_clients.count() }
+            } else {
+                Arrival::Refused
+            };
+            return Ok((Box::new(Gathered::new(stream)), arrival));
+        };
+        // Boxed, so that plain connections do not carry the room for a handshake.
+        let stream = Box::pin(certificates.own().clients.accept(Gathered::new(stream))).await?;
+        let missing = self.requires_client_certificates && stream.get_ref().1.peer_certificates().is_none();
+        Ok((Box::new(stream), Arrival::Secure(missing.then_some(MissingCertificate))))
+    }
+
+    async fn accept_peer(&self, stream: TcpStream) -> io::Result<Accepted> {
+        let Some(certificates) = self.asked_for(&stream).await? else {
+            if !self.allows_plain {
+                return Err(refusal("the caller does not use TLS, and tls.mode is \"on\""));
+            }
+            return Ok(Accepted {
+                stream: Box::new(stream),
+                node: None,
+                guard: Some(Box::new(self.plain_peers.count())),
+            });
+        };
+        let own = certificates.own();
+        let stream = own.peers.accept(BufReader::with_capacity(READ_BUFFER_BYTES, stream)).await.map_err(|error| {
+            let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+            cause.map(|cause| refusal(&tls::explain(cause, &own.trusted))).unwrap_or(error)
+        })?;
+        let node = proven_node(stream.get_ref().1)?;
+        Ok(Accepted { stream: Box::new(stream), node: Some(node), guard: None })
+    }
+
+    async fn connect_node(&self, node: u64, address: &str) -> io::Result<Box<dyn Connection>> {
+        let stream = Plain.connect(node, address).await?;
+        let Some(certificates) = &self.certificates else { return Ok(stream) };
+        let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
+        match certificates.own().connector.connect(&node_name(node), stream).await {
+            Ok(stream) => {
+                // The handshake also takes a wildcard.
+                proven_node(stream.get_ref().1)?;
+                Ok(Box::new(stream))
+            }
+            // A wrong certificate is never a reason to go on without TLS.
+            Err(HandshakeError::NoTls(_)) if self.allows_plain => Plain.connect(node, address).await,
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// The certificates, if there are any and the caller begins a handshake.
+    async fn asked_for(&self, stream: &TcpStream) -> io::Result<Option<&Certificates>> {
+        let Some(certificates) = &self.certificates else { return Ok(None) };
+        let mut first = [0];
+        match stream.peek(&mut first).await? {
+            // A load balancer that only checks the port is not a plain caller.
+            0 => Err(io::ErrorKind::UnexpectedEof.into()),
+            _ => Ok((first == [HANDSHAKE_RECORD]).then_some(certificates)),
+        }
+    }
+
+    /// What an operator should change.
+    pub fn warnings(&self) -> Vec<String> {
+        let Some(certificates) = &self.certificates else { return Vec::new() };
+        let mut warnings: Vec<_> =
+            certificates.refused().map(|error| format!("a changed file is not used: {error}")).collect();
+        warnings.extend(certificates.remaining().filter_map(|(file, seconds)| match seconds.div_euclid(DAY_SECONDS) {
+            ..0 => Some(format!("a certificate in {file} has expired; renew it")),
+            days @ 0..WARNING_DAYS => Some(format!("a certificate in {file} expires in {days} days; renew it")),
+            _ => None,
+        }));
+        if self.allows_plain {
+            let open: u64 = self.plain().iter().map(|(_, count)| count.open.load(Ordering::Relaxed)).sum();
+            warnings.push(format!(
+                "plain connections are accepted ({open} open); set tls.mode = \"on\" when all callers use TLS"
+            ));
+        }
+        warnings
+    }
+
+    /// Writes its metrics.
+    pub fn figures(&self, page: &mut Page) {
+        page.gauge(m::CERTIFICATE_REMAINING, "Seconds until a certificate in use expires, by the option of its file");
+        for (file, seconds) in self.certificates.iter().flat_map(Certificates::remaining) {
+            page.value(&[("file", file.into())], seconds as f64);
+        }
+        page.counter(m::PLAIN_CONNECTIONS, "Connections without TLS that were accepted");
+        for (port, count) in self.plain() {
+            page.value(&[("port", port.into())], count.total.load(Ordering::Relaxed) as f64);
+        }
+        page.gauge(m::PLAIN_CONNECTIONS_OPEN, "Connections without TLS that are open");
+        for (port, count) in self.plain() {
+            page.value(&[("port", port.into())], count.open.load(Ordering::Relaxed) as f64);
+        }
+    }
+
+    fn plain(&self) -> [(&'static str, &PlainCount); 2] {
+        [("client", &self.plain_clients), ("peers", &self.plain_peers)]
+    }
+}
+
+impl Transport for Tls {
+    fn connect<'a>(&'a self, node: u64, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Connection>>> {
+        Box::pin(self.connect_node(node, address))
+    }
+
+    fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<Accepted>> {
+        Box::pin(self.accept_peer(stream))
+    }
+}
+
+impl std::fmt::Debug for Tls {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Tls").field("allows_plain", &self.allows_plain).finish_non_exhaustive()
+    }
+}
+
+fn proven_node(session: &rustls::CommonState) -> io::Result<u64> {
+    let node = session.peer_certificates().and_then(|chain| node_of(chain.first()?));
+    node.ok_or_else(|| refusal("expected the certificate of one node, for node-N.bosingak.internal"))
+}
+
+fn refusal(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+/// The plain connections of one port.
+#[derive(Default)]
+struct PlainCount {
+    total: AtomicU64,
+    open: AtomicU64,
+}
+
+/// Counts a plain connection as open until it is dropped.
+pub struct Counted(Arc<PlainCount>);
+
+impl PlainCount {
+    fn count(self: &Arc<Self>) -> Counted {
+        self.total.fetch_add(1, Ordering::Relaxed);
+        self.open.fetch_add(1, Ordering::Relaxed);
+        Counted(self.clone())
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.open.fetch_sub(1, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,97 @@
+//! W3C trace context: the `traceparent` of a call, which is stored with its trigger.
+
+use std::fmt;
+
+use http::HeaderMap;
+
+use crate::error::Error;
+use crate::validate::Violations;
+
+/// The name of the header, over HTTP and gRPC.
+pub const HEADER: &str = "traceparent";
+
+/// A trace, and the span in it that made a call. It is written as version 00.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TraceParent {
+    trace: [u8; 16],
+    span: [u8; 8],
+    flags: u8,
+}
+
+impl TraceParent {
+    /// Reads `VERSION-TRACE-SPAN-FLAGS`. Versions after 00 may have further parts, which are dropped.
+    fn parse(text: &str) -> Option<TraceParent> {
+        let mut parts = text.trim().splitn(5, '-');
+        let [version] = digits::<1>(parts.next()?)?;
+        let (trace, span, [flags]) =
+            (digits::<16>(parts.next()?)?, digits::<8>(parts.next()?)?, digits::<1>(parts.next()?)?);
+        let is_whole = version != 0xff && (version != 0 || parts.next().is_none());
+        (is_whole && trace != [0; 16] && span != [0; 8]).then_some(TraceParent { trace, span, flags })
+    }
+
+    /// That of a call. A broken header is ignored: libraries and proxies add it, and the caller may not know of it.
+    pub fn of(headers: &HeaderMap) -> Option<TraceParent> {
+        TraceParent::parse(headers.get(HEADER)?.to_str().ok()?)
+    }
+}
+
+impl fmt::Display for TraceParent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (trace, span) = (u128::from_be_bytes(self.trace), u64::from_be_bytes(self.span));
+        write!(f, "00-{trace:032x}-{span:016x}-{:02x}", self.flags)
+    }
+}
+
+impl Violations {
+    /// Takes the field `traceparent` of a request, in the form in which it is stored. Empty means there is none.
+    pub fn traceparent(&mut self, text: &str) -> String {
+        if text.is_empty() {
+            return String::new();
+        }
+        let found = TraceParent::parse(text);
+        self.require(found.is_some(), "traceparent", || {
+            "expected W3C trace context: 00-TRACE-SPAN-FLAGS with 32, 16 and 2 hexadecimal digits, the ids not 0".into()
+        });
+        found.map(|found| found.to_string()).unwrap_or_default()
+    }
+}
+
+/// As [`Violations::traceparent`], for a request whose other fields are checked elsewhere.
+pub fn checked(text: &str) -> Result<String, Error> {
+    let mut v = Violations::new();
+    let traceparent = v.traceparent(text);
+    v.finish(traceparent)
+}
+
+/// So many bytes in hexadecimal digits.
+fn digits<const N: usize>(text: &str) -> Option<[u8; N]> {
+    if text.len() != 2 * N || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return None;
+    }
+    u128::from_str_radix(text, 16).ok()?.to_be_bytes()[16 - N..].try_into().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trace_context_is_read_and_written_as_version_00() {
+        let ids = "0a1b2c3d4e5f60718293a4b5c6d7e8f9-00112233445566aa";
+        let written = format!("00-{ids}-01");
+        for text in [written.clone(), format!(" {} ", written.to_uppercase()), format!("07-{ids}-01-more")] {
+            assert_eq!(TraceParent::parse(&text).map(|found| found.to_string()), Some(written.clone()), "{text}");
+        }
+        for text in [
+            format!("00-{ids}"),
+            format!("00-{ids}-01-more"),
+            format!("00-{ids}-+1"),
+            format!("ff-{ids}-01"),
+            format!("00-{:032}-{:016}-01", 0, 1),
+            format!("00-{:032}-{:016}-01", 1, 0),
+            format!("00-{:031}-{:016}-01", 1, 1),
+        ] {
+            assert_eq!(TraceParent::parse(&text), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! What the core knows becomes an answer here.
+
+use domain::notification::Channel;
+use proto::admin::v1 as admin;
+use proto::gift::v1 as gift;
+use proto::v1;
+use scheduler::command;
+use scheduler::dispatcher::{Late, LateCause};
+use scheduler::reply::{Outcome, Receipt, Reply};
+
+use super::{delay, moment, token};
+use crate::error::Error;
+
+/// A receipt.
+pub fn receipt(partition: u32, receipt: &Receipt) -> v1::Receipt {
+    v1::Receipt {
+        partition,
+        log_index: receipt.log_index,
+        generation: receipt.generation.number(),
+        due: Some(moment(receipt.due)),
+        fired: receipt.fired.map(|fired| moment(fired.time)),
+        fired_index: receipt.fired.map_or(0, |fired| fired.index),
+        outcome: outcome(receipt.outcome) as i32,
+        decided: Some(moment(receipt.decided)),
+        executor: receipt.executor.clone(),
+        attempt: receipt.attempt,
+        token: receipt.token.map(token),
+        execution: match (receipt.outcome, receipt.attempt) {
+            (Outcome::Aborted, 0) => v1::Execution::NeverDelivered,
+            (Outcome::Aborted, _) => v1::Execution::MayHaveRun,
+            _ => v1::Execution::Unspecified,
+        } as i32,
+    }
+}
+
+/// A trigger that was late in a partition this node led.
+pub fn late_trigger(node: u64, partition: u32, late: &Late) -> admin::LateTrigger {
+    let cause = match late.cause {
+        LateCause::NoLeader => admin::LateCause::NoLeader,
+        LateCause::Consensus => admin::LateCause::Consensus,
+        LateCause::DispatchQueue => admin::LateCause::DispatchQueue,
+        LateCause::RateLimit => admin::LateCause::RateLimit,
+        LateCause::NoCredit => admin::LateCause::NoCredit,
+        LateCause::Executor => admin::LateCause::Executor,
+    };
+    admin::LateTrigger {
+        node,
+        partition,
+        namespace: late.topic.namespace.to_string(),
+        topic: late.topic.name.to_string(),
+        id: late.id.to_string(),
+        due: Some(moment(late.due)),
+        until: Some(moment(late.until)),
+        late: Some(delay(late.until.since(late.due))),
+        cause: cause as i32,
+        detail: late.detail.into(),
+    }
+}
+
+/// How a local time was resolved.
+pub fn local_time(local: command::LocalTime) -> v1::LocalTime {
+    v1::LocalTime {
+        date_time: local.date_time,
+        time_zone: local.zone,
+        policy: i32::try_from(local.policy).unwrap_or_default(),
+        tzdb_version: local.tzdb,
+    }
+}
+
+/// The answer to a Schedule that was not refused.
+///
+/// # Errors
+///
+/// The reply is that of another command.
+pub fn schedule_response(
+    partition: u32,
+    namespace: String,
+    id: String,
+    reply: Reply,
+) -> Result<v1::ScheduleResponse, Error> {
+    let (found, replayed, local, existed) = match reply {
+        Reply::Scheduled { receipt, replayed, local } => (receipt, replayed, local, false),
+        Reply::Existed { receipt, replayed, local } => (receipt, replayed, local, true),
+        other => return Err(Error::Internal(format!("Schedule was answered with {other:?}"))),
+    };
+    Ok(v1::ScheduleResponse {
+        namespace,
+        id,
+        due: Some(moment(found.due)),
+        generation: found.generation.number(),
+        receipt: Some(receipt(partition, &found)),
+        replayed,
+        local_time: local.map(local_time),
+        existed,
+        state: state(found.outcome) as i32,
+    })
+}
+
+/// Returns the public state for an outcome.
+pub fn state(outcome: Outcome) -> v1::TriggerState {
+    match outcome {
+        Outcome::Scheduled => v1::TriggerState::Scheduled,
+        // It has fired, and waits for its next attempt.
+        Outcome::Fired | Outcome::Retrying => v1::TriggerState::Fired,
+        Outcome::Completed => v1::TriggerState::Completed,
+        Outcome::Cancelled => v1::TriggerState::Cancelled,
+        Outcome::DeadLettered => v1::TriggerState::DeadLettered,
+        Outcome::Aborted => v1::TriggerState::Aborted,
+    }
+}
+
+fn outcome(outcome: Outcome) -> v1::Outcome {
+    match outcome {
+        Outcome::Scheduled => v1::Outcome::Scheduled,
+        Outcome::Fired => v1::Outcome::Fired,
+        Outcome::Completed => v1::Outcome::Completed,
+        Outcome::Cancelled => v1::Outcome::Cancelled,
+        Outcome::DeadLettered => v1::Outcome::DeadLettered,
+        Outcome::Retrying => v1::Outcome::Retrying,
+        Outcome::Aborted => v1::Outcome::Aborted,
+    }
+}
+
+/// A channel as the domain numbers it; one that is not known is none.
+pub fn channel_of(number: i32) -> Channel {
+    match gift::Channel::try_from(number).unwrap_or(gift::Channel::Unspecified) {
+        gift::Channel::Unspecified => Channel::Unspecified,
+        gift::Channel::Kakao => Channel::Kakao,
+        gift::Channel::Sms => Channel::Sms,
+        gift::Channel::Email => Channel::Email,
+        gift::Channel::Push => Channel::Push,
+        gift::Channel::Operator => Channel::Operator,
+    }
+}

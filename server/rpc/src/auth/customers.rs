@@ -1,0 +1,32 @@
+//! The questions that authentication and the audit log ask the businesses.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use node::error::Error;
+
+use super::caller::Caller;
+use super::session_token::Token;
+
+/// Users, their sessions and their vouchers. The businesses implement this, because they are in a higher layer.
+#[tonic::async_trait]
+pub trait Customers: Send + Sync {
+    /// Fails if the session of a token has ended.
+    async fn check_session(&self, token: &Token) -> Result<(), Error>;
+
+    /// Rejects one more stream of a user who has too many on this node.
+    fn check_room_for_stream(&self, token: &Token) -> Result<(), Error>;
+
+    /// Resolves when a session has ended, or can no longer be checked.
+    fn session_end(&self, token: Arc<Token>) -> BoxFuture<'static, Error>;
+
+    /// Restricts the request of a user, or of a caller in a public namespace, to that caller's own records.
+    async fn confine(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error>;
+
+    /// Returns the id of the user with this login or id, from this node's replica.
+    fn user_id_here(&self, namespace: &str, given: &str) -> Option<String>;
+
+    /// Returns the hash under which a voucher code is stored.
+    fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error>;
+}

@@ -1,0 +1,30 @@
+//! The `Host` check of `bosingakd dev`. Without it, a web page could point its own name at 127.0.0.1 and call the node (DNS rebinding).
+
+use std::net::IpAddr;
+
+use axum::extract::Request;
+use http::uri::Authority;
+use http::{Version, header};
+
+/// Returns whether a development node accepts this request. `names` are those of `api.dev_hosts`.
+pub(crate) fn is_allowed(request: &Request, names: &[String]) -> bool {
+    // Browsers speak HTTP/2 only over TLS, where the certificate does not fit another name.
+    if request.version() == Version::HTTP_2 {
+        return true;
+    }
+    // People try the pages of gifts on a phone, through a tunnel.
+    if request.uri().path().trim_start_matches('/').starts_with("g/") {
+        return true;
+    }
+    let Some(host) = request.headers().get(header::HOST) else { return true };
+    let Ok(authority) = Authority::try_from(host.as_bytes()) else { return false };
+    let host = authority.host().trim_end_matches('.').to_ascii_lowercase();
+    is_beyond_public_dns(&host) || names.contains(&host)
+}
+
+/// Rebinding needs a name that the attacker's DNS server resolves. An IP address is not resolved, and no public server
+/// is responsible for `.localhost` or `.internal`. Container engines name their host in `.internal`.
+fn is_beyond_public_dns(host: &str) -> bool {
+    host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || matches!(host.rsplit('.').next(), Some("localhost" | "internal"))
+}

@@ -1,0 +1,102 @@
+//! Which method of the protocol a call over HTTP is, for those who ask who may call it.
+
+use axum::http::Method;
+use proto::calls::CALLS;
+
+/// Open to everybody: health checks, the description of the API, and the pages of gifts, whose links are secrets.
+const OPEN: &[&str] = &[
+    "/healthz",
+    "/readyz",
+    "/problems",
+    "/problems/{reason}",
+    "/openapi.json",
+    "/docs",
+    "/docs/",
+    "/docs/{*rest}",
+    "//g/{token}",
+    "/g/{*rest}",
+];
+
+const WATCH_PLACE: &str = "/bosingak.sale.v1.SaleService/WatchPlace";
+
+/// Verb, path with its gaps, and the path of the method. Of declared calls their .proto file says it.
+#[rustfmt::skip]
+pub const ROUTES: &[(&str, &str, &str)] = &[
+    ("GET", "/v1/namespaces/{namespace}/triggers", "/bosingak.v1.SchedulerService/List"),
+    ("GET", "/v1/namespaces/{namespace}/watch", "/bosingak.v1.SchedulerService/Watch"),
+    ("POST", "/v1/namespaces/{namespace}/work/poll", "/bosingak.v1.ExecutorService/Poll"),
+    ("POST", "/v1/namespaces/{namespace}/work/complete", "/bosingak.v1.ExecutorService/Complete"),
+    ("POST", "/v1/namespaces/{namespace}/work/extend", "/bosingak.v1.ExecutorService/ExtendLeases"),
+    ("GET", "/v1/namespaces/{namespace}/gifts/{id}/watch", "/bosingak.gift.v1.GiftService/WatchGift"),
+    ("GET", "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch", "/bosingak.sale.v1.SaleService/WatchOrder"),
+    ("GET", "/v1/namespaces/{namespace}/sales/{id}/line/watch", WATCH_PLACE),
+    ("GET", "/v1/namespaces/{namespace}/sales/{id}/line/socket", WATCH_PLACE),
+];
+
+/// Whether a line token stands for an API key in calls of this method.
+pub(crate) fn takes_line_token(method: &str) -> bool {
+    method == WATCH_PLACE || CALLS.iter().any(|call| call.line_token && call.path == method)
+}
+
+/// Whether anybody may read it.
+pub fn is_open(path: &str) -> bool {
+    OPEN.iter().any(|pattern| fits(pattern, path))
+}
+
+/// Whether a path is one of a pattern: `{name}` stands for one segment, `{*rest}` for all that are left.
+fn fits(pattern: &str, path: &str) -> bool {
+    let mut path = path.split('/');
+    for part in pattern.split('/') {
+        if part.starts_with("{*") {
+            return path.next().is_some();
+        }
+        match path.next() {
+            Some(found) if part.starts_with('{') && !found.is_empty() || found == part => {}
+            _ => return false,
+        }
+    }
+    path.next().is_none()
+}
+
+/// The namespace in a path, as it is written.
+pub(crate) fn namespace_of(path: &str) -> Option<&str> {
+    path.strip_prefix("/v1/namespaces/")?.split('/').next()
+}
+
+/// The method of a call; `None`: none that is known.
+pub fn method_of(verb: &Method, path: &str) -> Option<&'static str> {
+    // Calls over gRPC skip the search.
+    if !path.starts_with("/v1/") {
+        return None;
+    }
+    // HEAD is a GET without its body (RFC 9110, section 9.3.2).
+    let verb = if verb == Method::HEAD { "GET" } else { verb.as_str() };
+    let declared = CALLS.iter().map(|call| (call.verb, call.route, call.path));
+    let mut known = ROUTES.iter().copied().chain(declared);
+    known.find(|(of, route, _)| *of == verb && fits(route, path)).map(|(_, _, method)| method)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_names_its_method() {
+        assert!(method_of(&Method::HEAD, "/v1/cluster").is_some());
+        assert!(method_of(&Method::DELETE, "/v1/cluster").is_none());
+        let get = method_of(&Method::GET, "/v1/namespaces/shop/triggers/a%2Fb");
+        assert_eq!(get, Some("/bosingak.v1.SchedulerService/Get"));
+        for none in
+            ["/v1/namespaces/shop/triggers/", "/v1/namespaces/shop/triggers/a/b", "/v1/namespaces/shop", "v1/cluster"]
+        {
+            assert_eq!(method_of(&Method::GET, none), None, "{none}");
+        }
+        assert!(
+            is_open("/docs/swagger-ui.css")
+                && is_open("/docs/")
+                && is_open("/openapi.json")
+                && is_open("/problems/TOO_LATE")
+        );
+        assert!(!is_open("/v1/cluster") && !is_open("/problems/a/b") && !is_open("/"));
+    }
+}

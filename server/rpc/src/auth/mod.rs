@@ -1,0 +1,9 @@
+//! Callers, and what each may do. `authenticate` applies these rules to every request.
+
+pub(crate) mod access;
+pub mod caller;
+pub mod customers;
+pub(crate) mod host;
+pub mod http_routes;
+pub mod session_token;
+pub(crate) mod user_rates;

@@ -1,0 +1,63 @@
+//! Session tokens, and the user ids in them.
+
+use bytes::Bytes;
+use hex::FromHex;
+use node::error::Error;
+use sha2::{Digest, Sha256};
+
+/// What tokens begin with. No key id has a capital letter.
+const TOKEN_ID: &str = "User";
+
+/// A session token: `User.NAMESPACE.USER.SECRET`.
+pub struct Token {
+    pub namespace: String,
+    pub user: String,
+    pub slot: u16,
+    pub text: String,
+}
+
+impl Token {
+    pub fn draw(namespace: &str, user: &str) -> String {
+        format!("{TOKEN_ID}.{namespace}.{user}.{}", hex::encode(rand::random::<[u8; 32]>()))
+    }
+
+    /// What is stored of a token. Its secret is random, so a plain hash cannot be guessed.
+    pub fn hash(text: &str) -> Bytes {
+        Bytes::copy_from_slice(&Sha256::digest(text))
+    }
+
+    /// The text of the token in an `authorization`, unless that is an API key.
+    pub fn in_header(value: &[u8]) -> Option<&str> {
+        let (scheme, shown) = std::str::from_utf8(value).ok()?.split_once(' ')?;
+        (scheme.eq_ignore_ascii_case("bearer") && shown.trim_start().split('.').next() == Some(TOKEN_ID))
+            .then_some(shown)
+    }
+
+    pub fn parse(text: &str) -> Result<Token, Error> {
+        let text = text.trim();
+        if let [TOKEN_ID, namespace, user, secret] = text.splitn(4, '.').collect::<Vec<_>>()[..]
+            && let Some(slot) = slot_of_id(user)
+            && namespace.len() <= 64
+            && secret.len() == 64
+        {
+            return Ok(Token { namespace: namespace.to_owned(), user: user.to_owned(), slot, text: text.to_owned() });
+        }
+        Err(Error::Unauthenticated { why: "expected a session token as SignUp or LogIn gave it" })
+    }
+}
+
+impl std::fmt::Debug for Token {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Token of {}", self.user)
+    }
+}
+
+/// Returns the slot of a login's keyed hash.
+pub fn slot_of_login(hash: &[u8]) -> u16 {
+    u16::from_be_bytes([hash[0], hash[1]]) >> 4
+}
+
+/// Returns the slot of a user id, or `None` if the text is no user id.
+pub fn slot_of_id(id: &str) -> Option<u16> {
+    Some(slot_of_login(&<[u8; 16]>::from_hex(id.strip_prefix("u_")?).ok()?))
+}

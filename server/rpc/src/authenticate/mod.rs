@@ -1,0 +1,243 @@
+//! Asks every caller for a key, and whether it may.
+
+pub mod streams;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Instant;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::http::HeaderMap;
+use axum::http::header::{AUTHORIZATION, HOST};
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use axum::routing::Route;
+use futures::FutureExt;
+use node::cluster::forward;
+use node::error::Error;
+use node::ports::{Meter, Trust};
+use node::security::api_keys::{Identity, Role, intern, roles};
+use tonic::Status;
+use tower::Service;
+
+use crate::address::address_of;
+use crate::auth::caller::Caller;
+use crate::auth::session_token::Token;
+use crate::auth::{host, http_routes};
+use crate::gateway::Gateway;
+use crate::rate_limit::address::AddressLimit;
+use crate::{audit, http};
+
+/// Asked before the process says anything about itself: load balancers have no key.
+const HEALTH: &str = "/grpc.health.v1.Health/";
+
+/// Puts the check of callers around every route.
+pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
+    let config = gateway.node.config();
+    let (public, limit) = (config.public_namespaces.clone().into(), config.gift_page_rate.map(AddressLimit::new));
+    let gate = Arc::new(Gate { gateway, public, limit, began: Instant::now() });
+    router.layer(tower::layer::layer_fn(move |mut route: Route| {
+        let gate = gate.clone();
+        tower::service_fn(move |request: Request| {
+            if gate.has_work(&request) {
+                gate.clone().pass(request, route.clone()).boxed().left_future()
+            } else {
+                gate.report_trust(&request, &Caller::Anonymous);
+                route.call(request).right_future()
+            }
+        })
+    }))
+}
+
+struct Gate {
+    gateway: Arc<Gateway>,
+    /// `api.public_namespaces`.
+    public: Arc<[String]>,
+    /// How often one address may call them without a key.
+    limit: Option<AddressLimit>,
+    began: Instant,
+}
+
+impl Gate {
+    fn has_work(&self, request: &Request) -> bool {
+        self.gateway.node.keys().are_asked_for()
+            || session_token(request.headers()).is_some()
+            || self.is_for_another_host(request)
+    }
+
+    fn is_for_another_host(&self, request: &Request) -> bool {
+        let config = self.gateway.node.config();
+        config.loopback_hosts_only && !host::is_allowed(request, &config.dev_hosts)
+    }
+
+    async fn pass(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
+        if self.is_for_another_host(&request) {
+            let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+            let why = format!(
+                "bosingakd dev does not accept the host \"{host:.253}\": use localhost or an IP address, or start it \
+                 with --allow-host NAME"
+            );
+            return Ok(refuse(&request, Error::Forbidden { why }));
+        }
+        let (head, body) = request.into_parts();
+        let over_http = http_routes::method_of(&head.method, head.uri.path());
+        let identified = self.identify(&head, over_http).await;
+        let mut request = Request::from_parts(head, body);
+        let caller = match identified {
+            Ok(caller) => caller,
+            Err(error) => return Ok(refuse(&request, error)),
+        };
+        self.report_trust(&request, &caller);
+        let method = over_http.unwrap_or(request.uri().path());
+        let (is_long, audited) =
+            (streams::is_long(method), audit::audited_method(&caller, method, over_http.is_some()));
+        request.extensions_mut().insert(caller);
+        let Some(method) = audited else { return self.answer(request, route, is_long).await };
+        let address = address_of(&self.gateway.node, request.extensions(), request.headers());
+        Box::pin(
+            self.gateway
+                .audit
+                .audited_request(method, address, request, |request| self.answer(request, route, is_long)),
+        )
+        .await
+    }
+
+    /// Selects the port limits that apply to the request and its connection.
+    fn report_trust(&self, request: &Request, caller: &Caller) {
+        let (node, path) = (&self.gateway.node, request.uri().path());
+        let needs_keys = node.keys().are_asked_for() && !node.config().anonymous;
+        let trust = match caller {
+            Caller::Node(_) => Trust::Essential,
+            Caller::Key(key) if matches!(key.role, Role::Operator | Role::Executor) => Trust::Essential,
+            Caller::Key(_) => Trust::Key,
+            Caller::User(_) | Caller::Public(_) => return,
+            Caller::Anonymous if needs_keys || path.starts_with(HEALTH) || http_routes::is_open(path) => return,
+            Caller::Anonymous if is_for_executors_or_operators(path) => Trust::Essential,
+            Caller::Anonymous => Trust::Key,
+        };
+        if let Some(meter) = request.extensions().get::<Meter>() {
+            meter.set_trust(trust);
+        }
+    }
+
+    async fn answer(&self, request: Request, mut route: Route, is_long: bool) -> Result<Response, Infallible> {
+        if is_long {
+            return Box::pin(streams::serve(&self.gateway, request, route)).await;
+        }
+        route.call(request).await
+    }
+
+    /// Who calls, if the method is for that caller. `over_http` is the method of a call over HTTP/JSON.
+    async fn identify(&self, head: &Parts, over_http: Option<&str>) -> Result<Caller, Error> {
+        let (node, path) = (&self.gateway.node, head.uri.path());
+        if path.starts_with(HEALTH) || http_routes::is_open(path) {
+            return Ok(Caller::Anonymous);
+        }
+        // Whoever answers the call checks the token.
+        if over_http.is_some_and(http_routes::takes_line_token)
+            && http::LineToken::of(&head.headers, &head.uri).0.is_some()
+        {
+            return Ok(Caller::Anonymous);
+        }
+        // What is in neither table is for nobody but operators, who are told that it is not there.
+        let method = over_http.unwrap_or(path);
+        let mut shown = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
+        let is_public = || roles::is_declared_for("public", method);
+        match session_token(&head.headers) {
+            // Apps send their old token with a new login.
+            Some(_) if is_public() && !roles::is_for_users(method) => shown = None,
+            Some(token) => return Box::pin(self.identify_user(token, method, path)).await,
+            None => {}
+        }
+        if shown.is_none()
+            && node.keys().are_asked_for()
+            && !node.config().anonymous
+            && !self.public.is_empty()
+            && is_public()
+        {
+            return self.admit_public(head);
+        }
+        // From here on a key is needed.
+        if shown.is_none() && node.config().anonymous {
+            node::metrics::called_without_key();
+            return Ok(Caller::Anonymous);
+        }
+        if head.extensions.get::<node::security::tls::MissingCertificate>().is_some() {
+            return Err(Error::Unauthenticated { why: "a client certificate is required: use an access file" });
+        }
+        let caller = match node.keys().caller(shown)? {
+            Identity::Node => {
+                let id = head.headers.get(forward::KEY_ID).and_then(|id| id.to_str().ok());
+                return Ok(Caller::Node(id.map_or("", intern)));
+            }
+            Identity::Key(key) if !key.role.may_call(method) => {
+                tracing::warn!(key = key.id, role = key.role.name(), method, "a call was denied");
+                return Err(Error::Denied { role: key.role.name(), method: method.trim_start_matches('/').into() });
+            }
+            Identity::Key(key) => Caller::Key(key),
+            Identity::Anonymous => Caller::Anonymous,
+        };
+        if caller.scope().is_some() && !roles::checks_namespace(method) {
+            caller.check_all_namespaces()?;
+        }
+        within_path(caller, path)
+    }
+
+    async fn identify_user(&self, token: &str, method: &str, path: &str) -> Result<Caller, Error> {
+        let token = Token::parse(token)?;
+        self.gateway.customers.check_session(&token).await?;
+        if !roles::is_for_users(method) {
+            return Err(Error::Denied { role: "user", method: method.trim_start_matches('/').into() });
+        }
+        self.gateway.rates.count_call(&token, method)?;
+        if streams::is_long(method) {
+            self.gateway.customers.check_room_for_stream(&token)?;
+        }
+        within_path(Caller::User(Arc::new(token)), path)
+    }
+
+    fn admit_public(&self, head: &Parts) -> Result<Caller, Error> {
+        if let Some((limit, address)) =
+            self.limit.as_ref().zip(address_of(&self.gateway.node, &head.extensions, &head.headers))
+        {
+            let taken = limit.take(address, self.began.elapsed());
+            taken.map_err(|retry_after| Error::Overloaded {
+                what: "this address's share of public calls",
+                retry_after,
+            })?;
+        }
+        within_path(Caller::Public(self.public.clone()), head.uri.path())
+    }
+}
+
+/// Without keys, only the path shows who calls.
+fn is_for_executors_or_operators(path: &str) -> bool {
+    ["/bosingak.v1.ExecutorService/", "/bosingak.admin.", "/v1/cluster"].iter().any(|start| path.starts_with(start))
+        || path.split('/').nth(4) == Some("work")
+}
+
+/// The caller, unless the path names a namespace that is not for it.
+fn within_path(caller: Caller, path: &str) -> Result<Caller, Error> {
+    http_routes::namespace_of(path).map_or(Ok(()), |namespace| caller.check_namespace(namespace)).map(|()| caller)
+}
+
+fn session_token(headers: &HeaderMap) -> Option<&str> {
+    Token::in_header(headers.get(AUTHORIZATION)?.as_bytes())
+}
+
+fn refuse(request: &Request, error: Error) -> Response {
+    if http::speaks_grpc(request.headers()) {
+        let response: axum::http::Response<tonic::body::Body> = Status::from(error).into_http();
+        return response.map(axum::body::Body::new);
+    }
+    let asks = matches!(error, Error::Unauthenticated { .. });
+    let mut response = http::Problem::from(error).into_response();
+    let what = format!("{} {}", request.method(), request.uri().path());
+    response = http::finish(response, &what, request);
+    if asks {
+        // RFC 6750, section 3.
+        response.headers_mut().insert("www-authenticate", axum::http::HeaderValue::from_static("Bearer"));
+    }
+    response
+}

@@ -1,0 +1,91 @@
+//! Ends streams and long polls when their caller loses its rights.
+
+use std::collections::HashSet;
+use std::convert::Infallible;
+use std::sync::LazyLock;
+use std::task::Poll;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use axum::routing::Route;
+use bytes::Bytes;
+use futures::{FutureExt, Stream, StreamExt, stream};
+use http::HeaderMap;
+use http_body_util::{BodyStream, StreamBody};
+use hyper::body::Frame;
+use node::error::Error;
+use prost::Message;
+use tonic::Status;
+use tower::Service;
+
+use crate::auth::caller::Caller;
+use crate::gateway::Gateway;
+use crate::http::Problem;
+
+/// Whether a call of this method may stay open.
+pub(super) fn is_long(method: &str) -> bool {
+    static LONG: LazyLock<HashSet<String>> = LazyLock::new(|| {
+        let mut long = HashSet::from(["/bosingak.v1.ExecutorService/Poll".to_owned()]);
+        for file in prost_types::FileDescriptorSet::decode(proto::DESCRIPTORS).expect("made by the build").file {
+            for service in &file.service {
+                let streams = service.method.iter().filter(|method| method.server_streaming());
+                long.extend(streams.map(|method| format!("/{}.{}/{}", file.package(), service.name(), method.name())));
+            }
+        }
+        long
+    });
+    LONG.contains(method)
+}
+
+/// Answers such a call for as long as the caller has its rights.
+pub(super) async fn serve(gateway: &Gateway, request: Request, mut route: Route) -> Result<Response, Infallible> {
+    let caller = Caller::of(request.extensions());
+    let Some(revoked) = gateway.revocation(&caller) else { return route.call(request).await };
+    let (revoked, path) = (revoked.shared(), request.uri().path().to_owned());
+    if path.starts_with("/v1/") {
+        // A poll has no stream in its answer, and its handler sees to this.
+        if request.method() == http::Method::POST {
+            return route.call(request).await;
+        }
+        return Ok(ended_by(route.call(request).await?, revoked.map(move |error| last_event(error, &path))));
+    }
+    // A caller that reads no answers never gets to the last one, and could go on sending.
+    let request = request.map(|body| Body::new(StreamBody::new(BodyStream::new(body).take_until(revoked.clone()))));
+    tokio::select! {
+        biased;
+        error = revoked.clone() => Ok(Status::from(error).into_http()),
+        response = route.call(request) => Ok(ended_by(response?, revoked.map(trailers))),
+    }
+}
+
+/// The items of a stream until `last` resolves, and then that as the last item.
+pub fn cut_off<T>(items: impl Stream<Item = T>, last: impl Future<Output = T>) -> impl Stream<Item = T> {
+    let mut open = Some((Box::pin(items), Box::pin(last)));
+    stream::poll_fn(move |cx| {
+        let Some((items, last)) = &mut open else { return Poll::Ready(None) };
+        let Poll::Ready(last) = last.poll_unpin(cx) else { return items.poll_next_unpin(cx) };
+        open = None;
+        Poll::Ready(Some(last))
+    })
+}
+
+fn ended_by(response: Response, last: impl Future<Output = Frame<Bytes>> + Send + 'static) -> Response {
+    // Refusals and upgrades have no stream in their body.
+    if response.status() != http::StatusCode::OK || response.headers().contains_key("grpc-status") {
+        return response;
+    }
+    response.map(|body| Body::new(StreamBody::new(cut_off(BodyStream::new(body), last.map(Ok)))))
+}
+
+fn trailers(error: Error) -> Frame<Bytes> {
+    let mut trailers = HeaderMap::new();
+    // The code is added first, and cannot fail.
+    let _ = Status::from(error).add_header(&mut trailers);
+    Frame::trailers(trailers)
+}
+
+fn last_event(error: Error, path: &str) -> Frame<Bytes> {
+    let problem = serde_json::json!(Problem::from(error).about(path, ""));
+    Frame::data(format!("event: problem\ndata: {problem}\n\n").into())
+}

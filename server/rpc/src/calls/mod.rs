@@ -1,0 +1,112 @@
+//! Calls that are declared in their .proto files (`bosingak/call/v1/call.proto`).
+//!
+//! A service implements [`Lead`] or [`Anywhere`] for the request of each call. The rest is here and the same for all: the namespace, the way
+//! to the leader, time-outs, and gRPC. `http::declared` has their HTTP/JSON side. The compiler names a declared call that nobody
+//! implements.
+
+mod served;
+mod unary;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use node::Node;
+use node::call::Call;
+use node::error::Error;
+use node::partition::Partition;
+use node::validate::Violations;
+use proto::calls::{Place, Request};
+
+pub use served::Served;
+pub use unary::{Answers, answer, answer_call};
+
+/// Answers the calls of one or more services. [`handler!`](crate::handler) implements it.
+pub trait Handler: Clone + Send + Sync + 'static {
+    /// Returns the node.
+    fn node(&self) -> &Node;
+
+    /// Returns the declared calls of the services.
+    fn calls(&self) -> Vec<Arc<Served>>;
+
+    /// Returns the partition of the record behind a link. Only gifts have links.
+    fn partition_of_link(&self, _namespace: &str, _token: &str) -> Result<&Partition, Error> {
+        Err(Error::Internal("this service has no links".into()))
+    }
+}
+
+/// Answers a call about one partition, on the node that leads it.
+pub trait Lead<R: Request>: Handler {
+    /// Answers it.
+    fn lead(&self, at: At<'_>, message: R) -> impl Future<Output = Result<R::Response, Error>> + Send;
+
+    /// Returns the feature level that the request's fields need. An older leader would ignore them.
+    fn level_needed(_message: &R) -> u32 {
+        scheduler::upgrade::LEVEL_FIRST
+    }
+
+    /// Makes the call: here if this node leads its partition, and otherwise at the leader.
+    fn ask(&self, mut message: R, call: Call) -> impl Future<Output = Result<R::Response, Error>> + Send {
+        async move {
+            let namespace = namespace(&mut message)?;
+            // The partition depends on the id, so one that is drawn here goes with the message.
+            if let Some(id) = message.drawn_id().filter(|id| id.is_empty()) {
+                *id = uuid::Uuid::now_v7().to_string();
+            }
+            let partition = match message.place() {
+                Place::Record(id) => self.node().partition_of(&namespace, id),
+                Place::Code(code) => {
+                    let code = crate::codes::read(code)?;
+                    self.node().partition_of_slot(code.slot)
+                }
+                Place::Link(token) => self.partition_of_link(&namespace, token)?,
+                Place::Settings => self.node().partition(0)?,
+                Place::Anywhere => return Err(Error::Internal(format!("{} has no partition", R::CALL.path))),
+            };
+            let level = Self::level_needed(&message);
+            if level > scheduler::upgrade::LEVEL_FIRST && self.node().levels().has_build_below(level) {
+                return Err(Error::UpgradeUnfinished { partition: partition.number() });
+            }
+            match self.node().forward_to_leader(partition, &message, call).await? {
+                Some(answer) => Ok(answer),
+                None => self.lead(At { partition, namespace: &namespace, call }, message).await,
+            }
+        }
+    }
+}
+
+/// Answers a call that has no partition of its own: from this node's replicas, or by asking others.
+pub trait Anywhere<R: Request>: Handler {
+    /// Answers it. `namespace` has been checked.
+    fn anywhere(
+        &self,
+        namespace: &str,
+        message: R,
+        call: Call,
+    ) -> impl Future<Output = Result<R::Response, Error>> + Send;
+}
+
+/// Where a call is answered.
+#[derive(Clone, Copy)]
+pub struct At<'a> {
+    /// This node leads it, or did a moment ago.
+    pub partition: &'a Partition,
+    /// Has been checked.
+    pub namespace: &'a str,
+    /// What is known about the call beside its message.
+    pub call: Call,
+}
+
+pub fn decoded<R: Request>(message: Bytes) -> Result<R, Error> {
+    R::decode(message).map_err(|error| Error::invalid("request", format!("expected a {}: {error}", R::CALL.request)))
+}
+
+/// The namespace that a request is about. What the request says of it stays as it is.
+fn namespace<R: Request>(message: &mut R) -> Result<String, Error> {
+    let given = message.namespace().cloned().unwrap_or_default();
+    if given == scheduler::record::EVERY_NAMESPACE && R::CALL.service == "bosingak.v1.NamespaceService" {
+        return Ok(given);
+    }
+    let mut v = Violations::new();
+    let namespace = v.namespace("namespace", given);
+    v.finish(namespace)
+}

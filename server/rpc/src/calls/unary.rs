@@ -1,0 +1,41 @@
+//! Gives a unary call its deadline, counts it, and turns its error into a status.
+
+use std::time::Instant;
+
+use node::Node;
+use node::call::Call;
+use node::error::Error;
+use tonic::{Request, Response, Status};
+
+/// A stream of answers.
+pub type Answers<T> = std::pin::Pin<Box<dyn futures::Stream<Item = Result<T, Status>> + Send>>;
+
+/// Answers a unary gRPC call.
+pub async fn answer<T, R>(
+    node: &Node,
+    method: &'static str,
+    request: Request<T>,
+    handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
+) -> Result<Response<R>, Status> {
+    let (metadata, _, message) = request.into_parts();
+    let call = Call::new(&metadata, node.config().call_timeout);
+    answer_call(method, message, call, handle).await.map(Response::new)
+}
+
+/// Answers a unary call, however it came: bounded in time, counted under the name of the gRPC method, errors as statuses.
+pub async fn answer_call<T, R>(
+    method: &'static str,
+    message: T,
+    call: Call,
+    handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
+) -> Result<R, Status> {
+    let started = Instant::now();
+    let result = match tokio::time::timeout(call.left(), handle(message, call)).await {
+        Ok(result) => result,
+        Err(_) => Err(Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.given) }),
+    };
+    let result = result.map_err(Status::from);
+    let code = result.as_ref().map_or_else(Status::code, |_| tonic::Code::Ok);
+    node::metrics::called(method, code, started.elapsed());
+    result
+}

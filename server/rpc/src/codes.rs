@@ -1,0 +1,41 @@
+//! Codes of gifts and vouchers at the edge: drawn to be typed, and read as people and scanners send them.
+
+use domain::gifticon::{self, Code, CodeError, Dice};
+use domain::product::CodeForm;
+use node::error::Error;
+
+/// Draws a code that ends in a letter or digit: people take a last `*` for a footnote.
+pub fn draw(form: CodeForm, slot: u16) -> String {
+    draw_with(form, slot, rand::random)
+}
+
+/// As [`draw`], from these numbers.
+pub fn draw_with(form: CodeForm, slot: u16, mut dice: impl FnMut() -> u64) -> String {
+    loop {
+        let code = gifticon::code(form, slot, Dice(dice()));
+        if code.ends_with(|last: char| last.is_ascii_alphanumeric()) {
+            return code;
+        }
+    }
+}
+
+/// Reads the field `code` of a request.
+pub fn read(given: &str) -> Result<Code, Error> {
+    parse(given).map_err(|error| Error::invalid("code", error.to_string()))
+}
+
+/// Reads a code.
+pub fn parse(given: &str) -> Result<Code, CodeError> {
+    gifticon::parse(&input::text::plain(given))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn new_codes_have_no_signs_and_old_ones_are_still_read() {
+        assert!((0..1_000).all(|slot| draw(CodeForm::Base32, slot).chars().all(char::is_alphanumeric)));
+        assert_eq!(read("423J R1YX 0TDW 4ES＊").expect("a code").text, "423JR1YX0TDW4ES*");
+    }
+}

@@ -1,0 +1,113 @@
+//! Checks, limits and audits a declared call before its handler gets it, over gRPC and HTTP alike.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use domain::triggers::{GIFT_FIND, GIFT_SEND};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use node::Node;
+use node::call::Call;
+use node::error::Error;
+use prost::Message;
+use proto::gift::v1::BatchBeginSendRequest;
+
+use crate::audit::{self, AuditLog};
+use crate::auth::caller::Caller;
+use crate::auth::customers::Customers;
+use crate::auth::user_rates::Rates;
+use crate::calls::{Handler, Served};
+
+/// The work that needs the link of a gift.
+const NEED_LINKS: &[&str] = &[GIFT_SEND, GIFT_FIND, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
+
+/// The state that all calls on the client port share.
+pub struct Gateway {
+    pub node: Node,
+    pub calls: Vec<Arc<Served>>,
+    pub customers: Arc<dyn Customers>,
+    pub(crate) rates: Rates,
+    pub(crate) audit: AuditLog,
+}
+
+impl Gateway {
+    /// Serves `calls` and those of the audit log.
+    ///
+    /// # Panics
+    ///
+    /// If a declared call is missing, because no [`handler!`](crate::handler) names its service.
+    pub fn new(node: Node, customers: Arc<dyn Customers>, mut calls: Vec<Arc<Served>>) -> Arc<Gateway> {
+        let audit = AuditLog { node: node.clone(), customers: customers.clone() };
+        calls.extend(audit.calls());
+        for declared in proto::calls::CALLS {
+            assert!(calls.iter().any(|served| served.call.path == declared.path), "{} has no handler", declared.path);
+        }
+        Arc::new(Gateway { rates: Rates::new(node.config()), node, calls, customers, audit })
+    }
+
+    /// Answers a request, if the caller may make it.
+    pub async fn answer(
+        &self,
+        served: &Served,
+        caller: &Caller,
+        address: Option<IpAddr>,
+        mut message: Bytes,
+        call: Call,
+    ) -> Result<Bytes, Error> {
+        check_scope(caller, served, &message)?;
+        if caller.is_customer() {
+            message = self.customers.confine(caller, served.call.name, message).await?;
+        }
+        let purchase = self.rates.count_purchase(caller, served.call.name)?;
+        let answer = if audit::is_audited(served.call, caller, call) {
+            Box::pin(async {
+                let (audit, declared) = (&self.audit, served.call);
+                let mut entry = audit.audit_entry(caller, address, declared.name, declared.request, message.clone());
+                audit.name_voucher(&mut entry, declared.request, message.clone(), call).await;
+                audit.audited(entry, call, served.answer(message, call.by(caller.key_id()))).await
+            })
+            .await
+        } else {
+            served.answer(message, call.by(caller.key_id())).await
+        };
+        if let Some(purchase) = purchase {
+            purchase.settle(&answer);
+        }
+        answer
+    }
+
+    /// Resolves when the caller has lost its rights. `None`: it cannot lose them.
+    pub fn revocation(&self, caller: &Caller) -> Option<BoxFuture<'static, Error>> {
+        match caller {
+            Caller::Key(key) => {
+                let why = "the key was removed or has fewer rights now";
+                Some(key.revoked.clone().cancelled_owned().map(move |()| Error::Unauthenticated { why }).boxed())
+            }
+            Caller::User(token) => Some(self.customers.session_end(token.clone())),
+            Caller::Public(_) | Caller::Anonymous | Caller::Node(_) => None,
+        }
+    }
+}
+
+/// Refuses a declared call that is beyond the caller's namespaces and topics.
+fn check_scope(caller: &Caller, served: &Served, message: &Bytes) -> Result<(), Error> {
+    if caller.scope().is_none() && !caller.is_customer() {
+        return Ok(());
+    }
+    match served.call.name {
+        "GetLink" => caller.check_any_topic(NEED_LINKS)?,
+        "BeginSend" => caller.check_any_topic(&[GIFT_SEND])?,
+        "BatchBeginSend" => {
+            caller.check_any_topic(&[GIFT_SEND])?;
+            // What cannot be read is refused by whoever answers it.
+            let batch = BatchBeginSendRequest::decode(message.clone()).unwrap_or_default();
+            return batch.items.iter().try_for_each(|item| caller.check_namespace(&item.namespace));
+        }
+        _ => {}
+    }
+    match served.namespace(message)? {
+        Some(namespace) => caller.check_namespace(&namespace),
+        None => caller.check_all_namespaces(),
+    }
+}

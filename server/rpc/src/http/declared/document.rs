@@ -1,0 +1,281 @@
+//! The OpenAPI description of declared calls, out of the descriptors and comments of the .proto files.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
+
+use prost_types::FileDescriptorProto;
+use proto::calls::Call;
+use protojson::prost_reflect::{EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
+use protojson::{POOL, form};
+use serde_json::{Map, Value, json};
+use utoipa::openapi::OpenApi;
+
+use super::required::Required;
+use super::{fields_in_path, name_in_path, over_http, route};
+use crate::http::exchange::Deadline;
+
+/// What calls that are written by hand answer and refer to.
+const BY_HAND: &[&str] = &[
+    "bosingak.v1.Receipt",
+    "bosingak.v1.ListResponse",
+    "bosingak.v1.WatchResponse",
+    "bosingak.v1.PollRequest",
+    "bosingak.v1.PollResponse",
+    "bosingak.v1.CompleteRequest",
+    "bosingak.v1.CompleteResponse",
+    "bosingak.v1.ExtendLeasesRequest",
+    "bosingak.v1.ExtendLeasesResponse",
+];
+
+/// Describes all of them.
+pub(in crate::http) fn document() -> OpenApi {
+    let describe = |name: &str| POOL.get_message_by_name(name).expect("described");
+    let by_hand = BY_HAND.iter().copied().filter(|name| name.ends_with("Request"));
+    let requests = over_http().map(|call| call.request).chain(by_hand).map(describe).collect();
+    let mut schemas = Schemas { written: Map::new(), seen: BTreeSet::new(), required: Required::new(requests) };
+    for message in BY_HAND {
+        schemas.refer(&describe(message));
+    }
+    let (mut paths, mut tags) = (Map::new(), Vec::new());
+    for call in over_http() {
+        let service = POOL.get_service_by_name(call.service).expect("described");
+        let method = service.methods().find(|method| method.name() == call.name).expect("described");
+        let tag = tag(call.service);
+        if !tags.iter().any(|known: &Value| known["name"] == tag) {
+            let about = comment(service.parent_file().file_descriptor_proto(), service.path());
+            tags.push(json!({ "name": tag, "description": first_sentence(&about) }));
+        }
+        let path = paths.entry(route(call)).or_insert_with(|| json!({}));
+        path[call.verb.to_lowercase()] = operation(call, &method, tag, &mut schemas);
+    }
+    let document = json!({
+        "openapi": "3.1.0",
+        "info": { "title": "", "version": "" },
+        "tags": tags,
+        "paths": paths,
+        "components": { "schemas": schemas.written },
+    });
+    serde_json::from_value(document).expect("made to be one")
+}
+
+/// What a service is about: `bosingak.sale.v1.SaleService` about sales.
+fn tag(service: &str) -> String {
+    let name = service.rsplit('.').next().unwrap_or_default().trim_end_matches("Service");
+    match name {
+        "Scheduler" => "triggers".to_owned(),
+        "Cluster" | "Audit" => name.to_lowercase(),
+        name => format!("{}s", snake_case(name).replace('_', " ")),
+    }
+}
+
+fn operation(call: &Call, method: &MethodDescriptor, tag: String, schemas: &mut Schemas) -> Value {
+    let (request, response) = (method.input(), method.output());
+    let about = comment(method.parent_file().file_descriptor_proto(), method.path());
+    let mut parameters = Vec::new();
+    for path in fields_in_path(call.route) {
+        let field = find(&request, path);
+        parameters.push(json!({
+            "name": name_in_path(call, path), "in": "path", "required": true,
+            "description": field.as_ref().map(about_field).unwrap_or_default(), "schema": { "type": "string" },
+        }));
+    }
+    let in_path = |field: &FieldDescriptor| fields_in_path(call.route).any(|path| path == field.name());
+    let beside: Vec<FieldDescriptor> =
+        request.fields().filter(|field| call.body != field.name() && !in_path(field)).collect();
+    if call.body.is_empty() {
+        for field in &beside {
+            parameters.push(json!({
+                "name": protojson::name(field), "in": "query", "required": form(field).required,
+                "description": about_field(field), "schema": schemas.of(field),
+            }));
+        }
+    }
+    if call.line_token {
+        parameters.push(json!({
+            "name": "Line-Token", "in": "header", "required": false, "schema": { "type": "string" },
+            "description": "The token of a place, instead of an API key.",
+        }));
+    }
+    if !matches!(call.creates, "" | "*") || request.get_field_by_name("request_id").is_some() {
+        parameters.push(json!({
+            "name": "Idempotency-Key", "in": "header", "required": false, "schema": { "type": "string" },
+            "description": "Of your choice, best a UUID: a repeat is answered like the first.",
+        }));
+    }
+    parameters.push(json!(Deadline::parameter()));
+    let whole = |message: &MessageDescriptor, field: &str| match field {
+        "" | "*" => message.clone(),
+        field => find(message, field).and_then(|field| field.kind().as_message().cloned()).unwrap_or(message.clone()),
+    };
+    let answer = json!({ "application/json": { "schema": schemas.refer(&whole(&response, call.response_body)) } });
+    let problem = json!({ "application/problem+json": { "schema": { "$ref": "#/components/schemas/Problem" } } });
+    let mut responses = json!({
+        "200": { "description": "Done, or answered as before.", "content": answer },
+        "default": { "description": "A problem.", "content": problem },
+    });
+    if !call.creates.is_empty() {
+        responses["201"] = json!({ "description": "Created.", "content": answer });
+    }
+    if response.get_field_by_name("etag").is_some() {
+        responses["304"] = json!({ "description": "It is still what If-None-Match names." });
+    }
+    let name = if call.operation.is_empty() { snake_case(call.name) } else { call.operation.to_owned() };
+    let mut operation = json!({
+        "tags": [tag], "operationId": name, "summary": first_sentence(&about), "description": about,
+        "parameters": parameters, "responses": responses,
+    });
+    if !call.body.is_empty() {
+        let mut body = schemas.refer(&whole(&request, call.body));
+        if call.body != "*" && !beside.is_empty() {
+            body = json!({ "allOf": [body, schemas.object(beside.into_iter())] });
+        }
+        operation["requestBody"] = json!({ "required": true, "content": { "application/json": { "schema": body } } });
+    }
+    operation
+}
+
+/// The schemas of messages and enums, each written once.
+struct Schemas {
+    written: Map<String, Value>,
+    seen: BTreeSet<String>,
+    required: Required,
+}
+
+impl Schemas {
+    fn refer(&mut self, message: &MessageDescriptor) -> Value {
+        let name = short(message.full_name());
+        if self.seen.insert(name.clone()) {
+            let mut schema = self.object(message.fields());
+            schema["description"] = comment(message.parent_file().file_descriptor_proto(), message.path()).into();
+            self.written.insert(name.clone(), schema);
+        }
+        json!({ "$ref": format!("#/components/schemas/{name}") })
+    }
+
+    fn object(&mut self, fields: impl Iterator<Item = FieldDescriptor>) -> Value {
+        let (mut properties, mut required) = (Map::new(), Vec::new());
+        for field in fields {
+            let mut schema = self.of(&field);
+            schema["description"] = about_field(&field).into();
+            let name = protojson::name(&field);
+            if form(&field).text {
+                let text = json!({ "type": "string", "description": format!("{name} as text, when it is text.") });
+                // utoipa reads null as "no type", which client generators map to their type for any value.
+                let any = json!({ "type": null, "description": format!("In requests: any JSON, for {name}.") });
+                properties.extend([(format!("{name}Text"), text), (format!("{name}Json"), any)]);
+            }
+            if self.required.contains(&field) {
+                required.push(name.clone());
+            }
+            properties.insert(name, schema);
+        }
+        let mut object = json!({ "type": "object", "properties": properties });
+        if !required.is_empty() {
+            object["required"] = required.into();
+        }
+        object
+    }
+
+    fn names(&mut self, names: &EnumDescriptor) -> Value {
+        let name = short(names.full_name());
+        if self.seen.insert(name.clone()) {
+            let values: Vec<String> = names.values().map(|value| value.name().to_owned()).collect();
+            self.written.insert(name.clone(), json!({ "type": "string", "enum": values }));
+        }
+        json!({ "$ref": format!("#/components/schemas/{name}") })
+    }
+
+    fn of(&mut self, field: &FieldDescriptor) -> Value {
+        if field.is_map() {
+            let value = field.kind().as_message().map(|entry| self.one(&entry.map_entry_value_field()));
+            return json!({ "type": "object", "additionalProperties": value });
+        }
+        let one = self.one(field);
+        if field.is_list() { json!({ "type": "array", "items": one }) } else { one }
+    }
+
+    fn one(&mut self, field: &FieldDescriptor) -> Value {
+        match field.kind() {
+            _ if form(field).number => json!({ "type": "integer", "format": "int64" }),
+            Kind::Bool => json!({ "type": "boolean" }),
+            Kind::Uint32 | Kind::Fixed32 => json!({ "type": "integer", "minimum": 0 }),
+            Kind::Uint64 | Kind::Fixed64 => json!({ "type": "string", "pattern": "^[0-9]{1,20}$" }),
+            Kind::Enum(names) => self.names(&names),
+            Kind::Message(message) => match message.full_name() {
+                "google.protobuf.Timestamp" => json!({ "type": "string", "format": "date-time" }),
+                "google.rpc.Status" => json!({ "$ref": "#/components/schemas/Problem" }),
+                "google.protobuf.Duration" => json!({ "type": "string" }),
+                _ if form(field).day => json!({ "allOf": [self.refer(&message), { "type": "object", "properties": {
+                    "date": { "type": "string", "format": "date", "description": "A day, in place of a local time." },
+                    "time": { "type": "string", "description": "A time of that day, such as 09:30. Left out: its midnight." },
+                } }] }),
+                _ => self.refer(&message),
+            },
+            _ => json!({ "type": "string" }),
+        }
+    }
+}
+
+/// The field at a path of one or two names.
+fn find(message: &MessageDescriptor, path: &str) -> Option<FieldDescriptor> {
+    match path.split_once('.') {
+        Some((outer, inner)) => message.get_field_by_name(outer)?.kind().as_message()?.get_field_by_name(inner),
+        None => message.get_field_by_name(path),
+    }
+}
+
+fn about_field(field: &FieldDescriptor) -> String {
+    let about = comment(field.parent_file().file_descriptor_proto(), field.path());
+    let is_namespace = about.is_empty() && field.name() == "namespace";
+    if is_namespace { "The tenant: `default` unless there are several.".to_owned() } else { about }
+}
+
+/// What stands above something in its .proto file.
+fn comment(file: &FileDescriptorProto, path: &[i32]) -> String {
+    let places = file.source_code_info.iter().flat_map(|info| &info.location);
+    let found = places.into_iter().find(|place| place.path == path);
+    let text = found.and_then(|place| place.leading_comments.as_deref()).unwrap_or_default();
+    text.lines().map(str::trim).collect::<Vec<_>>().join("\n").trim().to_owned()
+}
+
+fn first_sentence(text: &str) -> String {
+    let line = text.replace('\n', " ");
+    match line.split_once(". ") {
+        Some((first, _)) => format!("{first}."),
+        None => line,
+    }
+}
+
+/// `bosingak.sale.v1.Sale` is `Sale`. Where several packages have a name, that of `bosingak.v1` is short, and the others keep their package.
+fn short(name: &str) -> String {
+    let own = name.trim_start_matches("bosingak.");
+    let last = name.rsplit('.').next().unwrap_or_default();
+    if own == format!("v1.{last}") || SHARED.get(last).is_none_or(|count| *count < 2) {
+        last.to_owned()
+    } else {
+        own.to_owned()
+    }
+}
+
+/// In how many packages a name is used.
+static SHARED: LazyLock<BTreeMap<String, usize>> = LazyLock::new(|| {
+    let messages = POOL.all_messages().map(|message| message.full_name().to_owned());
+    let names = messages.chain(POOL.all_enums().map(|names| names.full_name().to_owned()));
+    let ours = names.filter(|name| name.starts_with("bosingak."));
+    ours.fold(BTreeMap::new(), |mut counts, name| {
+        *counts.entry(name.rsplit('.').next().unwrap_or_default().to_owned()).or_default() += 1;
+        counts
+    })
+});
+
+/// `PutSale` is `put_sale`.
+fn snake_case(name: &str) -> String {
+    let mut out = String::new();
+    for (place, letter) in name.chars().enumerate() {
+        if letter.is_uppercase() && place > 0 {
+            out.push('_');
+        }
+        out.extend(letter.to_lowercase());
+    }
+    out
+}

@@ -1,0 +1,346 @@
+//! Declared calls over HTTP/JSON: routes, and what is made of paths, queries, headers and bodies.
+
+pub(crate) mod document;
+mod required;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{FromRequestParts, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, on};
+use node::error::Error;
+use node::wire::trace::TraceParent;
+use prost::Message;
+use proto::calls::{CALLS, Call};
+use protojson::prost_reflect::{DynamicMessage, MessageDescriptor, Value as Field};
+use protojson::{Wrong, called, form};
+use serde_json::{Map, Value};
+
+pub(super) use document::document;
+
+use super::exchange::Deadline;
+use super::idempotency::{IdempotencyKey, REPLAYED};
+use super::json::{Json, Path, Query};
+use super::{Api, LineToken, Problem};
+use crate::address::address_of;
+use crate::auth::caller::Caller;
+use crate::calls::Served;
+use crate::gateway::Gateway;
+
+/// Names in a path, and what they are.
+type Names = BTreeMap<String, String>;
+
+/// What the head of any request may say.
+struct Head {
+    caller: Caller,
+    address: Option<std::net::IpAddr>,
+    deadline: Deadline,
+    token: LineToken,
+    if_none_match: Option<HeaderValue>,
+    trace: Option<TraceParent>,
+}
+
+impl FromRequestParts<Api> for Head {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &Api) -> Result<Head, Problem> {
+        Ok(Head {
+            address: address_of(&state.gateway.node, &parts.extensions, &parts.headers),
+            caller: Caller::of(&parts.extensions),
+            deadline: Deadline::from_request_parts(parts, state).await?,
+            token: LineToken::of(&parts.headers, &parts.uri),
+            if_none_match: parts.headers.get(header::IF_NONE_MATCH).cloned(),
+            trace: TraceParent::of(&parts.headers),
+        })
+    }
+}
+
+/// The declared calls that are not for gRPC alone.
+fn over_http() -> impl Iterator<Item = &'static Call> {
+    CALLS.iter().filter(|call| !call.verb.is_empty())
+}
+
+/// A route for each of them. [`document`] describes them.
+pub(super) fn routes(gateway: &Gateway) -> Router<Api> {
+    gateway.calls.iter().filter(|served| !served.call.verb.is_empty()).fold(Router::new(), |router, served| {
+        let (call, served, again) = (served.call, served.clone(), served.clone());
+        let verb = match call.verb {
+            "GET" => MethodFilter::GET,
+            "PUT" => MethodFilter::PUT,
+            "PATCH" => MethodFilter::PATCH,
+            "DELETE" => MethodFilter::DELETE,
+            _ => MethodFilter::POST,
+        };
+        let with_body =
+            move |State(api): State<Api>,
+                  head: Head,
+                  Path(names): Path<Names>,
+                  Query(query): Query<Vec<(String, String)>>,
+                  key: IdempotencyKey,
+                  Json(body): Json| { answer(api, served, head, names, query, key, body) };
+        let without = move |State(api): State<Api>,
+                            head: Head,
+                            Path(names): Path<Names>,
+                            Query(query): Query<Vec<(String, String)>>| {
+            answer(api, again, head, names, query, IdempotencyKey::default(), Map::new())
+        };
+        let handler = if call.body.is_empty() { on(verb, without) } else { on(verb, with_body) };
+        router.route(&route(call), handler)
+    })
+}
+
+/// The path as it is shown, with `{id}` for the id of the record: it is called otherwise in each request, and is the same place.
+fn route(call: &Call) -> String {
+    let parts =
+        call.route.split('/').map(|part| match part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) {
+            Some(field) => format!("{{{}}}", name_in_path(call, field)),
+            None => part.to_owned(),
+        });
+    parts.collect::<Vec<_>>().join("/")
+}
+
+fn name_in_path(call: &Call, field: &str) -> String {
+    if field == call.record {
+        return "id".to_owned();
+    }
+    let mut words = field.trim_end_matches("_id").split(['.', '_']);
+    let first = words.next().unwrap_or_default().to_owned();
+    words.fold(first, |name, word| {
+        let (initial, rest) = word.split_at(word.len().min(1));
+        format!("{name}{}{rest}", initial.to_uppercase())
+    })
+}
+
+/// The fields that are in the path of a call.
+fn fields_in_path(declared: &str) -> impl Iterator<Item = &str> {
+    declared.split(['{', '}']).skip(1).step_by(2)
+}
+
+async fn answer(
+    api: Api,
+    served: Arc<Served>,
+    head: Head,
+    names: Names,
+    mut query: Vec<(String, String)>,
+    key: IdempotencyKey,
+    body: Map<String, Value>,
+) -> Result<Response, Problem> {
+    let call = served.call;
+    let token = head.token.0.filter(|_| call.line_token);
+    query.retain(|(name, _)| token.is_none() || name != "token");
+    let mut request = request(call, &names, query, body)?;
+    if api.gateway.node.levels().has_first_release() {
+        protojson::unset_nones(&mut request);
+    }
+    if let Some(token) = token {
+        // Last, so that nothing else in the request takes the place of what let it in.
+        request.set_field_by_name("token", Field::String(token));
+    }
+    let id = identified(call, &mut request, key)?;
+    let handle = async |message, call: node::call::Call| {
+        api.gateway.answer(&served, &head.caller, head.address, message, call.traced(head.trace)).await
+    };
+    let answer = api.call(call.name, head.deadline, request.encode_to_vec().into(), handle).await;
+    let answer = answer.map_err(|problem| problem.with_fields(|field| as_said(call, field)))?;
+    let answer = DynamicMessage::decode(protojson::describe(call.response)?, answer).map_err(unreadable)?;
+    let is = |name: &str| answer.get_field_by_name(name).and_then(|field| field.as_bool()).unwrap_or_default();
+    let (replayed, existed) = (is("replayed"), is("existed"));
+    let etag = answer.get_field_by_name("etag").and_then(|field| Some(format!("\"{}\"", field.as_str()?)));
+    // Also within a list, or marked as weak by a proxy that compresses.
+    let is_known = etag
+        .as_ref()
+        .zip(head.if_none_match)
+        .is_some_and(|(etag, known)| known.to_str().is_ok_and(|known| known.contains(etag)));
+    let caching = etag.map(|etag| [(header::ETAG, etag), (header::CACHE_CONTROL, "no-cache".to_owned())]);
+    if is_known {
+        return Ok((StatusCode::NOT_MODIFIED, caching, ()).into_response());
+    }
+    let shown = match call.response_body {
+        "" => Some(answer),
+        field => answer.get_field_by_name(field).and_then(|field| field.as_message().cloned()),
+    };
+    let made = shown.as_ref().and_then(|shown| Some(shown.get_field_by_name("id")?.as_str()?.to_owned()));
+    let shown = shown.map(|shown| protojson::answered(&shown)).transpose()?;
+    let mut response = (caching, axum::Json(shown)).into_response();
+    if call.line_token {
+        // All users ask for the same URL: no cache may answer one with the place of another.
+        response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    }
+    if replayed {
+        response.headers_mut().insert(REPLAYED, HeaderValue::from_static("true"));
+    } else if call.creates == "*" {
+        *response.status_mut() = StatusCode::CREATED;
+    } else if !call.creates.is_empty() && !existed {
+        let id = if id.is_empty() { made.unwrap_or_default() } else { id };
+        *response.status_mut() = StatusCode::CREATED;
+        let place = fields_in_path(call.route).fold(call.route.to_owned(), |place, field| {
+            let name = names.get(&name_in_path(call, field)).map(String::as_str).unwrap_or_default();
+            place.replace(&format!("{{{field}}}"), &path_segment(name))
+        });
+        if let Ok(location) = HeaderValue::from_str(&format!("{place}/{}", path_segment(&id))) {
+            response.headers_mut().insert(header::LOCATION, location);
+        }
+    }
+    Ok(response)
+}
+
+/// Any text as one segment of a path: everything but what RFC 3986 calls unreserved is encoded.
+fn path_segment(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b'~') {
+            out.push(char::from(byte));
+        } else {
+            out.push_str(&format!("%{byte:02X}"));
+        }
+    }
+    out
+}
+
+/// The message that a request over HTTP is.
+fn request(
+    call: &Call,
+    names: &Names,
+    query: Vec<(String, String)>,
+    body: Map<String, Value>,
+) -> Result<DynamicMessage, Problem> {
+    let descriptor = protojson::describe(call.request)?;
+    let mut request = match call.body {
+        "" => DynamicMessage::new(descriptor.clone()),
+        "*" => protojson::read(descriptor.clone(), body)?,
+        field => {
+            let of_field = inner(&descriptor, field).ok_or_else(|| unreadable(format!("{field} is no message")))?;
+            // Fields of the request itself may stand among those of its record, such as expectedVersion.
+            let is_beside =
+                |name: &str| called(&of_field, name).is_none() && name != field && called(&descriptor, name).is_some();
+            let (beside, body): (Vec<_>, Vec<_>) =
+                unwrapped(call, body).into_iter().partition(|(name, _)| is_beside(name));
+            let mut request = protojson::read(descriptor.clone(), beside.into_iter().collect())?;
+            let body = body.into_iter().collect();
+            request.set_field_by_name(field, Field::Message(protojson::read(of_field, body)?));
+            request
+        }
+    };
+    for path in fields_in_path(call.route) {
+        let given = names.get(&name_in_path(call, path)).cloned().unwrap_or_default();
+        let (holder, field) = match path.split_once('.') {
+            Some((holder, field)) => (request.get_field_by_name_mut(holder).and_then(Field::as_message_mut), field),
+            None => (Some(&mut request), path),
+        };
+        let holder = holder.ok_or_else(|| unreadable(format!("{path} is no field")))?;
+        // What was read may be sent back whole, with the id that is in the path too.
+        let before = holder.get_field_by_name(field).and_then(|field| field.as_str().map(str::to_owned));
+        if before.is_some_and(|before| !before.is_empty() && before != given) {
+            return Err(Problem::field(
+                name_in_path(call, path),
+                format!("expected {given:?} as in the path, or nothing"),
+            ));
+        }
+        holder.set_field_by_name(field, Field::String(given));
+    }
+    for (name, text) in query {
+        let field = called(&descriptor, &name).filter(|field| {
+            let elsewhere = call.body == "*" || call.body == field.name();
+            !elsewhere && !fields_in_path(call.route).any(|path| path == field.name())
+        });
+        let field =
+            field.ok_or_else(|| Problem::field(name.as_str(), "expected nothing: there is no such parameter"))?;
+        request.set_field(&field, protojson::scalar(&field, &name, text)?);
+    }
+    Ok(request)
+}
+
+/// Where GET answers a record among other things, as a shop with its terminals, that answer may be sent back: the record is meant.
+fn unwrapped(call: &Call, mut body: Map<String, Value>) -> Map<String, Value> {
+    let Some(Value::Object(record)) = body.get(call.body).cloned() else { return body };
+    let get = over_http().find(|other| other.verb == "GET" && route(other) == route(call));
+    if let Some(answer) = get.and_then(|get| protojson::describe(get.response).ok()) {
+        body.retain(|name, _| called(&answer, name).is_none());
+        // What stands beside the record was added by the caller, and wins.
+        return record.into_iter().chain(body).collect();
+    }
+    body
+}
+
+/// Puts the header Idempotency-Key where it belongs, and says the id of what is created; empty: nothing is.
+fn identified(call: &Call, request: &mut DynamicMessage, key: IdempotencyKey) -> Result<String, Problem> {
+    // The id of a trigger that is replaced is the same in many requests.
+    let if_exists = request.get_field_by_name("if_exists").and_then(|field| field.as_enum_number());
+    let replaces = [proto::v1::IfExists::Replace, proto::v1::IfExists::Restart].map(|rule| Some(rule.into()));
+    let creates = if replaces.contains(&if_exists) { "" } else { call.creates };
+    let field = if creates.is_empty() { "request_id" } else { creates };
+    let Some(given) = request.get_field_by_name(field).and_then(|field| field.as_str().map(str::to_owned)) else {
+        return Ok(String::new());
+    };
+    let id = key.or_id(given)?;
+    request.set_field_by_name(field, Field::String(id.clone()));
+    Ok(if creates.is_empty() { String::new() } else { id })
+}
+
+/// What a field that is wrong is called over HTTP.
+fn as_said(call: &Call, field: &str) -> String {
+    let Ok(mut message) = protojson::describe(call.request) else { return field.to_owned() };
+    let mut rest = field;
+    if let Some(within) = field.strip_prefix(call.body).and_then(|field| field.strip_prefix('.'))
+        && let Some(body) = inner(&message, call.body)
+    {
+        (message, rest) = (body, within);
+    }
+    let end = rest.find(['.', '[']).unwrap_or(rest.len());
+    let (first, behind) = rest.split_at(end);
+    match message.get_field_by_json_name(first) {
+        Some(found) if found.name() == call.record && called(&message, "id").is_none() => format!("id{behind}"),
+        Some(found) => format!("{}{behind}", protojson::name(&found)),
+        // What the domain calls sendAt is said as a day in the field `send`.
+        None => match message.fields().find(|field| form(field).day && first == format!("{}At", field.json_name())) {
+            Some(day) => day.json_name().to_owned(),
+            None => rest.to_owned(),
+        },
+    }
+}
+
+fn unreadable(error: impl ToString) -> Problem {
+    Error::Internal(error.to_string()).into()
+}
+
+/// The description of the message in a field.
+fn inner(message: &MessageDescriptor, field: &str) -> Option<MessageDescriptor> {
+    message.get_field_by_name(field)?.kind().as_message().cloned()
+}
+
+impl From<Wrong> for Problem {
+    fn from(wrong: Wrong) -> Problem {
+        Problem::field(if wrong.field.is_empty() { "body".to_owned() } else { wrong.field }, wrong.expected)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_is_one_segment() {
+        assert_eq!(path_segment("seat-{concert-7}/A12"), "seat-%7Bconcert-7%7D%2FA12");
+    }
+
+    #[test]
+    fn fields_are_called_as_in_the_request() {
+        let call = |name: &str| CALLS.iter().find(|call| call.name == name).expect("declared");
+        for (name, field, said) in [
+            ("PutProduct", "product.priceWon", "priceWon"),
+            ("Reserve", "giftId", "id"),
+            ("Reserve", "sendAt", "send"),
+            ("Reserve", "sender.phone", "sender.phone"),
+            ("AddTerminal", "terminalId", "id"),
+            ("AddTerminal", "shopId", "shopId"),
+            ("GetGift", "giftId", "id"),
+            ("PlaceOrder", "saleId", "saleId"),
+        ] {
+            assert_eq!(as_said(call(name), field), said, "{name}");
+        }
+    }
+}

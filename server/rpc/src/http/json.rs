@@ -1,0 +1,152 @@
+//! What comes in: bodies, queries and paths, each refused with the path of the field and what was expected.
+
+use axum::body::Bytes;
+use axum::extract::rejection::PathRejection;
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use node::ports::Meter;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+
+use super::LineToken;
+use super::problem::Problem;
+use crate::auth::caller::Caller;
+use crate::gzip;
+
+/// Largest body in bytes: a payload of 64 KiB, every character of it escaped, and some room.
+pub const BODY_BYTES_MAX: usize = 1 << 20;
+/// The content codings that compress.
+const COMPRESSIONS: &[&str] = &["gzip", "deflate", "br", "zstd", "compress"];
+
+/// A body in JSON. An empty body is `{}`.
+///
+/// The media type has to be JSON, with a body or without: the pages of other sites cannot make a browser send that, and so
+/// cannot change anything here.
+#[derive(Clone, Debug)]
+pub struct Json(pub Map<String, Value>);
+
+impl<S: Send + Sync> FromRequest<S> for Json {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, Problem> {
+        let Some(charset) = json_charset(request.headers()) else {
+            let expected = "expected application/json, also where there is no body";
+            return Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Type", expected));
+        };
+        let decompressed_bytes_max = is_gzip(request.headers())?.then(|| decompression_limit(&request));
+        let meter = request.extensions().get::<Meter>().cloned();
+        let body = Bytes::from_request(request, state).await.map_err(|rejection| {
+            if let Some(limit) = meter.as_ref().and_then(Meter::rejection) {
+                return limit.into();
+            }
+            let status = rejection.status();
+            let expected = match status {
+                StatusCode::PAYLOAD_TOO_LARGE => format!("expected at most {BODY_BYTES_MAX} bytes"),
+                _ => format!("expected a whole body: {rejection}"),
+            };
+            Problem::transport(status, "body", expected)
+        })?;
+        let received_bytes = body.len();
+        let body = match decompressed_bytes_max {
+            Some(bytes_max) if !body.is_empty() => decompress(&body, bytes_max)?,
+            _ => body,
+        };
+        if let Some(meter) = meter.filter(|_| body.len() > received_bytes) {
+            meter.add(body.len() - received_bytes)?;
+        }
+        let text = input::file::in_charset(&body, &charset).ok_or_else(|| {
+            Problem::field(
+                "body",
+                "expected UTF-8; for another encoding say so, as in Content-Type: application/json; charset=euc-kr",
+            )
+        })?;
+        Ok(Json(protojson::object(&text)?))
+    }
+}
+
+/// Returns whether the body is compressed with gzip, and rejects any other compression.
+fn is_gzip(headers: &HeaderMap) -> Result<bool, Problem> {
+    let given = headers.get(CONTENT_ENCODING).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let lowercase = given.to_ascii_lowercase();
+    // Other values are ignored: some libraries put the character set there.
+    let is_compression = |coding: &&str| COMPRESSIONS.iter().any(|name| coding.contains(name));
+    match lowercase.split(',').map(str::trim).filter(is_compression).collect::<Vec<_>>()[..] {
+        [] => Ok(false),
+        ["gzip" | "x-gzip"] => Ok(true),
+        _ => {
+            let expected = format!("expected gzip or no compression, got {given}");
+            Err(Problem::transport(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Content-Encoding", expected))
+        }
+    }
+}
+
+fn decompression_limit(request: &Request) -> usize {
+    match LineToken::of(request.headers(), request.uri()).0 {
+        Some(_) => gzip::SMALL_BYTES_MAX,
+        None => gzip::limit_for(&Caller::of(request.extensions()), BODY_BYTES_MAX),
+    }
+}
+
+fn decompress(body: &[u8], bytes_max: usize) -> Result<Bytes, Problem> {
+    gzip::decompress(body, bytes_max).map(Bytes::from).map_err(|error| {
+        let status = match error {
+            gzip::Error::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+            gzip::Error::Invalid(_) => StatusCode::BAD_REQUEST,
+        };
+        Problem::transport(status, "body", error.to_string())
+    })
+}
+
+/// The character set of a body in JSON, empty if none is named. `None`: it is no JSON.
+fn json_charset(headers: &HeaderMap) -> Option<String> {
+    let given = headers.get(CONTENT_TYPE)?.to_str().ok()?.to_ascii_lowercase();
+    let mut parts = given.split(';').map(str::trim);
+    let kind = parts.next()?.strip_prefix("application/")?;
+    let charset = parts.find_map(|part| part.strip_prefix("charset=")).unwrap_or_default();
+    (kind == "json" || kind.ends_with("+json")).then(|| charset.trim_matches('"').to_owned())
+}
+
+/// The part of the address after `?`. Names that are not known are refused; one may be given more than once where the field is
+/// a list.
+#[derive(Clone, Copy, Debug)]
+pub struct Query<T>(pub T);
+
+impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        let query = parts.uri.query().unwrap_or_default();
+        let reader = serde_html_form::Deserializer::from_bytes(query.as_bytes());
+        let value = serde_path_to_error::deserialize(reader)
+            .map_err(|error| wrong("query", error.path(), &error.inner().to_string()))?;
+        Ok(Query(value))
+    }
+}
+
+/// The names in the path.
+#[derive(Clone, Copy, Debug)]
+pub struct Path<T>(pub T);
+
+impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Path<T> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
+        let found = axum::extract::Path::<T>::from_request_parts(parts, state).await;
+        found.map(|axum::extract::Path(names)| Path(names)).map_err(|rejection: PathRejection| {
+            Problem::field("path", format!("expected percent-encoded UTF-8: {}", rejection.body_text()))
+        })
+    }
+}
+
+/// What serde found wrong, where. `whole` is the name of the thing itself, for what is wrong with no field of it.
+fn wrong(whole: &str, path: &serde_path_to_error::Path, message: &str) -> Problem {
+    let path = path.to_string();
+    // What the standard library says of a number in text says not what was expected.
+    let is_number = message.contains("invalid digit")
+        || message.contains("integer from empty")
+        || message.contains("to fit in target");
+    let message = if is_number { "expected a whole number" } else { message };
+    Problem::field(if path == "." || path == "?" { whole.to_owned() } else { path }, message)
+}

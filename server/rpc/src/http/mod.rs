@@ -1,0 +1,131 @@
+//! HTTP/JSON on the client port, beside gRPC. It has the same handlers and error reasons, and the same JSON as the CLI
+//! prints. `docs/reference/http.md` describes it for users.
+//!
+//! `declared` serves all calls that are declared in a .proto file. Other routes are written by hand, next to their
+//! handler: such a function decodes the request with `json`, `idempotency` and `exchange::Deadline`, and passes the
+//! message to [`Api::call`]. Every error is a [`Problem`]. Schema names and operation ids are global in the OpenAPI
+//! document, so they must be unique.
+
+pub mod api;
+mod declared;
+pub mod exchange;
+mod idempotency;
+pub mod json;
+mod line_token;
+pub mod origins;
+mod prefix;
+mod problem;
+mod security;
+pub mod socket;
+
+use axum::extract::{DefaultBodyLimit, Request};
+use axum::http::{HeaderMap, Response, StatusCode};
+use axum::response::IntoResponse;
+use axum::{Json, Router};
+use node::error::Error;
+use tonic::Status;
+use utoipa::OpenApi;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use utoipa_swagger_ui::SwaggerUi;
+
+pub use api::{Api, WATCHES_MAX};
+pub use json::BODY_BYTES_MAX;
+pub use line_token::LineToken;
+pub use origins::allow_origins;
+pub use problem::{FieldError, Problem};
+
+/// What the document says of itself.
+#[derive(OpenApi)]
+#[openapi(
+    info(
+        title = "Bosingak",
+        description = "Schedules triggers and answers for them, with gifts and sales on top, over HTTP/JSON. Any node takes any call. Fields are called as in the \
+                       protocol's JSON: camelCase, 64-bit numbers as text, money as numbers, moments in RFC 3339, lengths of time as `90s`. What goes \
+                       wrong is `application/problem+json` with a reason of a closed list. A call that was not answered, or with \
+                       OUTCOME_UNKNOWN, may have had its effect: repeat it with the same id or Idempotency-Key."
+    ),
+    tags(
+        (name = "work", description = "For executors: take work, keep it, and report what became of it."),
+        (name = "problems", description = "What can go wrong."),
+    )
+)]
+struct Document;
+
+fn problem_routes() -> OpenApiRouter {
+    OpenApiRouter::new().routes(routes!(list_problems)).routes(routes!(get_problem))
+}
+
+/// Returns the OpenAPI document of the declared calls and of `by_hand`, which describes the other routes.
+pub fn document(by_hand: impl IntoIterator<Item = utoipa::openapi::OpenApi>) -> utoipa::openapi::OpenApi {
+    let mut document = Document::openapi().merge_from(declared::document());
+    by_hand.into_iter().chain([problem_routes().into_openapi()]).for_each(|part| document.merge(part));
+    security::describe(&mut document);
+    document
+}
+
+/// Returns everything that is served over HTTP, without a fallback: the declared calls, the routes `by_hand`, the
+/// `document`, and the `pages` for people, which have their own middleware.
+pub fn router(api: Api, by_hand: Router, document: utoipa::openapi::OpenApi, pages: Router) -> Router {
+    // A relative address also works under a path prefix.
+    let relative = utoipa_swagger_ui::Config::from("../openapi.json");
+    by_hand
+        .merge(declared::routes(&api.gateway).with_state(api))
+        .merge(problem_routes())
+        .merge(SwaggerUi::new("/docs").url("/openapi.json", document).config(relative))
+        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+        .layer(axum::middleware::from_fn(exchange::exchange))
+        .merge(pages)
+        .layer(axum::middleware::from_fn(prefix::restore))
+}
+
+/// A response that did not come through [`router`], as one that did.
+pub fn finish(response: axum::response::Response, what: &str, request: &Request) -> axum::response::Response {
+    exchange::finish(response, what, request.uri().path(), exchange::request_id(request.headers()))
+}
+
+/// What no route is for: gRPC is told that there is no such method, everything else that there is no such page.
+///
+/// Without it the fallback of either would answer for both: tonic's is 200 with an empty body to those who do not speak gRPC.
+pub async fn fallback(request: Request) -> axum::response::Response {
+    let path = request.uri().path();
+    if speaks_grpc(request.headers()) {
+        let error = Error::NoSuchCall { what: format!("method {path}") };
+        let response: Response<tonic::body::Body> = Status::from(error).into_http();
+        return response.map(axum::body::Body::new);
+    }
+    let what = format!("{} {path}", request.method());
+    let response = StatusCode::NOT_FOUND.into_response();
+    exchange::finish(response, &what, path, exchange::request_id(request.headers()))
+}
+
+/// Whether the caller speaks gRPC.
+pub(crate) fn speaks_grpc(headers: &HeaderMap) -> bool {
+    headers.get("content-type").is_some_and(|value| value.as_bytes().starts_with(b"application/grpc"))
+}
+
+/// Lists the kinds of problems.
+#[utoipa::path(
+    get,
+    path = "/problems",
+    tag = "problems",
+    responses((status = 200, description = "The closed list of reasons.", body = problem::ProblemKinds))
+)]
+async fn list_problems() -> Json<problem::ProblemKinds> {
+    Json(problem::kinds())
+}
+
+/// Says what a kind of problem means: where the `type` of a problem points.
+#[utoipa::path(
+    get,
+    path = "/problems/{reason}",
+    tag = "problems",
+    params(("reason" = String, Path, description = "A reason.", example = "ALREADY_FIRED")),
+    responses(
+        (status = 200, description = "Its meaning.", body = problem::ProblemKind),
+        (status = "default", description = "There is no such reason.", body = Problem, content_type = "application/problem+json"),
+    )
+)]
+async fn get_problem(json::Path(reason): json::Path<String>) -> Result<Json<problem::ProblemKind>, Problem> {
+    problem::kind_of(&reason).map(Json).ok_or_else(|| Error::NoSuchCall { what: format!("problem {reason}") }.into())
+}

@@ -1,0 +1,36 @@
+//! Everything that is the same for all calls, from the socket to the handler. The handlers are in the crates above.
+//!
+//! A request passes [`listener`], [`authenticate`], then [`grpc`] or [`http`], then the [`gateway`], and reaches a handler
+//! through [`calls`]. If another node leads the partition, `calls` forwards the request there.
+//!
+//! # Invariants
+//!
+//! - The node that receives a call authenticates and audits it. The node to which it is forwarded trusts that check.
+//! - A call is forwarded at most once.
+//! - gRPC and HTTP/JSON share one handler, and one list of error reasons.
+//!
+//! # Modules, in reading order
+//!
+//! - [`calls`]: the traits that handlers implement, and [`handler!`].
+//! - [`pagination`], [`response_size`], [`codes`], [`rate_limit`], [`address`], [`gzip`]: tools for handlers.
+//! - [`auth`]: callers and their rights.
+//! - `audit`: the audit log.
+//! - [`gateway`]: the checks of a declared call.
+//! - [`grpc`], [`http`]: the two transports.
+//! - [`authenticate`]: the middleware that identifies the caller.
+//! - [`listener`]: the accept loop.
+
+pub mod address;
+mod audit;
+pub mod auth;
+pub mod authenticate;
+pub mod calls;
+pub mod codes;
+pub mod gateway;
+pub mod grpc;
+pub mod gzip;
+pub mod http;
+pub mod listener;
+pub mod pagination;
+pub mod rate_limit;
+pub mod response_size;

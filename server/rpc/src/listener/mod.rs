@@ -1,0 +1,186 @@
+//! The accept loop of the client and admin ports: HTTP/2 for gRPC, and HTTP/1.1 with upgrades for WebSocket. The first
+//! bytes of a connection tell them apart. The limits are in [`node::ports`].
+
+mod response;
+
+use std::convert::Infallible;
+use std::pin::pin;
+use std::time::Duration;
+
+use axum::Router;
+use axum::response::{IntoResponse, Response};
+use hyper::body::Incoming;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto::Builder;
+use node::Node;
+use node::error::Error;
+use node::ports::{GuardedStream, Limit, Meter, MeteredBody, Slot};
+use node::security::tls::Arrival;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::transport::server::Connected;
+use tower::Service;
+
+const TIME_HEADER: http::HeaderName = http::HeaderName::from_static(proto::TIME_HEADER);
+/// How long calls may go on after their connection was told to close, unless `shutdown.grace` is longer.
+const GRACE: Duration = Duration::from_secs(30);
+/// How long a caller without TLS may stay when TLS is required.
+const REFUSED_AGE_MAX: Duration = Duration::from_secs(10);
+/// The largest request line and headers of HTTP/1.1. hyper limits those of HTTP/2 to 16 KiB.
+const HEAD_BYTES_MAX: usize = 64 << 10;
+/// Calls under way on one connection.
+const CALLS_MAX: u32 = 16_384;
+/// The pause after a failed accept. Without a free file descriptor the next one would fail at once.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// The port that a listener belongs to.
+#[derive(Clone, Copy, Debug)]
+pub enum Role {
+    Client,
+    /// It never uses TLS.
+    Admin,
+}
+
+/// Serves connections until `closing`, then waits for the calls under way.
+pub async fn serve(node: Node, role: Role, router: Router, listener: TcpListener, closing: CancellationToken) {
+    // Turns handlers into services once, and not for every request.
+    let router = router.with_state(());
+    let connections = TaskTracker::new();
+    let port = match role {
+        Role::Client => &node.ports().client,
+        Role::Admin => &node.ports().admin,
+    };
+    while let Some(accepted) = closing.run_until_cancelled(listener.accept()).await {
+        match accepted {
+            Ok((stream, _)) => {
+                let Some(slot) = closing.run_until_cancelled(port.admit()).await else { break };
+                let evicted = slot.connection.evicted.clone();
+                let served = connection(node.clone(), role, router.clone(), stream, slot, closing.child_token());
+                connections.spawn(evicted.run_until_cancelled_owned(served));
+            }
+            Err(error) => {
+                tracing::warn!(%error, ?role, "the port cannot accept a connection");
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+    drop(listener);
+    connections.close();
+    connections.wait().await;
+}
+
+async fn connection(node: Node, role: Role, router: Router, stream: TcpStream, slot: Slot, closing: CancellationToken) {
+    // It fails only on a connection that has ended, which the first read reports.
+    let _ = stream.set_nodelay(true);
+    let (peer, age_max) = (stream.connect_info(), node.config().connection_age_max);
+    let (connection, port) = (slot.connection.clone(), slot.connection.port.clone());
+    let deadline = Instant::now() + port.limits.first_byte_timeout;
+    let handshake = async {
+        if matches!(role, Role::Admin) {
+            return Ok((Box::new(stream) as Box<dyn raft::Connection>, None));
+        }
+        let accepted = tokio::time::timeout_at(deadline, node.tls().accept_client(stream)).await;
+        let (stream, arrival) = accepted.inspect_err(|_| port.hit(Limit::FirstByte))??;
+        Ok::<_, std::io::Error>((stream, Some(arrival)))
+    };
+    let (stream, arrival) = match closing.run_until_cancelled(handshake).await {
+        Some(Ok(accepted)) => accepted,
+        Some(Err(error)) => {
+            tracing::debug!(%error, "a handshake failed");
+            return;
+        }
+        None => return,
+    };
+    let (router, age_max, missing) = match &arrival {
+        Some(Arrival::Secure(missing)) => (router, age_max, *missing),
+        Some(Arrival::Plain { .. }) | None => (router, age_max, None),
+        Some(Arrival::Refused) => (Router::new().fallback(needs_tls), Some(REFUSED_AGE_MAX), None),
+    };
+    let grace = GRACE.max(node.config().shutdown_grace);
+    let watched = connection.clone();
+    let service = hyper::service::service_fn(move |mut request: http::Request<Incoming>| {
+        request.extensions_mut().insert(peer.clone());
+        if let Some(missing) = missing {
+            request.extensions_mut().insert(missing);
+        }
+        let (mut router, node, connection) = (router.clone(), node.clone(), connection.clone());
+        // Boxed, because every layer below moves it.
+        Box::pin(async move {
+            let in_flight = connection.begin_request(&request);
+            // It lives until the response, because the handler keeps the decoded body until then.
+            let meter = Meter::new(connection.clone());
+            let (mut head, body) = request.into_parts();
+            head.extensions.insert(meter.clone());
+            let body = MeteredBody::new(body, head.uri.path(), meter.clone(), node.config().message_bytes_max);
+            let answer = router.call(http::Request::from_parts(head, body));
+            let mut response = response::count_until_sent(answer.await?, in_flight);
+            if response.status() == http::StatusCode::SWITCHING_PROTOCOLS {
+                connection.mark_upgraded();
+            }
+            // Callers put the time into their request ids.
+            response.headers_mut().insert(TIME_HEADER, node.present().as_millis().into());
+            Ok::<_, Infallible>(response)
+        })
+    });
+    let protocols = protocols(port.limits.idle_timeout);
+    let stream = GuardedStream::new(stream, slot, deadline);
+    let expired = async {
+        tokio::select! {
+            () = too_old(age_max) => {}
+            () = watched.idle() => port.hit(Limit::Idle),
+        }
+    };
+    let mut served = pin!(protocols.serve_connection_with_upgrades(TokioIo::new(stream), service));
+    let ended = tokio::select! {
+        // A connection that has hit two limits counts for the earlier one.
+        biased;
+        ended = served.as_mut() => ended.inspect_err(|error| match error.downcast_ref::<hyper::Error>() {
+            Some(error) if error.is_parse_too_large() => port.hit(Limit::HeadSize),
+            Some(error) if error.is_timeout() => port.hit(Limit::Idle),
+            _ => {}
+        }),
+        _ = closing.run_until_cancelled(expired) => {
+            served.as_mut().graceful_shutdown();
+            tokio::time::timeout(grace, served).await.unwrap_or(Ok(()))
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%error, "a connection failed");
+    }
+}
+
+/// Answers every plain request when TLS is required. A closed connection would not show the caller what to change.
+async fn needs_tls(headers: http::HeaderMap) -> Response {
+    let why = "this node accepts only TLS: use https:// or an access file";
+    if crate::http::speaks_grpc(&headers) {
+        return tonic::Status::from(Error::Unauthenticated { why }).into_http();
+    }
+    (http::StatusCode::BAD_REQUEST, format!("{why}\n")).into_response()
+}
+
+async fn too_old(age_max: Option<Duration>) {
+    match age_max {
+        Some(age) => tokio::time::sleep(age).await,
+        None => std::future::pending().await,
+    }
+}
+
+fn protocols(idle_timeout: Duration) -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    // hyper has one timeout for the pause between requests and the head of the next.
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(idle_timeout).max_buf_size(HEAD_BYTES_MAX);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .keep_alive_interval(Duration::from_secs(20))
+        .keep_alive_timeout(Duration::from_secs(10))
+        // Hundreds of callers share one connection; the defaults of 64 KiB make them wait for each other.
+        .initial_stream_window_size(1 << 20)
+        .initial_connection_window_size(16 << 20)
+        // After a stall, all calls that timed out meanwhile are read at once. By default 20 of them end the connection.
+        .max_pending_accept_reset_streams(CALLS_MAX as usize)
+        .max_concurrent_streams(CALLS_MAX);
+    builder
+}

@@ -1,0 +1,59 @@
+//! Counts the responses of anonymous connections until their bytes have left the HTTP library.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use axum::response::Response;
+use bytes::Bytes;
+use hyper::body::{Body, Frame, SizeHint};
+use node::ports::connections::{Held, InFlight};
+
+/// The estimated memory of an HTTP/2 stream that only waits for its caller to read.
+const STREAM_BYTES: usize = 2 << 10;
+
+/// Keeps the request in flight until the response ends, and counts the response against `limits.anonymous_budget`.
+pub(crate) fn count_until_sent(response: Response, request: Option<InFlight>) -> Response {
+    match request.filter(|request| !request.connection().is_protected()) {
+        Some(request) => response.map(|body| axum::body::Body::new(CountedBody { body, request })),
+        None => response,
+    }
+}
+
+struct CountedBody {
+    body: axum::body::Body,
+    request: InFlight,
+}
+
+/// The library queues data after it has dropped the body, so the count has to travel with the data.
+struct CountedData {
+    data: Bytes,
+    _held: Held,
+}
+
+impl AsRef<[u8]> for CountedData {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+impl Body for CountedBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        let frame = Pin::new(&mut self.body).poll_frame(cx);
+        let counted = |data: Bytes| {
+            let held = self.request.connection().hold(STREAM_BYTES + data.len());
+            Bytes::from_owner(CountedData { data, _held: held })
+        };
+        frame.map_ok(|frame| frame.map_data(counted))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

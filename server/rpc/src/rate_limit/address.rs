@@ -1,0 +1,87 @@
+//! How often one address may ask for pages, or make public calls.
+
+use std::net::IpAddr;
+use std::num::NonZeroU32;
+use std::time::Duration;
+
+/// Cells: 256 KiB.
+const CELLS: usize = 1 << 15;
+/// What may come at once, in seconds of the rate.
+const BURST: Duration = Duration::from_secs(10);
+
+/// See the module.
+pub struct AddressLimit(super::Limit);
+
+impl AddressLimit {
+    /// So many in a second, ten seconds' worth of them at once.
+    pub fn new(per_second: NonZeroU32) -> AddressLimit {
+        AddressLimit(super::Limit::new(per_second, BURST, CELLS))
+    }
+
+    /// Counts one, or says how long it takes until one more is fine.
+    pub fn take(&self, client: IpAddr, now: Duration) -> Result<(), Duration> {
+        self.0.take(key(client), now)
+    }
+}
+
+/// What counts as one client: an address, of which IPv6 gives everybody 64 bits.
+fn key(address: IpAddr) -> u64 {
+    match address.to_canonical() {
+        IpAddr::V4(address) => u64::from(address.to_bits()),
+        IpAddr::V6(address) => (address.to_bits() >> 64) as u64,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(number: u32) -> IpAddr {
+        IpAddr::V4(std::net::Ipv4Addr::from_bits(number))
+    }
+
+    fn limit(per_second: u32) -> AddressLimit {
+        AddressLimit::new(NonZeroU32::new(per_second).expect("not 0"))
+    }
+
+    fn taken(limit: &AddressLimit, client: IpAddr, now: Duration) -> usize {
+        (0..1_000).take_while(|_| limit.take(client, now).is_ok()).count()
+    }
+
+    #[test]
+    fn ten_seconds_worth_at_once_and_then_as_time_goes_by() {
+        let (limit, client) = (limit(5), of(7));
+        let start = Duration::from_secs(3);
+        assert_eq!(taken(&limit, client, start), 50);
+        let wait = limit.take(client, start).expect_err("refused");
+        assert_eq!(wait, Duration::from_millis(200));
+        // What was refused was not counted.
+        assert_eq!(taken(&limit, client, start + wait), 1);
+        assert_eq!(taken(&limit, client, start + wait + Duration::from_secs(4)), 20);
+        assert_eq!(taken(&limit, client, start + Duration::from_secs(3_600)), 50);
+        assert_eq!(taken(&limit, of(8), start), 50, "somebody else");
+    }
+
+    #[test]
+    fn many_clients_do_not_stand_in_each_others_way() {
+        let limit = limit(5);
+        let now = Duration::ZERO;
+        for busy in 0..100 {
+            taken(&limit, of(busy), now);
+        }
+        // Of two thousand others each shares both cells with busy ones by a chance of 1 in 25,000.
+        let refused = (1_000..3_000).filter(|other| limit.take(of(*other), now).is_err()).count();
+        assert!(refused <= 5, "{refused}");
+    }
+
+    #[test]
+    fn half_an_address_of_ipv6_is_a_client() {
+        let limit = limit(5);
+        let address = |text: &str| -> IpAddr { text.parse().expect("an address") };
+        assert_eq!(taken(&limit, address("2001:db8:0:1::1"), Duration::ZERO), 50);
+        assert_eq!(taken(&limit, address("2001:db8:0:1:ffff::2"), Duration::ZERO), 0);
+        assert_eq!(taken(&limit, address("2001:db8:0:2::1"), Duration::ZERO), 50);
+        assert_eq!(taken(&limit, address("192.0.2.1"), Duration::ZERO), 50);
+        assert_eq!(taken(&limit, address("::ffff:192.0.2.1"), Duration::ZERO), 0);
+    }
+}

@@ -1,0 +1,117 @@
+//! How much one answer lists: clients of most languages take messages of 4 MiB unless they are told otherwise, so ours stay below 3.
+
+use prost::Message;
+
+/// Bytes of the items that one answer lists; what stands beside them is less than what is left of 3 MiB.
+pub const LISTED_BYTES_MAX: usize = (3 << 20) - (64 << 10);
+
+/// What an item takes in a list beside itself.
+const ITEM_BYTES: usize = 6;
+
+/// The room on a page.
+#[derive(Clone, Copy, Debug)]
+pub struct Room {
+    /// Items there is room for.
+    pub items: usize,
+    /// Bytes there is room for.
+    pub bytes: usize,
+    taken: bool,
+}
+
+impl Room {
+    /// A page of so many items.
+    pub fn of(items: usize) -> Room {
+        Room { items, bytes: LISTED_BYTES_MAX, taken: false }
+    }
+
+    /// Whether the item fits; it is on the page then. The first one fits, however large.
+    pub fn takes(&mut self, item: &impl Message) -> bool {
+        let bytes = item.encoded_len() + ITEM_BYTES;
+        if self.items == 0 || self.taken && bytes > self.bytes {
+            return false;
+        }
+        *self = Room { items: self.items - 1, bytes: self.bytes.saturating_sub(bytes), taken: true };
+        true
+    }
+
+    /// Puts items on the page, each with its place in the list, until one does not fit: then the page is full. The place of the last one
+    /// that did, behind which the next page begins.
+    pub fn fill<P, T: Message>(&mut self, page: &mut Vec<T>, items: impl IntoIterator<Item = (P, T)>) -> Option<P> {
+        let mut last = None;
+        for (place, item) in items {
+            if !self.takes(&item) {
+                self.items = 0;
+                break;
+            }
+            page.push(item);
+            last = Some(place);
+        }
+        last
+    }
+}
+
+/// The items in as many lists as it takes; none when there is none.
+pub fn parts<T: Message>(items: Vec<T>) -> Vec<Vec<T>> {
+    let mut parts: Vec<Vec<T>> = Vec::new();
+    let mut room = Room::of(0);
+    for item in items {
+        if !room.takes(&item) {
+            room = Room::of(usize::MAX);
+            room.takes(&item);
+            parts.push(Vec::new());
+        }
+        if let Some(part) = parts.last_mut() {
+            part.push(item);
+        }
+    }
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use proto::v1::{ExtendResults, HeldLease};
+
+    use super::*;
+
+    /// Red when a list is cut by the number of its items alone, or one is lost between two parts.
+    #[test]
+    fn every_part_is_small_enough_and_nothing_is_missing() {
+        let items: Vec<HeldLease> = (1..=40_000)
+            .map(|generation| HeldLease { id: "x".repeat(128), generation, ..Default::default() })
+            .collect();
+        let parts = parts(items.clone());
+        assert_eq!(parts.concat(), items);
+        assert_eq!(parts.len(), 2);
+        for extended in parts {
+            let message = ExtendResults { extended, lost: Vec::new() };
+            assert!(message.encoded_len() < 3 << 20, "{}", message.encoded_len());
+        }
+        assert!(super::parts(Vec::<HeldLease>::new()).is_empty());
+    }
+
+    /// Red when a page that is full by its bytes goes on behind what is not on it.
+    #[test]
+    fn pages_follow_each_other_without_a_gap() {
+        let items: Vec<(u64, HeldLease)> = (1..=100)
+            .map(|generation| (generation, HeldLease { id: "x".repeat(64 << 10), generation, ..Default::default() }))
+            .collect();
+        let (mut pages, mut after) = (Vec::new(), 0);
+        while after < 100 {
+            let (mut page, mut room) = (Vec::new(), Room::of(1_000));
+            let rest = items.iter().filter(|(place, _)| *place > after).cloned();
+            after = room.fill(&mut page, rest).expect("one fits at least");
+            assert_eq!(room.items == 0, after < 100);
+            pages.push(page.len());
+        }
+        assert_eq!(pages, [46, 46, 8]);
+    }
+
+    #[test]
+    fn one_that_is_larger_than_a_page_has_a_page_of_its_own() {
+        let item = |bytes: usize| HeldLease { id: "x".repeat(bytes), ..Default::default() };
+        let mut room = Room::of(2);
+        assert!(room.takes(&item(4 << 20)) && !room.takes(&item(1)));
+        let mut room = Room::of(1);
+        assert!(room.takes(&item(1)) && !room.takes(&item(1)));
+    }
+}

@@ -1,0 +1,110 @@
+//! Watches the alarms of this node, and schedules the alerts that were raised.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use node::alerts::{raise, raised};
+use node::call::Call;
+use node::error::Error;
+use node::health::alarms;
+use node::{Node, wire};
+use proto::admin::v1::{TestAlertRequest, TestAlertResponse};
+use proto::v1;
+use rpc::calls::{Anywhere, Lead};
+use scheduler::record::ALERT_TOPIC;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::triggers::TriggerHandler;
+
+/// Schedules alerts.
+#[derive(Clone)]
+pub(crate) struct AlertHandler {
+    pub(crate) node: Node,
+    pub(crate) triggers: TriggerHandler,
+}
+
+rpc::handler!(AlertHandler: AlertService);
+
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// A shorter alarm is an election or a restart.
+const ALARM_FOR: Duration = Duration::from_secs(30);
+const CALL_WITHIN: Duration = Duration::from_secs(5);
+/// Tries with one id. Then another is drawn, which may belong to a partition that has a leader.
+const TRIES: usize = 8;
+/// With the default backoff, an alert is tried for an hour and a half.
+const ATTEMPTS: u32 = 100;
+
+/// Runs for as long as the node does, if `alerts.namespace` is set.
+pub(crate) async fn run(handler: AlertHandler) {
+    let Some(namespace) = &handler.node.config().alerts_namespace else { return };
+    let send = async {
+        loop {
+            let next = raised().next(handler.node.clock().mono());
+            match next {
+                Some(text) => schedule(&handler, namespace, &text).await,
+                None => sleep(LOOK_EVERY).await,
+            }
+        }
+    };
+    tokio::join!(send, watch_alarms(&handler.node));
+}
+
+async fn schedule(handler: &AlertHandler, namespace: &str, text: &str) {
+    loop {
+        let request = request(&handler.node, namespace, text);
+        for _ in 0..TRIES {
+            if let Ok(Ok(_)) =
+                timeout(CALL_WITHIN, handler.triggers.ask(request.clone(), Call::within(CALL_WITHIN))).await
+            {
+                return;
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+}
+
+/// Raises each alarm once, when it has lasted for a while. Alarms that differ only in numbers are one kind.
+async fn watch_alarms(node: &Node) {
+    // Since when each kind lasts; `None` once it is raised.
+    let mut lasting: BTreeMap<String, Option<Instant>> = BTreeMap::new();
+    loop {
+        sleep(LOOK_EVERY * 4).await;
+        // A node that waits to be added has nothing to tell.
+        let alarms = if node.raft().members().is_empty() { Vec::new() } else { alarms::of(node) };
+        let alarms: BTreeMap<_, _> =
+            alarms.into_iter().map(|text| (text.replace(char::is_numeric, ""), text)).collect();
+        lasting.retain(|kind, _| alarms.contains_key(kind));
+        for (kind, text) in alarms {
+            let since = lasting.entry(kind.clone()).or_insert_with(|| Some(Instant::now()));
+            if since.take_if(|since| since.elapsed() >= ALARM_FOR).is_some() {
+                raise(&kind, &text);
+            }
+        }
+    }
+}
+
+fn request(node: &Node, namespace: &str, text: &str) -> v1::ScheduleRequest {
+    let text = format!("{}, node {}: {text}", node.config().cluster, node.config().node);
+    // A moment in the past fires at once, also while the clock is held.
+    let at = v1::when::When::At(wire::moment(
+        node.partitions().iter().map(|it| it.feed().watermark()).min().unwrap_or_default(),
+    ));
+    v1::ScheduleRequest {
+        namespace: namespace.to_owned(),
+        id: format!("alert-{}", uuid::Uuid::now_v7()),
+        topic: ALERT_TOPIC.to_owned(),
+        when: Some(v1::When { when: Some(at) }),
+        payload: serde_json::json!({ "text": text }).to_string().into(),
+        retry: Some(v1::RetryPolicy { max_attempts: ATTEMPTS, ..Default::default() }),
+        ..Default::default()
+    }
+}
+
+impl Anywhere<TestAlertRequest> for AlertHandler {
+    async fn anywhere(&self, _: &str, _: TestAlertRequest, call: Call) -> Result<TestAlertResponse, Error> {
+        let namespace =
+            self.node.config().alerts_namespace.clone().ok_or(Error::NotConfigured { what: "alerts.namespace" })?;
+        let scheduled = self.triggers.ask(request(&self.node, &namespace, "this is a test alert"), call).await?;
+        Ok(TestAlertResponse { namespace, id: scheduled.id })
+    }
+}

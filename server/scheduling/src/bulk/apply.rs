@@ -1,0 +1,175 @@
+//! ApplyBulk: changes what a preview counted.
+
+use std::time::Duration;
+
+use node::call::Call;
+use node::error::Error;
+use node::leadership::dispatch::Event;
+use node::partition::Partition;
+use proto::v1;
+use rpc::calls::Anywhere;
+use scheduler::dispatcher::Cause;
+use scheduler::read::{self, Cursor, TriggerView};
+use scheduler::reply::Refusal;
+use scheduler::upgrade::LEVEL_CORRECTED;
+use tokio::sync::oneshot;
+
+use super::BulkHandler;
+use super::plan::{Action, Plan, Verdict};
+use super::token::Token;
+use super::total::{self, Tally};
+
+/// How often a dispatcher is asked whether it has stopped.
+const ASK_EVERY: Duration = Duration::from_millis(20);
+
+impl Anywhere<v1::ApplyBulkRequest> for BulkHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        mut message: v1::ApplyBulkRequest,
+        call: Call,
+    ) -> Result<v1::ApplyBulkResponse, Error> {
+        let plan = Plan::of(namespace, message.change.as_ref())?;
+        let (mut sum, reserve) = (v1::ApplyBulkResponse::default(), call.left() * 2 / 3);
+        loop {
+            let page = match self.apply_page(&plan, &message, call).await {
+                Ok(page) => page,
+                // The caller gets the counts so far, and the error with its next call.
+                Err(_) if !sum.next_page_token.is_empty() => return Ok(sum),
+                Err(error) => return Err(error),
+            };
+            sum.changed += page.changed;
+            sum.fired += page.fired;
+            sum.outstanding += page.outstanding;
+            sum.changed_total = page.changed_total;
+            sum.next_page_token = page.next_page_token;
+            if sum.next_page_token.is_empty() || call.forwarded || call.left() < reserve {
+                return Ok(sum);
+            }
+            message.page_token.clone_from(&sum.next_page_token);
+        }
+    }
+}
+
+impl BulkHandler {
+    async fn apply_page(
+        &self,
+        plan: &Plan,
+        message: &v1::ApplyBulkRequest,
+        call: Call,
+    ) -> Result<v1::ApplyBulkResponse, Error> {
+        let preview = Token::read("token", &message.token, plan)?;
+        let mut at = Token { marks: preview.marks, ..Token::read("page_token", &message.page_token, plan)? };
+        if at.marks.len() != self.node.partitions().len() {
+            return Err(Error::invalid("token", "expected the token from the last page of a preview"));
+        }
+        if message.page_token.is_empty() {
+            at.tally = Some(Tally::default());
+        }
+        let partition = self.node.partition(at.partition)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
+            return Ok(answer);
+        }
+        let _slot = self.slots.take()?;
+        let mark = at.marks[at.partition as usize].clone();
+        // Without the count of the preview there is no total.
+        let mut tally = at.tally.filter(|_| mark.counted.is_some());
+        let (mut answer, cursor) = if let Some(tally) = tally.as_mut().filter(|tally| tally.is_recounting()) {
+            let query = total::recount_query(plan);
+            let page = partition.read(|rows| read::list(rows, &query, at.cursor())).await?;
+            tally.add_recounted(page.items.iter().filter(|view| total::shows_change(plan, view, &mark)).count() as u64);
+            (v1::ApplyBulkResponse::default(), page.next)
+        } else {
+            self.change_page(plan, partition, &at).await?
+        };
+        if let Some(tally) = &mut tally {
+            tally.add_page(answer.changed, answer.fired + answer.outstanding);
+            if cursor.is_none() {
+                tally.end_pass(mark.counted());
+            }
+        }
+        at.tally = tally;
+        let starts_recount = cursor.is_none() && tally.is_some_and(|tally| tally.is_recounting());
+        answer.next_page_token = if starts_recount {
+            Token { after: Default::default(), ..at }.text()
+        } else {
+            at.next(cursor, self.node.config().partitions)
+        };
+        answer.changed_total = tally.filter(|_| answer.next_page_token.is_empty()).map(|tally| tally.total);
+        Ok(answer)
+    }
+
+    /// Changes the triggers of one page. Returns the counts, and the cursor of the partition's next page.
+    async fn change_page(
+        &self,
+        plan: &Plan,
+        partition: &Partition,
+        at: &Token,
+    ) -> Result<(v1::ApplyBulkResponse, Option<Cursor>), Error> {
+        let page = partition.read(|rows| read::list(rows, &plan.query, at.cursor())).await?;
+        let mut answer = v1::ApplyBulkResponse::default();
+        let mut views = Vec::new();
+        for view in page.items {
+            match plan.judge(&view, &at.marks[at.partition as usize]) {
+                Verdict::Change => views.push(view),
+                Verdict::Fired => answer.fired += 1,
+                Verdict::Keep | Verdict::Ignore => {}
+            }
+        }
+        if plan.action == Action::Skip {
+            let held = self.held_when_stopped(partition, plan, &views).await?;
+            answer.outstanding = held.iter().filter(|held| **held).count() as u64;
+            views = views.into_iter().zip(held).filter_map(|(view, held)| (!held).then_some(view)).collect();
+            if partition.writes_at() < LEVEL_CORRECTED {
+                return Err(Error::UpgradeUnfinished { partition: at.partition });
+            }
+        }
+        // All are queued before any is awaited, so that they share entries and keep their order.
+        let proposed: Result<Vec<_>, _> =
+            views.into_iter().map(|view| partition.proposer().propose(plan.command(view))).collect();
+        for awaited in proposed? {
+            match awaited.answer().await?.accepted(at.partition) {
+                Ok(_) => answer.changed += 1,
+                Err(Error::Refused {
+                    refusal: Refusal::AlreadyFired(receipt) | Refusal::AlreadyEnded(receipt),
+                    ..
+                }) => {
+                    answer.fired += u64::from(plan.action != Action::Skip && receipt.fired.is_some());
+                }
+                Err(Error::Refused {
+                    refusal: Refusal::VersionMismatch { .. } | Refusal::NotFound | Refusal::NotDeadLettered(_),
+                    ..
+                }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok((answer, page.next))
+    }
+
+    /// Waits until the dispatcher hands out none of these triggers, and tells which of them executors hold.
+    async fn held_when_stopped(
+        &self,
+        partition: &Partition,
+        plan: &Plan,
+        views: &[TriggerView],
+    ) -> Result<Vec<bool>, Error> {
+        let dispatcher = partition.ready().await?;
+        loop {
+            views.iter().try_for_each(|view| plan.check_paused(partition, view))?;
+            let (reply, standing) = oneshot::channel();
+            dispatcher.tell(partition.number(), Event::Status(reply)).await?;
+            let standing = standing.await.map_err(|_| partition.not_leader())?;
+            let is_stopped = |view: &TriggerView| {
+                standing.status.lanes.iter().any(|lane| lane.lane == view.lane && lane.cause == Some(Cause::Paused))
+            };
+            if crate::topics::backlog::knows_leases(&self.node, &standing) && views.iter().all(is_stopped) {
+                break;
+            }
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+        let (reply, held) = oneshot::channel();
+        let rows = views.iter().map(|view| (view.lane, view.position)).collect();
+        dispatcher.tell(partition.number(), Event::Holds { rows, reply }).await?;
+        held.await.map_err(|_| partition.not_leader())
+    }
+}

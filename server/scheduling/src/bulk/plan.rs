@@ -1,0 +1,155 @@
+//! A bulk change after validation: which triggers it takes, and the command for each.
+
+use node::error::Error;
+use node::partition::Partition;
+use node::validate::{RESERVED, Violations};
+use node::wire::{Range, delay_of};
+use prost::Message;
+use proto::v1;
+use scheduler::command::{self, Cancel, Kind, Requeue, Reschedule, Skip, When};
+use scheduler::lane::Class;
+use scheduler::machine::HORIZON;
+use scheduler::read::{ListQuery, TriggerView};
+use scheduler::reply::Outcome;
+use sha2::{Digest, Sha256};
+
+use super::token::Mark;
+use crate::convert;
+use crate::triggers::list::query_of;
+
+/// Triggers of one page, and so commands that are unanswered at a time.
+const PAGE: usize = 500;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    Cancel,
+    /// By so many milliseconds.
+    Shift(i64),
+    Skip,
+    Requeue,
+    Drop,
+}
+
+/// What a change means for a trigger that matches its filter.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Change,
+    /// It belongs to a gift or an order, or is the timer of a series.
+    Keep,
+    /// It fired after the preview.
+    Fired,
+    Ignore,
+}
+
+pub(super) struct Plan {
+    pub action: Action,
+    pub query: ListQuery,
+    pub digest: u64,
+}
+
+impl Plan {
+    pub fn of(namespace: &str, change: Option<&v1::BulkChange>) -> Result<Plan, Error> {
+        let change = change.cloned().unwrap_or_default();
+        let hash =
+            Sha256::new().chain_update(namespace).chain_update([0]).chain_update(change.encode_to_vec()).finalize();
+        let digest = hash[..8].iter().fold(0, |digest, byte| digest << 8 | u64::from(*byte));
+        let mut v = Violations::new();
+        v.not_reserved_namespace("namespace", namespace);
+        v.finish(())?;
+        let mut v = Violations::under("change.");
+        let is_shift = change.action() == v1::BulkAction::Shift;
+        v.require(is_shift || change.by.is_none(), "by", || "expected only with the action SHIFT".into());
+        let action = match change.action() {
+            v1::BulkAction::Cancel => Action::Cancel,
+            v1::BulkAction::Skip => Action::Skip,
+            v1::BulkAction::Requeue => Action::Requeue,
+            v1::BulkAction::Drop => Action::Drop,
+            v1::BulkAction::Shift => {
+                let by = delay_of(&mut v, "by", &change.by.unwrap_or_default(), Range(1, HORIZON.as_millis()));
+                Action::Shift(by.as_millis() as i64 * if change.earlier { -1 } else { 1 })
+            }
+            v1::BulkAction::Unspecified => {
+                return Err(Error::invalid("change.action", "expected CANCEL, SHIFT, SKIP, REQUEUE or DROP"));
+            }
+        };
+        let filter = change.filter.unwrap_or_default();
+        v.require(filter != v1::TriggerFilter::default(), "filter", || {
+            "expected a topic, a label or a due range".into()
+        });
+        v.require(filter.states.is_empty(), "filter.states", || "expected none: the action decides them".into());
+        v.not_reserved("filter.topic", &filter.topic);
+        let mut query = ListQuery { limit: PAGE, ..query_of(&mut v, namespace.to_owned(), filter) };
+        if matches!(action, Action::Requeue | Action::Drop) {
+            query.states = vec![Outcome::DeadLettered];
+        }
+        let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
+        v.require(!is_empty, "filter.due_to", || "expected a moment after due_from".into());
+        v.finish(Plan { action, query, digest })
+    }
+
+    /// Returns the states that a preview lists.
+    pub fn previewed_states(&self) -> Vec<Outcome> {
+        match self.action {
+            Action::Cancel | Action::Shift(_) | Action::Skip => vec![Outcome::Scheduled, Outcome::Fired],
+            Action::Requeue | Action::Drop => vec![Outcome::DeadLettered],
+        }
+    }
+
+    pub fn judge(&self, view: &TriggerView, mark: &Mark) -> Verdict {
+        let is_open = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
+        let is_owned = view.id.starts_with(RESERVED) && !view.id.starts_with(domain::series::WORK_PREFIX);
+        match self.action {
+            _ if view.generation.index() > mark.index => Verdict::Ignore,
+            Action::Requeue | Action::Drop => self.judge_dead_letter(view, mark),
+            // The server's own topics cannot be paused.
+            Action::Skip if is_open && view.due.as_millis() <= mark.time && !view.topic.starts_with(RESERVED) => {
+                Verdict::Change
+            }
+            Action::Skip => Verdict::Ignore,
+            _ if view.state == Outcome::Scheduled && is_owned => Verdict::Keep,
+            _ if view.state == Outcome::Scheduled => Verdict::Change,
+            _ if !is_owned && view.receipt.fired.is_some_and(|fired| fired.index > mark.index) => Verdict::Fired,
+            _ => Verdict::Ignore,
+        }
+    }
+
+    fn judge_dead_letter(&self, view: &TriggerView, mark: &Mark) -> Verdict {
+        // A dropped dead letter keeps its state, but leaves the lane. Dying does not change the generation.
+        if view.lane.class() != Class::Dead || view.receipt.log_index > mark.index {
+            return Verdict::Ignore;
+        }
+        // The single calls decide which of the server's own triggers a caller may touch.
+        let id = view.id.clone();
+        let is_allowed = if self.action == Action::Requeue {
+            convert::requeue(v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()
+        } else {
+            convert::drop_letter(v1::DropDeadLetterRequest { id, ..Default::default() }).is_ok()
+        };
+        if is_allowed { Verdict::Change } else { Verdict::Keep }
+    }
+
+    /// Refuses a skip of work that is not paused.
+    pub fn check_paused(&self, partition: &Partition, view: &TriggerView) -> Result<(), Error> {
+        let is_paused =
+            || partition.feed().topics().get(view.topic_id.0 as usize).is_some_and(|topic| topic.is_paused());
+        if self.action == Action::Skip && !is_paused() {
+            Err(Error::NotPaused { topic: view.topic.clone() })
+        } else {
+            Ok(())
+        }
+    }
+
+    pub fn command(&self, view: TriggerView) -> Kind {
+        let (namespace, id, expected_generation) = (view.namespace, view.id, view.generation.number());
+        match self.action {
+            Action::Cancel => Kind::Cancel(Cancel { namespace, id, expected_generation, ..Cancel::default() }),
+            Action::Shift(by) => {
+                let when = Some(When::At(view.due.as_millis().saturating_add_signed(by)));
+                Kind::Reschedule(Reschedule { namespace, id, expected_generation, when, ..Reschedule::default() })
+            }
+            Action::Skip => Kind::Skip(Skip { namespace, id, generation: expected_generation }),
+            Action::Requeue => Kind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() }),
+            Action::Drop => Kind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() }),
+        }
+    }
+}

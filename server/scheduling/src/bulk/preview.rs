@@ -1,0 +1,86 @@
+//! PreviewBulk: counts what a change would touch.
+
+use node::call::Call;
+use node::error::Error;
+use node::wire;
+use proto::v1;
+use rpc::calls::Anywhere;
+use scheduler::read::{self, ListQuery};
+
+use super::BulkHandler;
+use super::plan::{Plan, Verdict};
+use super::token::{Mark, Token};
+
+/// Triggers that a preview shows.
+const SAMPLES: usize = 20;
+
+impl Anywhere<v1::PreviewBulkRequest> for BulkHandler {
+    async fn anywhere(
+        &self,
+        namespace: &str,
+        mut message: v1::PreviewBulkRequest,
+        call: Call,
+    ) -> Result<v1::PreviewBulkResponse, Error> {
+        let plan = Plan::of(namespace, message.change.as_ref())?;
+        let (mut sum, reserve) = (v1::PreviewBulkResponse::default(), call.left() / 2);
+        loop {
+            let page = self.preview_page(&plan, &message, call).await?;
+            page.topics.into_iter().for_each(|(topic, count)| *sum.topics.entry(topic).or_default() += count);
+            sum.kept += page.kept;
+            sum.first.extend(page.first);
+            sum.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
+            sum.first.truncate(SAMPLES);
+            if page.next_page_token.is_empty() || call.forwarded || call.left() < reserve {
+                return Ok(v1::PreviewBulkResponse { next_page_token: page.next_page_token, token: page.token, ..sum });
+            }
+            message.page_token = page.next_page_token;
+        }
+    }
+}
+
+impl BulkHandler {
+    async fn preview_page(
+        &self,
+        plan: &Plan,
+        message: &v1::PreviewBulkRequest,
+        call: Call,
+    ) -> Result<v1::PreviewBulkResponse, Error> {
+        let mut at = Token::read("page_token", &message.page_token, plan)?;
+        let partition = self.node.partition(at.partition)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, message, call).await? {
+            return Ok(answer);
+        }
+        let _slot = self.slots.take()?;
+        let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
+        let (status, page) =
+            partition.read(|rows| Ok((read::status(rows)?, read::list(rows, &query, at.cursor())?))).await?;
+        if at.marks.len() == at.partition as usize {
+            at.marks.push(Mark { index: status.applied, time: status.watermark_ms, counted: Some(0) });
+        }
+        let mut answer = v1::PreviewBulkResponse::default();
+        for view in page.items {
+            match plan.judge(&view, &at.marks[at.partition as usize]) {
+                // One that fired while the preview ran is counted, because the change will count it as fired.
+                Verdict::Change | Verdict::Fired => {
+                    plan.check_paused(partition, &view)?;
+                    *answer.topics.entry(view.topic.clone()).or_default() += 1;
+                    answer.first.push(v1::BulkSample {
+                        id: view.id,
+                        topic: view.topic,
+                        due: Some(wire::moment(view.due)),
+                    });
+                }
+                Verdict::Keep => answer.kept += 1,
+                Verdict::Ignore => {}
+            }
+        }
+        if let Some(counted) = &mut at.marks[at.partition as usize].counted {
+            *counted = counted.saturating_add(answer.first.len() as u64);
+        }
+        answer.next_page_token = at.next(page.next, self.node.config().partitions);
+        if answer.next_page_token.is_empty() {
+            answer.token = Token { digest: at.digest, marks: at.marks, ..Token::default() }.text();
+        }
+        Ok(answer)
+    }
+}

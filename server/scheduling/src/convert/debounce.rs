@@ -1,0 +1,64 @@
+//! A Debounce request becomes a command.
+
+use domain::debounce::{self, Call, QUIET_MS_MAX, QUIET_MS_MIN, WAIT_MS_MAX};
+use node::error::Error;
+use node::time::zones::Zones;
+use node::validate::{LABELS_MAX, Violations};
+use node::wire::{Range, delay_of};
+use proto::v1;
+use scheduler::command::Schedule;
+
+use super::requests::schedule;
+
+/// The label by which people find the triggers of an id.
+const LABEL: &str = "debounce";
+
+/// Checks a Debounce request.
+///
+/// # Errors
+///
+/// [`Error::Invalid`] with everything that is wrong.
+pub fn debounce(mut request: v1::DebounceRequest, zones: &Zones) -> Result<Call, Error> {
+    let mut v = Violations::new();
+    let is_id = debounce::is_id(&request.id);
+    v.require(is_id, "id", || format!("expected 1 to {} characters of [A-Za-z0-9._-]", debounce::ID_CHARS_MAX));
+    let quiet_ms = match &request.quiet {
+        Some(quiet) => delay_of(&mut v, "quiet", quiet, Range(QUIET_MS_MIN, QUIET_MS_MAX)).as_millis(),
+        None => {
+            v.push("quiet", "expected how long no further call must come, such as 10s, got none");
+            0
+        }
+    };
+    let max_wait_ms = match &request.max_wait {
+        Some(wait) => delay_of(&mut v, "max_wait", wait, Range(quiet_ms, WAIT_MS_MAX)).as_millis(),
+        None => 10 * quiet_ms,
+    };
+    let request_id = v.request_id("request_id", &request.request_id);
+    if request.labels.len() >= LABELS_MAX || request.labels.contains_key(LABEL) {
+        v.push("labels", format!("expected at most {} labels, and none called {LABEL}", LABELS_MAX - 1));
+        request.labels.clear();
+    }
+    if is_id {
+        request.labels.insert(LABEL.to_owned(), request.id.clone());
+        if request.shard_key.is_empty() {
+            request.shard_key = request.id;
+        }
+    }
+    // The content has the rules of Schedule. Apply replaces the id and the due time.
+    let content = v1::ScheduleRequest {
+        id: LABEL.to_owned(),
+        when: Some(v1::When { when: Some(v1::when::When::After(Default::default())) }),
+        topic: request.topic,
+        shard_key: request.shard_key,
+        payload: request.payload,
+        labels: request.labels,
+        priority: request.priority,
+        retry: request.retry,
+        late: request.late,
+        traceparent: request.traceparent,
+        ..Default::default()
+    };
+    let content = v.include(schedule(content, zones, ""))?.map(|checked| checked.command).unwrap_or_default();
+    let trigger = Schedule { namespace: String::new(), id: String::new(), when: None, fingerprint: 0, ..content };
+    v.finish(Call { trigger, quiet_ms, max_wait_ms, request: request_id })
+}

@@ -1,0 +1,17 @@
+//! The public protocol on one side, the words of the core on the other.
+
+pub(crate) mod debounce;
+pub(crate) mod deliveries;
+mod requests;
+mod results;
+mod sent;
+mod topics;
+pub(crate) mod transact;
+
+pub use debounce::debounce;
+pub use deliveries::{deliveries, held_of, lease, outcome_failed, outcome_of, outcome_results};
+pub use requests::{Scheduled, cancel, drop_letter, requeue, reschedule, run_now, schedule, topic_settings, when_of};
+pub(crate) use requests::{class_of, retry_of};
+pub use sent::Sent;
+pub use topics::topic;
+pub use transact::transact;

@@ -1,0 +1,154 @@
+//! What executors say came of their work, as commands of the domains.
+
+use domain::gift::{Found, ResolveSend, SendLater, SendUnknown, Sent};
+use domain::notification::Told;
+use domain::payment::{Outcome, RefundOutcome, Settle, SettleRefund};
+use domain::{Kind, results};
+use node::wire::channel_of;
+use prost::Message;
+use prost_types::Any;
+use proto::gift::v1;
+use proto::notification::v1 as notification;
+use proto::payment::v1 as payment;
+use scheduler::dispatcher::Done;
+
+/// Names of the messages that are results.
+const RESULTS: &str = "bosingak.payment.v1.PaymentOutcome, bosingak.payment.v1.RefundOutcome, bosingak.gift.v1.Sent, \
+                       bosingak.gift.v1.SendLater, bosingak.gift.v1.SendUnknown, bosingak.gift.v1.SendFound, \
+                       bosingak.notification.v1.Told";
+
+/// Bytes of a result. One that does not fit into an entry of the log could never be decided.
+const RESULT_BYTES_MAX: usize = 128 << 10;
+
+/// What a result of a trigger comes to. It has to be about the gift that the trigger is about.
+///
+/// # Errors
+///
+/// What was expected.
+pub(crate) fn done(trigger: &str, result: &Any) -> Result<Done, String> {
+    if result.value.len() > RESULT_BYTES_MAX {
+        return Err(format!("expected at most {RESULT_BYTES_MAX} bytes, got {}", result.value.len()));
+    }
+    results::done(trigger, command_of(result)?)
+}
+
+/// The command of a result.
+fn command_of(result: &Any) -> Result<Kind, String> {
+    let name = result.type_url.rsplit('/').next().unwrap_or_default();
+    Ok(match name {
+        "bosingak.payment.v1.PaymentOutcome" => Kind::SettlePayment(settle(read(result)?)),
+        "bosingak.payment.v1.RefundOutcome" => Kind::SettleRefund(settle_refund(read(result)?)),
+        "bosingak.gift.v1.Sent" => {
+            let v1::Sent { gift, round, channel, provider_id } = read(result)?;
+            Kind::Sent(Sent { gift, round, channel: channel_of(channel).into(), provider_id })
+        }
+        "bosingak.gift.v1.SendLater" => {
+            let v1::SendLater { gift, round, error, outage, after_ms, turn } = read(result)?;
+            Kind::SendLater(SendLater { gift, round, error, outage, after_ms, turn })
+        }
+        "bosingak.gift.v1.SendUnknown" => {
+            let v1::SendUnknown { gift, round, error, turn } = read(result)?;
+            Kind::SendUnknown(SendUnknown { gift, round, error, turn })
+        }
+        "bosingak.gift.v1.SendFound" => {
+            let found: v1::SendFound = read(result)?;
+            let kind = match found.kind() {
+                v1::send_found::Kind::Unspecified => Found::Nothing,
+                v1::send_found::Kind::Sent => Found::Sent,
+                v1::send_found::Kind::NotSent => Found::NotSent,
+            };
+            let v1::SendFound { gift, provider_id, .. } = found;
+            Kind::ResolveSend(ResolveSend { gift, found: kind.into(), provider_id, by: "provider".to_owned() })
+        }
+        "bosingak.notification.v1.Told" => {
+            let notification::Told { gift, channel, provider_id, moot } = read(result)?;
+            Kind::Told(Told { gift, number: 0, channel: channel_of(channel).into(), provider_id, moot })
+        }
+        other => {
+            return Err(format!("expected one of {RESULTS}, got {:?}", other.chars().take(64).collect::<String>()));
+        }
+    })
+}
+
+fn read<M: Message + Default>(result: &Any) -> Result<M, String> {
+    M::decode(&result.value[..]).map_err(|error| format!("expected a {}: {error}", result.type_url))
+}
+
+/// What an executor says about a payment.
+fn settle(outcome: payment::PaymentOutcome) -> Settle {
+    use payment::payment_outcome::Kind;
+    let kind = match outcome.kind() {
+        Kind::Unspecified => Outcome::Unspecified,
+        Kind::Captured => Outcome::Captured,
+        Kind::Declined => Outcome::Declined,
+        Kind::NotReached => Outcome::NotReached,
+        Kind::Unknown => Outcome::Unknown,
+    };
+    Settle {
+        payment: outcome.payment,
+        outcome: kind.into(),
+        captured_won: outcome.captured_won,
+        method: outcome.method,
+        error: outcome.error,
+        refundable_until: outcome.refundable_until_ms,
+    }
+}
+
+/// What an executor says about a refund.
+fn settle_refund(outcome: payment::RefundOutcome) -> SettleRefund {
+    use payment::refund_outcome::Kind;
+    let kind = match outcome.kind() {
+        Kind::Unspecified => RefundOutcome::Unspecified,
+        Kind::Done => RefundOutcome::Done,
+        Kind::Refused => RefundOutcome::Refused,
+    };
+    SettleRefund { payment: outcome.payment, outcome: kind.into(), error: outcome.error, part: outcome.part }
+}
+
+#[cfg(test)]
+mod tests {
+    use domain::triggers::{self, Purpose};
+
+    use super::*;
+
+    fn any(name: &str, value: Vec<u8>) -> Any {
+        Any { type_url: format!("type.googleapis.com/{name}"), value }
+    }
+
+    fn trigger(gift: &str) -> String {
+        triggers::id(gift, Purpose::Notify, 7)
+    }
+
+    #[test]
+    fn every_result_is_a_command_about_its_own_gift() {
+        // Field 1 of each is the gift.
+        let about_g = vec![0x0a, 1, b'g'];
+        for name in RESULTS.split(", ") {
+            let result = any(name, about_g.clone());
+            assert!(done(&trigger("g"), &result).is_ok(), "{name}");
+            let error = done(&trigger("h"), &result).expect_err("another gift's");
+            assert!(error.contains("expected a result about \"h\""), "{error}");
+            assert!(done("mine", &result).is_err(), "{name}");
+            assert!(done(&trigger("g"), &any(name, vec![0xff])).is_err(), "{name}");
+        }
+    }
+
+    /// Red when what an executor says of one piece of news is kept of another.
+    #[test]
+    fn what_was_told_is_of_the_news_of_the_trigger() {
+        let told = notification::Told { gift: "g".into(), provider_id: "m".into(), ..Default::default() };
+        let result = any("bosingak.notification.v1.Told", told.encode_to_vec());
+        let Ok(Done::Success { business }) = done(&trigger("g"), &result) else { panic!("a command") };
+        let expected = Told { gift: "g".into(), number: 7, provider_id: "m".into(), ..Told::default() };
+        assert_eq!(domain::Command::decode(business).expect("read").kind, Some(Kind::Told(expected)));
+    }
+
+    #[test]
+    fn nothing_else_is() {
+        let error = done(&trigger("g"), &any("bosingak.gift.v1.Gift", Vec::new())).expect_err("no result");
+        assert!(error.contains("bosingak.gift.v1.Sent") && error.contains("bosingak.gift.v1.Gift"), "{error}");
+        assert!(done(&trigger("g"), &Any::default()).is_err());
+        let error = done(&trigger("g"), &any("bosingak.gift.v1.Sent", vec![0; 2 << 20])).expect_err("too large");
+        assert!(error.contains("131072 bytes, got 2097152"), "{error}");
+    }
+}

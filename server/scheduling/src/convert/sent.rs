@@ -1,0 +1,69 @@
+//! A Schedule request as it was sent: what makes a repeat the same request.
+
+use node::security::payload_keys::Key;
+use node::validate::DEFAULT_NAMESPACE;
+use prost::Message;
+use proto::v1::when::When;
+use proto::v1::{LocalTimePolicy as Policy, Priority, ScheduleRequest};
+use sha2::{Digest, Sha256};
+
+/// Its bytes. Encoding is canonical: fields in order of number, labels in order of key.
+#[derive(Clone, Debug)]
+pub struct Sent(Vec<u8>);
+
+impl Sent {
+    /// Of a request.
+    pub fn of(request: &ScheduleRequest) -> Sent {
+        Sent(request.encode_to_vec())
+    }
+
+    /// The hash that is stored with the trigger. It must stay as it is, or a repeat after an upgrade would be refused.
+    pub fn fingerprint(&self) -> u64 {
+        u64::from_le_bytes(Sha256::digest(&self.0)[..8].try_into().expect("8 of 32 bytes"))
+    }
+
+    /// Whether the request has this fingerprint when its defaults are said or left out. With a key it may be the plain or the keyed one,
+    /// because the namespace may have been sealed between the request and its repeat.
+    pub fn may_be(&self, fingerprint: u64, key: Option<&Key>) -> bool {
+        let mut forms: Vec<ScheduleRequest> = ScheduleRequest::decode(&self.0[..]).into_iter().collect();
+        let others = [other_namespace, other_priority, other_policy, other_seconds, other_jitter];
+        for other in others {
+            for mut form in forms.clone() {
+                forms.extend(other(&mut form).map(|()| form));
+            }
+        }
+        let mut plain = forms.iter().map(|form| Sent::of(form).fingerprint());
+        plain.any(|plain| plain == fingerprint || key.is_some_and(|key| key.fingerprint(plain) == fingerprint))
+    }
+}
+
+/// Replaces one value of the pair with the other.
+fn swap<T: PartialEq>(value: &mut T, pair: [T; 2]) -> Option<()> {
+    let at = pair.iter().position(|one| one == value)?;
+    *value = pair.into_iter().nth(1 - at)?;
+    Some(())
+}
+
+fn other_namespace(request: &mut ScheduleRequest) -> Option<()> {
+    swap(&mut request.namespace, [String::new(), DEFAULT_NAMESPACE.into()])
+}
+
+fn other_priority(request: &mut ScheduleRequest) -> Option<()> {
+    swap(&mut request.priority, [Priority::Unspecified.into(), Priority::Normal.into()])
+}
+
+fn other_policy(request: &mut ScheduleRequest) -> Option<()> {
+    let When::Local(local) = request.when.as_mut()?.when.as_mut()? else { return None };
+    swap(&mut local.policy, [Policy::Unspecified.into(), Policy::Compatible.into()])
+}
+
+fn other_seconds(request: &mut ScheduleRequest) -> Option<()> {
+    let When::Local(local) = request.when.as_mut()?.when.as_mut()? else { return None };
+    let minute = local.date_time.get(.."2027-02-14T00:00".len())?.to_owned();
+    swap(&mut local.date_time, [format!("{minute}:00"), minute])
+}
+
+/// The first release read a 0 in JSON as "not set".
+fn other_jitter(request: &mut ScheduleRequest) -> Option<()> {
+    swap(&mut request.retry.as_mut()?.jitter_percent, [0, proto::NONE])
+}

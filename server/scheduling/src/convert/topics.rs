@@ -1,0 +1,35 @@
+//! A topic as it is read.
+
+use node::wire::delay;
+use proto::v1;
+use scheduler::command::TopicSettings;
+use scheduler::time::Delay;
+
+/// A topic of a cluster with so many partitions, without its counts.
+pub fn topic(namespace: String, name: String, settings: &TopicSettings, version: u64, partitions: u32) -> v1::Topic {
+    let ms = |ms: u64| Some(delay(Delay::from_millis(ms)));
+    v1::Topic {
+        namespace,
+        name,
+        limits: Some(v1::TopicLimits {
+            lease: ms(settings.lease_ms),
+            retry: settings.retry.map(|retry| v1::RetryPolicy {
+                max_attempts: retry.max_attempts,
+                initial_backoff: ms(retry.initial_backoff_ms),
+                max_backoff: ms(retry.max_backoff_ms),
+                multiplier_percent: retry.multiplier_percent,
+                jitter_percent: retry.jitter_percent_plus_one.saturating_sub(1),
+            }),
+            rate_per_second: Some(settings.rate_per_second_total),
+            max_concurrency: Some(settings.concurrency_total),
+            retention: ms(settings.retention_ms),
+            max_run_time: ms(settings.max_run_ms).filter(|_| settings.max_run_ms > 0),
+        }),
+        paused: settings.paused,
+        version,
+        counts: None,
+        pause: None,
+        target: None,
+        max_concurrency_in_force: node::cluster::shares::concurrency_in_force(settings, partitions),
+    }
+}

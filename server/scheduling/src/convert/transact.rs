@@ -1,0 +1,97 @@
+//! A Transact request becomes a command.
+
+use node::error::Error;
+use node::replica::routing::tag;
+use node::security::api_keys::or_default;
+use node::time::zones::Zones;
+use node::validate::{Violations, shown};
+use prost::Message;
+use proto::v1;
+use proto::v1::operation::Operation as Given;
+use scheduler::command::{Change, Operation, Transact};
+
+use super::requests::{NO_REQUEST_ID, cancel, reschedule, run_now, schedule_operation};
+
+/// Most bytes of all operations together.
+const BYTES_MAX: usize = 256 << 10;
+
+/// Checks a Transact request.
+///
+/// # Errors
+///
+/// [`Error::Invalid`] with everything that is wrong.
+pub fn transact(request: v1::TransactRequest, zones: &Zones) -> Result<Transact, Error> {
+    size(&request.operations)?;
+    let mut v = Violations::new();
+    let request_id = v.request_id("request_id", &request.request_id);
+    let traceparent = v.traceparent(&request.traceparent);
+    ids(&mut v, &request.operations);
+    let mut operations = Vec::with_capacity(request.operations.len());
+    for (index, given) in request.operations.into_iter().enumerate() {
+        let path = format!("operations[{index}]");
+        let Some(given) = given.operation else {
+            v.push(&path, "expected one of schedule, cancel, reschedule, run_now, got none");
+            continue;
+        };
+        let restarts = matches!(&given, Given::Schedule(request) if request.restarts());
+        v.require(!restarts || !request.request_id.is_empty(), "request_id", || NO_REQUEST_ID.into());
+        let change = v.include(change(given, &path, &request.namespace, &traceparent, zones))?;
+        operations.push(Operation { change });
+    }
+    v.finish(Transact { operations, request: request_id })
+}
+
+fn size(operations: &[v1::Operation]) -> Result<(), Error> {
+    let mut v = Violations::new();
+    let (count, max) = (operations.len(), Transact::OPERATIONS_MAX);
+    v.require((1..=max).contains(&count), "operations", || format!("expected 1 to {max} operations, got {count}"));
+    let bytes: usize = operations.iter().map(Message::encoded_len).sum();
+    v.require(bytes <= BYTES_MAX, "operations", || format!("expected at most {BYTES_MAX} bytes in all, got {bytes}"));
+    v.finish(())
+}
+
+/// One tag, because only that puts triggers into one partition in every cluster. Ids that are missing are told of with their operation.
+fn ids(v: &mut Violations, operations: &[v1::Operation]) {
+    let named: Vec<_> = operations.iter().map(v1::Operation::id).enumerate().filter(|(_, id)| !id.is_empty()).collect();
+    let Some(&(_, first)) = named.first() else { return };
+    for (count, &(index, id)) in named.iter().enumerate() {
+        let path = format!("operations[{index}]");
+        v.require(tag(id) == tag(first), &path, || {
+            let (wanted, found) = (shown(tag(first)), shown(tag(id)));
+            format!("expected an id with the tag {wanted}, got the tag {found}; the tag of pay-{{order-1}} is order-1")
+        });
+        if let Some((other, _)) = named[..count].iter().find(|(_, earlier)| *earlier == id) {
+            v.push(&path, format!("expected each id once, got {} in operation {other} too", shown(id)));
+        }
+    }
+}
+
+/// Checks one operation as the call of its kind does, after it has got what the whole request says.
+fn change(mut given: Given, path: &str, namespace: &str, traceparent: &str, zones: &Zones) -> Result<Change, Error> {
+    let (kind, own_namespace, request_id) = match &mut given {
+        Given::Schedule(request) => ("schedule", &mut request.namespace, &request.request_id),
+        Given::Cancel(request) => ("cancel", &mut request.namespace, &request.request_id),
+        Given::Reschedule(request) => ("reschedule", &mut request.namespace, &request.request_id),
+        Given::RunNow(request) => ("run_now", &mut request.namespace, &request.request_id),
+    };
+    let mut v = Violations::under(format!("{path}.{kind}."));
+    v.require(own_namespace.is_empty() || *own_namespace == or_default(namespace), "namespace", || {
+        format!("expected {} as in the request, or nothing", or_default(namespace))
+    });
+    namespace.clone_into(own_namespace);
+    v.require(request_id.is_empty(), "request_id", || "expected none: that of the request covers all".into());
+    let checked = match given {
+        Given::Schedule(mut request) => {
+            v.require(!request.id.is_empty(), "id", || "expected an id with the tag of all others, got none".into());
+            if request.traceparent.is_empty() {
+                traceparent.clone_into(&mut request.traceparent);
+            }
+            schedule_operation(request, zones).map(|checked| Change::Schedule(checked.command))
+        }
+        Given::Cancel(request) => cancel(request, "").map(Change::Cancel),
+        Given::Reschedule(request) => reschedule(request, zones).map(Change::Reschedule),
+        Given::RunNow(request) => run_now(request).map(Change::RunNow),
+    };
+    let change = v.include(checked)?;
+    v.finish(change)?.ok_or_else(|| Error::Internal("an operation was refused without a reason".into()))
+}

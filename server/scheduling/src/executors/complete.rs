@@ -1,0 +1,115 @@
+//! Outcomes reported by unary calls.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use node::call::Call;
+use node::error::Error;
+use node::leadership::dispatch::Event;
+use node::validate::Violations;
+use proto::v1;
+use proto::v1::executor_service_client::ExecutorServiceClient;
+use rpc::auth::caller::Caller;
+use tokio::sync::oneshot;
+
+use super::ExecutorHandler;
+use crate::convert;
+
+impl ExecutorHandler {
+    pub(crate) async fn complete_all(
+        &self,
+        message: v1::CompleteRequest,
+        caller: &Caller,
+        call: Call,
+    ) -> Result<v1::CompleteResponse, Error> {
+        let mut v = Violations::new();
+        v.executor("executor", &message.executor);
+        v.batch("outcomes", message.outcomes.len());
+        v.finish(())?;
+        let executor: Arc<str> = message.executor.as_str().into();
+        let mut results: Vec<Option<v1::OutcomeResult>> = vec![None; message.outcomes.len()];
+        let sequences: Vec<u64> = message.outcomes.iter().map(|outcome| outcome.sequence).collect();
+        let mut of_partition: BTreeMap<u32, Vec<(usize, v1::DeliveryOutcome)>> = BTreeMap::new();
+        for (place, outcome) in message.outcomes.into_iter().enumerate() {
+            if caller.scope().is_some() {
+                results[place] = self.refuse_outcome(caller, &outcome).await;
+            }
+            if results[place].is_none() {
+                of_partition.entry(outcome.partition).or_default().push((place, outcome));
+            }
+        }
+        let parts = of_partition
+            .into_iter()
+            .map(|(partition, outcomes)| self.complete_in(partition, &executor, outcomes, call));
+        for (place, result) in futures::future::join_all(parts).await.into_iter().flatten() {
+            results[place] = Some(result);
+        }
+        let results = results.into_iter().zip(sequences).map(|(result, sequence)| {
+            let missing = || Error::OutcomeUnknown { reason: "no verdict in time".into() };
+            let mut result = result.unwrap_or_else(|| convert::outcome_failed(sequence, missing()));
+            result.sequence = sequence;
+            result
+        });
+        Ok(v1::CompleteResponse { results: results.collect() })
+    }
+
+    async fn complete_in(
+        &self,
+        partition: u32,
+        executor: &Arc<str>,
+        outcomes: Vec<(usize, v1::DeliveryOutcome)>,
+        call: Call,
+    ) -> Vec<(usize, v1::OutcomeResult)> {
+        let places: Vec<(usize, u64)> = outcomes.iter().map(|(place, one)| (*place, one.sequence)).collect();
+        let fail = |error: Error| -> Vec<(usize, v1::OutcomeResult)> {
+            places.iter().map(|(place, sequence)| (*place, convert::outcome_failed(*sequence, error.clone()))).collect()
+        };
+        let partition = match self.node.partition(partition) {
+            Ok(partition) => partition,
+            Err(error) => return fail(error),
+        };
+        if !partition.proposer().is_leading() {
+            let error = partition.not_leader();
+            let Some(leader) = call.pass_on_to(&error) else { return fail(error) };
+            let channel = match self.node.forwarder().channel(&leader) {
+                Ok(channel) => channel,
+                Err(error) => return fail(error),
+            };
+            let (places, outcomes): (Vec<usize>, Vec<_>) = outcomes.into_iter().unzip();
+            let message = v1::CompleteRequest { executor: executor.to_string(), outcomes };
+            return match ExecutorServiceClient::new(channel).complete(call.passed_on(message)).await {
+                Ok(answer) => places.into_iter().zip(answer.into_inner().results).collect(),
+                Err(status) => fail(node::cluster::forward::failed(status)),
+            };
+        }
+        let mut results = Vec::new();
+        let mut valid = Vec::new();
+        for (place, outcome) in outcomes {
+            let sequence = outcome.sequence;
+            // The dispatcher is told the place as the sequence, since callers may give one number twice.
+            match convert::outcome_of(outcome, place as u64) {
+                Ok(outcome) => valid.push(outcome),
+                Err(error) => results.push((place, convert::outcome_failed(sequence, error))),
+            }
+        }
+        if valid.is_empty() {
+            return results;
+        }
+        let decided = async {
+            let dispatcher = partition.ready().await?;
+            let (reply, answer) = oneshot::channel();
+            let executor = executor.clone();
+            dispatcher.tell(partition.number(), Event::Call { executor, outcomes: valid, reply }).await?;
+            answer.await.map_err(|_| Error::OutcomeUnknown { reason: "leadership was lost".into() })
+        };
+        match decided.await {
+            Ok(decided) => {
+                let decided = convert::outcome_results(partition.number(), decided);
+                results.extend(decided.into_iter().map(|result| (result.sequence as usize, result)));
+                results
+            }
+            // Later ones replace earlier ones: what is wrong with an outcome is not said to pass.
+            Err(error) => fail(error).into_iter().chain(results).collect(),
+        }
+    }
+}

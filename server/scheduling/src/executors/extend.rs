@@ -1,0 +1,160 @@
+//! Leases renewed by unary calls, and the presence of the workers that make such calls.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use node::call::Call;
+use node::error::Error;
+use node::leadership::dispatch::{Activity, Event, PollerName};
+use node::validate::Violations;
+use proto::v1;
+use proto::v1::executor_service_client::ExecutorServiceClient;
+use rpc::auth::caller::Caller;
+use scheduler::dispatcher::HeldLease;
+use tokio::sync::oneshot;
+
+use super::ExecutorHandler;
+use crate::convert;
+
+/// The timeout of a call that only reports a worker's presence to another node.
+const PRESENCE_WITHIN: Duration = Duration::from_secs(1);
+
+impl ExecutorHandler {
+    pub(crate) async fn extend_all(
+        &self,
+        message: v1::ExtendLeasesRequest,
+        caller: &Caller,
+        call: Call,
+    ) -> Result<v1::ExtendLeasesResponse, Error> {
+        caller.check_namespace(&message.namespace)?;
+        let mut v = Violations::new();
+        v.executor("executor", &message.executor);
+        let namespace = v.namespace("namespace", message.namespace);
+        v.not_reserved_namespace("namespace", &namespace);
+        v.batch("leases", message.leases.len());
+        v.finish(())?;
+        let mut answer = v1::ExtendLeasesResponse::default();
+        let mut of_partition: BTreeMap<u32, Vec<HeldLease>> = BTreeMap::new();
+        for (place, mut lease) in message.leases.into_iter().enumerate() {
+            let field = format!("leases[{place}]");
+            if !lease.namespace.is_empty() && lease.namespace != namespace {
+                return Err(Error::invalid(format!("{field}.namespace"), format!("expected {namespace:?} or nothing")));
+            }
+            lease.namespace.clone_from(&namespace);
+            let held = convert::held_of(lease.clone(), &field)?;
+            match self.may_work_on(caller, &namespace, &lease.id, lease.generation).await {
+                Ok(true) => {
+                    of_partition.entry(self.node.partition_of(&namespace, &lease.id).number()).or_default().push(held);
+                }
+                Ok(false) => answer.lost.push(lease),
+                // Nobody could tell its topic now.
+                Err(_) => {}
+            }
+        }
+        if let Some(lease) = of_partition.values().flatten().next() {
+            let name = PollerName { namespace: lease.namespace.clone(), executor: message.executor.as_str().into() };
+            self.report_presence_here(&name, &Activity::Renewal(self.topic_of(lease)));
+            if !call.is_forwarded() {
+                self.report_presence_elsewhere(&name, &convert::lease(lease.clone()), of_partition.keys().copied());
+            }
+        }
+        // A partition that does not answer must not take the answers of the others with it.
+        let parts = of_partition.into_iter().map(|(partition, leases)| {
+            tokio::time::timeout(
+                call.left() / 2,
+                self.extend_in(partition, &message.executor, &namespace, leases, message.not_started, call),
+            )
+        });
+        for part in futures::future::join_all(parts).await {
+            if let Ok(Some(part)) = part {
+                answer.extended.extend(part.extended);
+                answer.lost.extend(part.lost);
+            }
+        }
+        Ok(answer)
+    }
+
+    /// Reports a worker to all partitions that this node leads. A worker serves every partition, but a call of it may
+    /// reach only one.
+    pub(super) fn report_presence_here(&self, name: &PollerName, activity: &Activity) {
+        for dispatcher in self.node.partitions().iter().filter_map(|partition| partition.dispatcher()) {
+            dispatcher.offer(Event::Seen(name.clone(), activity.clone()));
+        }
+    }
+
+    /// Reports a worker to the other nodes that lead a partition outside `reached`, in the background.
+    ///
+    /// The report is a forwarded renewal of a lease that the worker holds. Every release accepts that call, and a node
+    /// that does not lead the lease's partition changes nothing.
+    pub(super) fn report_presence_elsewhere(
+        &self,
+        name: &PollerName,
+        lease: &v1::HeldLease,
+        reached: impl IntoIterator<Item = u32>,
+    ) {
+        let (call, reached) = (Call::within(PRESENCE_WITHIN), BTreeSet::from_iter(reached));
+        let missed = self.node.partitions().iter().filter(|partition| !reached.contains(&partition.number()));
+        let leaders = missed.filter_map(|partition| partition.group().leadership().borrow().leader.clone());
+        let others = leaders.filter(|leader| leader.node != self.node.raft().id());
+        for endpoint in others.map(|leader| leader.endpoint).collect::<BTreeSet<_>>() {
+            let Ok(channel) = self.node.forwarder().channel(&endpoint) else { continue };
+            let request = call.passed_on(v1::ExtendLeasesRequest {
+                executor: name.executor.to_string(),
+                namespace: name.namespace.to_string(),
+                leases: vec![lease.clone()],
+                not_started: false,
+            });
+            tokio::spawn(tokio::time::timeout(PRESENCE_WITHIN, async move {
+                drop(ExecutorServiceClient::new(channel).extend_leases(request).await);
+            }));
+        }
+    }
+
+    /// Returns the topic of a lease from this node's replica. The node may never have seen a poll of its worker.
+    fn topic_of(&self, lease: &HeldLease) -> Option<Arc<str>> {
+        let partition = self.node.partition_of(&lease.namespace, &lease.id);
+        let trigger = partition.find_local(|rows| scheduler::read::get(rows, &lease.namespace, &lease.id)).ok()??;
+        (trigger.generation == lease.generation).then(|| trigger.topic.into())
+    }
+
+    /// `None`: the partition has no leader that answers.
+    async fn extend_in(
+        &self,
+        number: u32,
+        executor: &str,
+        namespace: &str,
+        leases: Vec<HeldLease>,
+        not_started: bool,
+        call: Call,
+    ) -> Option<v1::ExtendLeasesResponse> {
+        let named = |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> { leases.into_iter().map(convert::lease).collect() };
+        match self.node.partition(number).ok()?.ready().await {
+            Ok(dispatcher) => {
+                let (reply, answer) = oneshot::channel();
+                let event = Event::ExtendByCall {
+                    executor: executor.into(),
+                    namespace: namespace.into(),
+                    leases,
+                    not_started,
+                    reply,
+                };
+                dispatcher.tell(number, event).await.ok()?;
+                let answer = answer.await.ok()?;
+                Some(v1::ExtendLeasesResponse { extended: named(answer.extended), lost: named(answer.lost) })
+            }
+            Err(error) => {
+                let channel = self.node.forwarder().channel(&call.pass_on_to(&error)?).ok()?;
+                let message = v1::ExtendLeasesRequest {
+                    executor: executor.into(),
+                    namespace: namespace.into(),
+                    leases: named(leases),
+                    not_started,
+                };
+                Some(
+                    ExecutorServiceClient::new(channel).extend_leases(call.passed_on(message)).await.ok()?.into_inner(),
+                )
+            }
+        }
+    }
+}

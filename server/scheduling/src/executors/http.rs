@@ -1,0 +1,149 @@
+//! `/v1/namespaces/{namespace}/work`: the unary calls of executors.
+//!
+//! They are not declared: a poll outlasts the time of a call, and all three look at the topics of the caller's key.
+
+use axum::Json as Answer;
+use axum::extract::State;
+use axum::http::Uri;
+use futures::FutureExt;
+use node::validate::Violations;
+use proto::v1;
+use rpc::auth::caller::Caller;
+use rpc::http::exchange::Deadline;
+use rpc::http::json::{Json, Path};
+use rpc::http::{Api, Problem};
+use serde_json::{Value, json};
+use utoipa::openapi::{RefOr, Required};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::ExecutorHandler;
+
+pub(crate) fn routes() -> OpenApiRouter<Api<ExecutorHandler>> {
+    let mut router = OpenApiRouter::new().routes(routes!(poll)).routes(routes!(extend)).routes(routes!(complete));
+    // utoipa's macro cannot mark a body as required if its schema is a reference.
+    for operation in router.get_openapi_mut().paths.paths.values_mut().filter_map(|item| item.post.as_mut()) {
+        if let Some(RefOr::T(body)) = &mut operation.request_body {
+            body.required = Some(Required::True);
+        }
+    }
+    router
+}
+
+/// Takes work.
+///
+/// Answers as soon as any partition has deliveries for the topics, or with none after `wait`. Each delivery has to be completed or
+/// extended within its lease.
+#[utoipa::path(
+    post,
+    path = "/v1/namespaces/{namespace}/work/poll",
+    tag = "work",
+    operation_id = "poll_work",
+    params(("namespace" = String, Path, description = "Tenant.", example = "default")),
+    request_body(content = ref("#/components/schemas/PollRequest"), content_type = "application/json"),
+    responses(
+        (status = 200, description = "Deliveries, or none.", body = ref("#/components/schemas/PollResponse")),
+        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+    )
+)]
+async fn poll(
+    State(api): State<Api<ExecutorHandler>>,
+    caller: Caller,
+    Path(namespace): Path<String>,
+    Json(body): Json,
+) -> Result<Answer<Value>, Problem> {
+    let mut message: v1::PollRequest = protojson::message(body)?;
+    take_from_path(&mut message.namespace, &namespace, "namespace")?;
+    caller.check_work(&namespace, &message.topics)?;
+    let revoked = api.gateway.revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
+    let answer = tokio::select! {
+        biased;
+        error = revoked => Err(error),
+        answer = api.handler.poll_all(tonic::Request::new(message)) => answer,
+    };
+    Ok(Answer(protojson::answer(&answer?)?))
+}
+
+/// Renews leases.
+///
+/// A new leader adopts the leases of the leader before it.
+#[utoipa::path(
+    post,
+    path = "/v1/namespaces/{namespace}/work/extend",
+    tag = "work",
+    operation_id = "extend_work",
+    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Deadline),
+    request_body(content = ref("#/components/schemas/ExtendLeasesRequest"), content_type = "application/json"),
+    responses(
+        (status = 200, description = "Which were renewed.", body = ref("#/components/schemas/ExtendLeasesResponse")),
+        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+    )
+)]
+async fn extend(
+    State(api): State<Api<ExecutorHandler>>,
+    caller: Caller,
+    deadline: Deadline,
+    Path(namespace): Path<String>,
+    Json(body): Json,
+) -> Result<Answer<Value>, Problem> {
+    let mut message: v1::ExtendLeasesRequest = protojson::message(body)?;
+    take_from_path(&mut message.namespace, &namespace, "namespace")?;
+    let handle = async |message, call| api.handler.extend_all(message, &caller, call).await;
+    Ok(Answer(protojson::answer(&api.call("ExtendLeases", deadline, message, handle).await?)?))
+}
+
+/// Reports what became of deliveries.
+///
+/// Each outcome has its own result. A report can be repeated.
+#[utoipa::path(
+    post,
+    path = "/v1/namespaces/{namespace}/work/complete",
+    tag = "work",
+    operation_id = "complete_work",
+    params(("namespace" = String, Path, description = "Tenant.", example = "default"), Deadline),
+    request_body(content = ref("#/components/schemas/CompleteRequest"), content_type = "application/json"),
+    responses(
+        (status = 200, description = "A result for each outcome.", body = ref("#/components/schemas/CompleteResponse")),
+        (status = "default", description = "A problem.", body = Problem, content_type = "application/problem+json"),
+    )
+)]
+async fn complete(
+    State(api): State<Api<ExecutorHandler>>,
+    caller: Caller,
+    deadline: Deadline,
+    uri: Uri,
+    Path(namespace): Path<String>,
+    Json(body): Json,
+) -> Result<Answer<Value>, Problem> {
+    let mut v = Violations::new();
+    let namespace = v.namespace("namespace", namespace);
+    v.finish(())?;
+    let mut message: v1::CompleteRequest = protojson::message(body)?;
+    for (place, outcome) in message.outcomes.iter_mut().enumerate() {
+        take_from_path(&mut outcome.namespace, &namespace, &format!("outcomes[{place}].namespace"))?;
+    }
+    let handle = async |message, call| api.handler.complete_all(message, &caller, call).await;
+    let mut answer = api.call("Complete", deadline, message, handle).await?;
+    // The error of an item is written like any other: as a problem.
+    let errors: Vec<_> = answer.results.iter_mut().map(|result| result.error.take()).collect();
+    let mut answer = protojson::answer(&answer)?;
+    for (place, error) in errors.into_iter().enumerate() {
+        let Some(error) = error else { continue };
+        // The protocol names an outcome by its sequence, which callers over HTTP leave out.
+        let by_place = |field: &str| match field.strip_prefix("outcomes[").and_then(|rest| rest.split_once(']')) {
+            Some((_, rest)) => format!("outcomes[{place}]{rest}"),
+            None => field.to_owned(),
+        };
+        answer["results"][place]["error"] = json!(Problem::from(error).with_fields(by_place).about(uri.path(), ""));
+    }
+    Ok(Answer(answer))
+}
+
+/// Puts the namespace of the path into a field, which may say the same or nothing.
+fn take_from_path(given: &mut String, namespace: &str, field: &str) -> Result<(), Problem> {
+    if !given.is_empty() && given.as_str() != namespace {
+        return Err(Problem::field(field, format!("expected {namespace:?} as in the path, or nothing")));
+    }
+    namespace.clone_into(given);
+    Ok(())
+}

@@ -1,0 +1,414 @@
+//! Work for executors without streams: one long poll over all partitions, each at the node that leads it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use node::cluster::forward;
+use node::error::Error;
+use node::leadership::dispatch::{self, Activity, Event, Handle, Outbound, PollerName, Unread};
+use node::partition::Partition;
+use node::validate::Violations;
+use node::wire::{self, Range};
+use proto::v1;
+use rpc::response_size::LISTED_BYTES_MAX;
+use scheduler::dispatcher::{Hello, SessionId};
+use scheduler::upgrade::LEVEL_CORRECTED;
+use tokio::sync::{mpsc, oneshot};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Streaming};
+
+use super::ExecutorHandler;
+use crate::convert;
+
+const WAIT_MS_MAX: u64 = 60_000;
+/// An empty poll ends after this at the latest. Proxies and load balancers give up on a response after 60 s.
+const HELD_MAX: Duration = Duration::from_secs(55);
+const DELIVERIES_MAX: u32 = 1_000;
+const LOST_POLLS_MAX: usize = 16;
+/// More than the largest delivery takes in an answer: 64 KiB of payload, 20 KiB of labels, names.
+const DELIVERY_BYTES_MAX: usize = 88 << 10;
+/// Partitions asked at once: each can give its largest delivery, and the answer is still small enough.
+const PARTITIONS_MAX: usize = 32;
+/// How long a poll that got something waits for more from the other partitions.
+const GATHER: Duration = Duration::from_millis(2);
+/// How long a poll waits before it looks again who leads which partition.
+const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// How long a poll for less than one trigger of each partition waits for some of them before it turns to others.
+const TURN: Duration = Duration::from_millis(100);
+/// How long another node may take to begin, and to end.
+const THERE_WITHIN: Duration = Duration::from_secs(1);
+
+impl ExecutorHandler {
+    pub(crate) async fn poll_all(&self, request: Request<v1::PollRequest>) -> Result<v1::PollResponse, Error> {
+        let passed_on = forward::is_forwarded(request.metadata());
+        let message = request.into_inner();
+        let mut v = Violations::new();
+        v.executor("executor", &message.executor);
+        let namespace: Arc<str> = v.namespace("namespace", message.namespace).into();
+        v.not_reserved_namespace("namespace", &namespace);
+        v.executor_topics("topics", &message.topics);
+        v.require((1..=DELIVERIES_MAX).contains(&message.max), "max", || {
+            format!("expected 1 to {DELIVERIES_MAX}, got {}", message.max)
+        });
+        let wait = message.wait.map(|wait| wire::delay_of(&mut v, "wait", &wait, Range(0, WAIT_MS_MAX)));
+        check_lost_polls(&mut v, "lost_poll_ids", &message.lost_poll_ids);
+        let is_own = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
+        v.require(!is_own, "poll_id", || "expected a new number for each poll, got one of lost_poll_ids".into());
+        v.finish(())?;
+        let wait = time_held(wait.map_or(0, |wait| wait.as_millis()));
+        let topics: Vec<Arc<str>> = message.topics.into_iter().map(Arc::from).collect();
+
+        let asked = Asked {
+            handler: self.clone(),
+            executor: message.executor.into(),
+            namespace,
+            topics,
+            max: message.max,
+            poll_id: message.poll_id,
+            lost_polls: message.lost_poll_ids,
+        };
+        let deadline = tokio::time::Instant::now() + wait;
+        // Chance decides where to begin, so that no partition is always asked last.
+        let mut first = uuid::Uuid::now_v7().as_u128() as usize;
+        let mut looked_at = 0;
+        loop {
+            let places = self.node.partitions().iter().filter_map(|partition| self.place_of_work(partition, passed_on));
+            let mut led: Vec<(u32, Place)> = places.collect();
+            if led.is_empty() {
+                return Err(self.node.partition(0)?.not_leader());
+            }
+            let count = led.len();
+            led.rotate_left(first % count);
+            led.truncate(PARTITIONS_MAX.min(asked.max as usize));
+            looked_at += led.len();
+            first = first.wrapping_add(led.len());
+            // No more than `max` may be handed out. If that is less than one for each partition they are asked in turns:
+            // once quickly, since work may be waiting already, then for a while each.
+            let turn = match () {
+                () if led.len() == count => LOOK_AGAIN,
+                () if looked_at <= count => GATHER,
+                () => TURN,
+            };
+            let until = deadline.min(tokio::time::Instant::now() + turn);
+            let reached: Vec<u32> = led.iter().map(|(partition, _)| *partition).collect();
+            let deliveries = asked.ask(led, until, self.node.stopping()).await;
+            // An empty poll goes on until it has reached every partition.
+            if let Some(delivery) = deliveries.first().filter(|_| looked_at < count) {
+                asked.report_presence(delivery, reached, passed_on);
+            }
+            let over = looked_at >= count && tokio::time::Instant::now() >= deadline;
+            if !deliveries.is_empty() || over || self.node.stopping().now_or_never().is_some() {
+                return Ok(v1::PollResponse { deliveries });
+            }
+        }
+    }
+
+    /// Where a partition hands out its work; `None` while nobody does, or another node does and that is for the caller to ask.
+    fn place_of_work(&self, partition: &Partition, passed_on: bool) -> Option<(u32, Place)> {
+        if let Some(handle) = partition.dispatcher() {
+            return Some((partition.number(), Place::Here(handle)));
+        }
+        let leader = partition.group().leadership().borrow().leader.clone();
+        let leader = leader.filter(|leader| !passed_on && leader.node != self.node.raft().id())?;
+        let bounds_bytes = self.node.levels().of(leader.node).is_some_and(|level| level >= LEVEL_CORRECTED);
+        Some((partition.number(), Place::There { endpoint: leader.endpoint, bounds_bytes }))
+    }
+}
+
+fn time_held(wait_ms: u64) -> Duration {
+    Duration::from_millis(wait_ms).min(HELD_MAX)
+}
+
+pub(super) fn check_lost_polls(v: &mut Violations, field: &str, ids: &[u64]) {
+    v.require(ids.len() <= LOST_POLLS_MAX, field, || format!("expected at most {LOST_POLLS_MAX}, got {}", ids.len()));
+}
+
+/// Where a partition hands out its work.
+enum Place {
+    Here(Handle),
+    There {
+        endpoint: String,
+        /// Its build is known to end a poll when that has enough bytes. The first release counts deliveries alone.
+        bounds_bytes: bool,
+    },
+}
+
+/// What a poll asks for.
+struct Asked {
+    handler: ExecutorHandler,
+    executor: Arc<str>,
+    namespace: Arc<str>,
+    topics: Vec<Arc<str>>,
+    max: u32,
+    poll_id: u64,
+    lost_polls: Vec<u64>,
+}
+
+impl Asked {
+    /// Reports the worker to the partitions that its poll has not reached.
+    fn report_presence(&self, delivery: &v1::Delivery, reached: Vec<u32>, passed_on: bool) {
+        let name = PollerName { namespace: self.namespace.clone(), executor: self.executor.clone() };
+        self.handler.report_presence_here(&name, &Activity::Poll(self.topics.clone()));
+        if !passed_on {
+            let lease = v1::HeldLease {
+                namespace: delivery.namespace.clone(),
+                id: delivery.id.clone(),
+                generation: delivery.generation,
+                token: delivery.token,
+                attempt: delivery.attempt,
+            };
+            self.handler.report_presence_elsewhere(&name, &lease, reached);
+        }
+    }
+
+    /// Waits until one of the partitions has something, then takes what the others have.
+    async fn ask(
+        &self,
+        partitions: Vec<(u32, Place)>,
+        until: tokio::time::Instant,
+        stopping: impl Future<Output = ()>,
+    ) -> Vec<v1::Delivery> {
+        let count = partitions.len() as u32;
+        // A session ends with the delivery that is one too many.
+        let bytes_max = LISTED_BYTES_MAX / partitions.len() - DELIVERY_BYTES_MAX;
+        // Shares of `max` that add up to it.
+        let mut polls: FuturesUnordered<_> = partitions
+            .into_iter()
+            .zip(0..)
+            .map(|((partition, place), number)| {
+                let in_flight_max = self.max / count + u32::from(number < self.max % count);
+                let beginning = match place {
+                    Place::Here(handle) => {
+                        let hello = Hello {
+                            executor: self.executor.clone(),
+                            namespace: self.namespace.clone(),
+                            topics: self.topics.clone(),
+                            in_flight_max,
+                            bytes_max,
+                            held: Vec::new(),
+                            poll: true,
+                            credit: 0,
+                            instance: self.poll_id,
+                            lost_polls: self.lost_polls.clone(),
+                        };
+                        Here::begin(partition, handle, hello).boxed()
+                    }
+                    Place::There { endpoint, bounds_bytes } => {
+                        let fit = (bytes_max / DELIVERY_BYTES_MAX + 1) as u32;
+                        let in_flight_max = if bounds_bytes { in_flight_max } else { in_flight_max.min(fit) };
+                        let hello = self.hello_there(partition, in_flight_max, bytes_max);
+                        There::begin(self.handler.clone(), endpoint, hello).boxed()
+                    }
+                };
+                // A task, so that a session is known here, and can be closed, also when nobody waits for it any more.
+                tokio::spawn(beginning)
+            })
+            .collect();
+        let mut open = Vec::new();
+        while let Some(polled) = polls.next().await {
+            open.extend(polled.ok().flatten());
+        }
+        let first = async {
+            let mut waiting: FuturesUnordered<_> = open.iter_mut().map(Polled::next).collect();
+            while let Some(deliveries) = waiting.next().await {
+                if !deliveries.is_empty() {
+                    return deliveries;
+                }
+            }
+            std::future::pending().await
+        };
+        // What is waiting already needs a moment to be handed out.
+        let until = until.max(tokio::time::Instant::now() + GATHER);
+        let mut found = tokio::select! {
+            found = tokio::time::timeout_at(until, first) => found.unwrap_or_default(),
+            () = stopping => Vec::new(),
+        };
+        if !found.is_empty() {
+            tokio::time::sleep(GATHER).await;
+        }
+        for more in futures::future::join_all(open.into_iter().map(Polled::end)).await {
+            found.extend(more);
+        }
+        found
+    }
+
+    /// What another node is told. The first release knows no polls on streams, and gives up what an executor was handed by an earlier stream:
+    /// so each has a name of its own.
+    fn hello_there(&self, partition: u32, in_flight_max: u32, bytes_max: usize) -> v1::Hello {
+        let polled = v1::Polled {
+            executor: self.executor.to_string(),
+            bytes_max: bytes_max as u32,
+            lost_poll_ids: self.lost_polls.clone(),
+        };
+        v1::Hello {
+            executor: format!("poll-{}", uuid::Uuid::now_v7().simple()),
+            namespace: self.namespace.to_string(),
+            topics: self.topics.iter().map(|topic| topic.to_string()).collect(),
+            partition,
+            held: Vec::new(),
+            client: concat!("bosingakd/", env!("CARGO_PKG_VERSION")).into(),
+            max_in_flight: in_flight_max,
+            direct: true,
+            polled: Some(polled),
+            credit: 0,
+            instance: self.poll_id,
+        }
+    }
+}
+
+/// A session for the time of a poll; closed when dropped, as when the caller hangs up. This node takes back
+/// the deliveries of such a session at once. Another node does so when a later poll lists this one as lost.
+enum Polled {
+    Here(Here),
+    There(Box<There>),
+}
+
+impl Polled {
+    /// The next deliveries; none when the partition is led no more.
+    async fn next(&mut self) -> Vec<v1::Delivery> {
+        match self {
+            Polled::Here(here) => here.next().await,
+            Polled::There(there) => there.next().await,
+        }
+    }
+
+    /// Ends the session; what was handed out until then is returned, so that no delivery is lost on the way.
+    async fn end(self) -> Vec<v1::Delivery> {
+        match self {
+            Polled::Here(here) => here.end().await,
+            Polled::There(there) => there.end().await,
+        }
+    }
+}
+
+/// With the dispatcher of this node.
+struct Here {
+    partition: u32,
+    handle: Handle,
+    session: SessionId,
+    outbox: Unread,
+    closed: bool,
+}
+
+impl Here {
+    async fn begin(partition: u32, handle: Handle, hello: Hello) -> Option<Polled> {
+        let (outbound, outbox) = dispatch::outbox();
+        let (reply, welcome) = oneshot::channel();
+        handle.tell(partition, Event::Open { hello, outbound, reply }).await.ok()?;
+        let session = welcome.await.ok()?.session;
+        Some(Polled::Here(Here { partition, handle, session, outbox, closed: false }))
+    }
+
+    async fn next(&mut self) -> Vec<v1::Delivery> {
+        while let Some(outbound) = self.outbox.recv().await {
+            if let Outbound::Deliveries(deliveries) = outbound {
+                return convert::deliveries(self.partition, deliveries);
+            }
+        }
+        Vec::new()
+    }
+
+    async fn end(mut self) -> Vec<v1::Delivery> {
+        let mut found = Vec::new();
+        if self.handle.tell(self.partition, Event::Close(self.session)).await.is_ok() {
+            // Not before: the caller may hang up while there is no room for this.
+            self.closed = true;
+            // The dispatcher hangs up when it has heard that.
+            loop {
+                let more = self.next().await;
+                if more.is_empty() {
+                    break;
+                }
+                found.extend(more);
+            }
+        }
+        found
+    }
+}
+
+impl Drop for Here {
+    fn drop(&mut self) {
+        if !self.closed {
+            let (handle, partition, session) = (self.handle.clone(), self.partition, self.session);
+            tokio::spawn(async move {
+                // When its term is over so is the session.
+                let _ = handle.tell(partition, Event::Abandon(session)).await;
+            });
+        }
+    }
+}
+
+/// With another node, by a stream: unlike a poll that is passed on, it can be told that it is enough, and then says what is still on its way.
+struct There {
+    requests: mpsc::Sender<v1::WorkRequest>,
+    answers: Streaming<v1::WorkResponse>,
+}
+
+impl There {
+    async fn begin(handler: ExecutorHandler, endpoint: String, hello: v1::Hello) -> Option<Polled> {
+        let (requests, outgoing) = mpsc::channel(1);
+        requests.send(v1::WorkRequest { message: Some(v1::work_request::Message::Hello(hello)) }).await.ok()?;
+        let opening = async {
+            let mut answers = handler.work_at(&endpoint, ReceiverStream::new(outgoing).boxed()).await.ok()?;
+            match answers.message().await.ok()??.message? {
+                v1::work_response::Message::Welcome(_) => Some(answers),
+                _ => None,
+            }
+        };
+        let answers = tokio::time::timeout(THERE_WITHIN, opening).await.ok()??;
+        Some(Polled::There(Box::new(There { requests, answers })))
+    }
+
+    async fn next(&mut self) -> Vec<v1::Delivery> {
+        while let Ok(Some(answer)) = self.answers.message().await {
+            if let Some(v1::work_response::Message::Deliveries(found)) = answer.message {
+                return found.deliveries;
+            }
+        }
+        Vec::new()
+    }
+
+    async fn end(self) -> Vec<v1::Delivery> {
+        let There { requests, answers } = self;
+        // The other node ends the session, and the stream with what is left to say.
+        drop(requests);
+        let rest = futures::stream::unfold(answers, |mut answers| async move {
+            let answer = answers.message().await.ok()??;
+            Some((answer, answers))
+        });
+        let until = tokio::time::sleep(THERE_WITHIN);
+        let mut found = Vec::new();
+        let mut rest = std::pin::pin!(rest.take_until(until));
+        while let Some(answer) = rest.next().await {
+            if let Some(v1::work_response::Message::Deliveries(more)) = answer.message {
+                found.extend(more.deliveries);
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Red when `end` takes the session for closed before that is told: it then stays open, and is handed work that nobody does.
+    #[tokio::test]
+    async fn a_poll_that_is_given_up_while_the_dispatcher_has_no_room_is_closed() {
+        let (handle, mut events) = Handle::new(1);
+        handle.tell(0, Event::Drain(SessionId(1))).await.expect("there is room for one");
+        let (_outbound, outbox) = dispatch::outbox();
+        let polled = Here { partition: 0, handle, session: SessionId(2), outbox, closed: false };
+        assert!(polled.end().now_or_never().is_none(), "there is no room");
+        assert!(matches!(events.recv().await, Some(Event::Drain(SessionId(1)))));
+        assert!(matches!(events.recv().await, Some(Event::Abandon(SessionId(2)))));
+    }
+
+    #[test]
+    fn the_longest_poll_ends_before_a_proxy_gives_up() {
+        assert_eq!(time_held(30_000), Duration::from_secs(30));
+        assert!(time_held(WAIT_MS_MAX) + THERE_WITHIN * 2 < Duration::from_secs(60));
+    }
+}

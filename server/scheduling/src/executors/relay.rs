@@ -1,0 +1,83 @@
+//! Streams of executors for partitions that another node leads: that node answers, and this one hands on what either side says.
+
+use futures::FutureExt;
+use futures::stream::{self, BoxStream, StreamExt};
+use node::cluster::forward;
+use node::error::Error;
+use proto::v1;
+use proto::v1::executor_service_client::ExecutorServiceClient;
+use proto::v1::work_request::Message;
+use rpc::calls::Answers;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Response, Status, Streaming};
+
+use super::ExecutorHandler;
+use super::service::{ANSWERS_AHEAD, go_away_message};
+
+impl ExecutorHandler {
+    /// Opens a stream at the node that leads, which answers by itself.
+    pub(super) async fn work_at(
+        &self,
+        leader: &str,
+        requests: BoxStream<'static, v1::WorkRequest>,
+    ) -> Result<Streaming<v1::WorkResponse>, Error> {
+        let channel = self.node.forwarder().channel(leader)?;
+        let mut client = ExecutorServiceClient::new(channel).max_decoding_message_size(forward::ANSWER_BYTES_MAX);
+        // Boxed, or the compiler cannot see that it is `Send`.
+        let answers = client.work(forward::forwarded_stream(requests)).boxed().await;
+        answers.map(Response::into_inner).map_err(forward::failed)
+    }
+
+    /// Passes the stream of an executor on.
+    pub(super) async fn relay_work(
+        &self,
+        leader: &str,
+        hello: v1::Hello,
+        inbound: Answers<v1::WorkRequest>,
+    ) -> Result<Answers<v1::WorkResponse>, Error> {
+        let mut there = match self.work_at(leader, requests(hello, inbound)).await {
+            Ok(there) => there,
+            // Whoever leads next is found by asking again.
+            Err(Error::OutcomeUnknown { reason }) => {
+                let message = go_away_message(reason, None);
+                return Ok(Box::pin(stream::once(async { Ok(message) })));
+            }
+            Err(error) => return Err(error),
+        };
+        let (answers, stream) = mpsc::channel(ANSWERS_AHEAD);
+        let node = self.node.clone();
+        tokio::spawn(async move {
+            let relay = async {
+                while let Some(answer) = there.message().await.transpose() {
+                    let last = answer.is_err();
+                    if answers.send(answer.or_else(lost)).await.is_err() || last {
+                        return;
+                    }
+                }
+            };
+            tokio::select! {
+                () = relay => {}
+                () = answers.closed() => {}
+                () = node.stopping() => {
+                    let _ = answers.send(Ok(go_away_message("the node is shutting down".into(), None))).await;
+                }
+            }
+        });
+        Ok(Box::pin(ReceiverStream::new(stream)))
+    }
+}
+
+/// What the leader is told. Either end of the executor's half ends the half there.
+fn requests(hello: v1::Hello, inbound: Answers<v1::WorkRequest>) -> BoxStream<'static, v1::WorkRequest> {
+    let hello = v1::WorkRequest { message: Some(Message::Hello(hello)) };
+    stream::iter([hello]).chain(tokio_stream::StreamExt::map_while(inbound, Result::ok)).boxed()
+}
+
+/// What the leader refused is for the executor to know. That the leader is gone is a reason to open the stream again.
+fn lost(status: Status) -> Result<v1::WorkResponse, Status> {
+    match forward::failed(status) {
+        Error::OutcomeUnknown { reason } => Ok(go_away_message(reason, None)),
+        error => Err(error.into()),
+    }
+}

@@ -1,0 +1,155 @@
+//! Keeps an executor to the namespaces and topics of its key.
+//!
+//! A report does not name its topic, so the trigger is looked up. Keys without limits pay nothing for this.
+
+use domain::triggers::{GIFT_FIND, GIFT_SEND, PAYMENT_CONFIRM, PAYMENT_QUERY, PAYMENT_REFUND, PAYMENT_REFUND_PART};
+use futures::{StreamExt, stream};
+use node::call::Call;
+use node::error::Error;
+use node::security::api_keys::or_default;
+use node::wire::status::Reason;
+use proto::v1;
+use proto::v1::work_request::Message;
+use proto::v1::work_response::Message as Answer;
+use rpc::auth::caller::Caller;
+use rpc::calls::{Answers, Lead};
+use rpc::response_size::parts;
+use tokio::sync::mpsc;
+
+use super::ExecutorHandler;
+use crate::convert;
+
+impl ExecutorHandler {
+    /// The answer to an outcome that the caller may not report; `None`: it may.
+    pub(crate) async fn refuse_outcome(
+        &self,
+        caller: &Caller,
+        outcome: &v1::DeliveryOutcome,
+    ) -> Option<v1::OutcomeResult> {
+        let sequence = outcome.sequence;
+        match self.may_work_on(caller, &outcome.namespace, &outcome.id, outcome.generation).await {
+            Ok(true) => check_result(caller, outcome).err().map(|error| convert::outcome_failed(sequence, error)),
+            Ok(false) => {
+                Some(v1::OutcomeResult { sequence, verdict: v1::OutcomeVerdict::NotFound.into(), ..Default::default() })
+            }
+            Err(error) => Some(convert::outcome_failed(sequence, error)),
+        }
+    }
+
+    /// Takes out the leases that the caller is not known to be allowed, and returns them.
+    pub(crate) async fn refuse_leases(&self, caller: &Caller, leases: &mut Vec<v1::HeldLease>) -> Vec<v1::HeldLease> {
+        let mut refused = Vec::new();
+        for lease in std::mem::take(leases) {
+            match self.may_work_on(caller, &lease.namespace, &lease.id, lease.generation).await {
+                Ok(true) => leases.push(lease),
+                _ => refused.push(lease),
+            }
+        }
+        refused
+    }
+
+    /// Whether the key allows the namespace and the topic of this trigger.
+    pub(crate) async fn may_work_on(
+        &self,
+        caller: &Caller,
+        namespace: &str,
+        id: &str,
+        generation: u64,
+    ) -> Result<bool, Error> {
+        let Some(scope) = caller.scope() else { return Ok(true) };
+        let namespace = or_default(namespace);
+        if scope.topics.is_empty() || !scope.has_namespace(namespace) {
+            return Ok(scope.has_namespace(namespace));
+        }
+        let here = self.node.partition_of(namespace, id).find_local(|rows| scheduler::read::get(rows, namespace, id));
+        // A replica that is behind may have an earlier trigger with this id.
+        if let Ok(Some(trigger)) = here
+            && trigger.generation.number() >= generation
+        {
+            return Ok(scope.has_topic(&trigger.topic));
+        }
+        let call = Call::within(self.node.config().call_timeout);
+        match Box::pin(self.triggers.ask(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call)).await {
+            Ok(found) => Ok(found
+                .trigger
+                .is_some_and(|trigger| trigger.generation >= generation && scope.has_topic(&trigger.topic))),
+            Err(error) if Reason::NotFound.is_of(&error) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Splits what an executor says on its stream: what it may say, and the answers to the rest.
+    pub(crate) fn screen(
+        &self,
+        caller: Caller,
+        inbound: Answers<v1::WorkRequest>,
+    ) -> (Answers<v1::WorkRequest>, Refusals) {
+        let (handler, (refuse, refusals)) = (self.clone(), mpsc::channel(1));
+        let allowed = inbound.then(move |request| {
+            let (handler, caller, refuse) = (handler.clone(), caller.clone(), refuse.clone());
+            async move {
+                let mut request = request?;
+                for answer in handler.refuse_in(&caller, &mut request).await {
+                    // It fails when the executor has gone.
+                    let _ = refuse.send(answer).await;
+                }
+                Ok(request)
+            }
+        });
+        (Box::pin(allowed), Refusals(refusals))
+    }
+
+    async fn refuse_in(&self, caller: &Caller, request: &mut v1::WorkRequest) -> Vec<Answer> {
+        match &mut request.message {
+            Some(Message::Outcomes(report)) => {
+                let mut results = Vec::new();
+                for outcome in std::mem::take(&mut report.outcomes) {
+                    match self.refuse_outcome(caller, &outcome).await {
+                        Some(result) => results.push(result),
+                        None => report.outcomes.push(outcome),
+                    }
+                }
+                let parts = parts(results).into_iter().filter(|part| !part.is_empty());
+                parts.map(|results| Answer::Results(v1::OutcomeResults { results })).collect()
+            }
+            Some(Message::Extend(extend)) => {
+                let parts = parts(self.refuse_leases(caller, &mut extend.leases).await)
+                    .into_iter()
+                    .filter(|part| !part.is_empty());
+                parts.map(|lost| Answer::Extended(v1::ExtendResults { extended: Vec::new(), lost })).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// The answers to what an executor may not say.
+pub(crate) struct Refusals(mpsc::Receiver<Answer>);
+
+impl Refusals {
+    /// Mixes them into the answers of the session, after its welcome.
+    pub fn among(mut self, mut answers: Answers<v1::WorkResponse>) -> Answers<v1::WorkResponse> {
+        let mut welcomed = false;
+        Box::pin(stream::poll_fn(move |cx| {
+            if welcomed && let std::task::Poll::Ready(message @ Some(_)) = self.0.poll_recv(cx) {
+                return std::task::Poll::Ready(Some(Ok(v1::WorkResponse { message })));
+            }
+            let answer = answers.poll_next_unpin(cx);
+            welcomed |= answer.is_ready();
+            answer
+        }))
+    }
+}
+
+/// Refuses the result of another topic's work: whoever sends a gift must not report its payment as captured.
+fn check_result(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Result<(), Error> {
+    let Some(v1::delivery_outcome::Outcome::Success(v1::Success { result: Some(result) })) = &outcome.outcome else {
+        return Ok(());
+    };
+    match result.type_url.rsplit('/').next().unwrap_or_default() {
+        "bosingak.payment.v1.PaymentOutcome" => caller.check_any_topic(&[PAYMENT_CONFIRM, PAYMENT_QUERY]),
+        "bosingak.payment.v1.RefundOutcome" => caller.check_any_topic(&[PAYMENT_REFUND, PAYMENT_REFUND_PART]),
+        name if name.starts_with("bosingak.gift.") => caller.check_any_topic(&[GIFT_SEND, GIFT_FIND]),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,122 @@
+//! The handlers of the scheduler's calls. [`Scheduling`] composes them. This crate does not know the handlers of the
+//! businesses.
+//!
+//! # Invariants
+//!
+//! - A handler validates a request and resolves its local times before it proposes a command, so apply needs neither.
+//! - A call that creates triggers or stores a payload goes through `node::admission`.
+//!
+//! # Modules, in reading order
+//!
+//! - [`convert`]: validates requests and turns them into commands, and turns deliveries into messages.
+//! - [`triggers`]: schedules, changes, lists and watches triggers and dead letters.
+//! - [`executors`]: delivers work over streams and polls, and takes outcomes.
+//! - `topics`: settings, pauses and backlogs of topics and namespaces.
+//! - `bulk`: changes to all triggers that match a filter.
+//! - [`series`]: recurring schedules and their calendars.
+//! - `zone_moves`: moves triggers after an update of the time zone data.
+//! - `alerts`: schedules the node's alerts as triggers.
+
+mod alerts;
+mod bulk;
+pub mod convert;
+pub mod executors;
+pub mod series;
+mod topics;
+pub mod triggers;
+mod zone_moves;
+
+use std::sync::Arc;
+
+use axum::Router;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use node::Node;
+use node::metrics::gauges::Page;
+use node::partition::Partition;
+use proto::v1::executor_service_server::ExecutorServiceServer;
+use proto::v1::scheduler_service_server::SchedulerServiceServer;
+use rpc::calls::{Handler, Served};
+use rpc::http::Api;
+use rpc::with_gzip;
+use tonic::service::RoutesBuilder;
+use utoipa::openapi::OpenApi;
+use utoipa_axum::router::OpenApiRouter;
+
+use alerts::AlertHandler;
+use bulk::BulkHandler;
+use executors::ExecutorHandler;
+use series::SeriesHandler;
+use topics::TopicHandler;
+use triggers::TriggerHandler;
+
+/// All handlers of the scheduler on one node.
+pub struct Scheduling {
+    triggers: TriggerHandler,
+    executors: ExecutorHandler,
+    topics: TopicHandler,
+    bulk: BulkHandler,
+    series: SeriesHandler,
+    alerts: AlertHandler,
+}
+
+impl Scheduling {
+    pub fn new(node: &Node) -> Scheduling {
+        let triggers = TriggerHandler { node: node.clone() };
+        Scheduling {
+            executors: ExecutorHandler { node: node.clone(), triggers: triggers.clone() },
+            topics: TopicHandler { node: node.clone(), topic_change: Arc::default() },
+            bulk: BulkHandler { node: node.clone(), slots: Default::default() },
+            series: SeriesHandler { node: node.clone() },
+            alerts: AlertHandler { node: node.clone(), triggers: triggers.clone() },
+            triggers,
+        }
+    }
+
+    /// Returns the tasks that must run for as long as the node serves.
+    pub fn tasks(&self) -> Vec<BoxFuture<'static, ()>> {
+        let (node, mut tasks) = (&self.series.node, vec![alerts::run(self.alerts.clone()).boxed()]);
+        for partition in node.partitions() {
+            tasks.push(zone_moves::run(node.clone(), partition.clone()).boxed());
+            tasks.push(series::run(node.clone(), partition.clone()).boxed());
+        }
+        tasks
+    }
+
+    /// Writes the metrics that are read at scrape time. `led` has the partitions that the node leads.
+    pub fn write_metrics<'a>(page: &'a mut Page, node: &'a Node, led: &'a [&Partition]) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            topics::delivery_metrics::delivery_metrics(page, node).await;
+            topics::metrics::figures(page, node).await;
+            series::figures(page, led);
+        })
+    }
+
+    /// Returns the declared calls.
+    pub fn calls(&self) -> Vec<Arc<Served>> {
+        [self.triggers.calls(), self.topics.calls(), self.bulk.calls(), self.series.calls(), self.alerts.calls()]
+            .concat()
+    }
+
+    /// Adds the gRPC methods that are not declared: streams, batches and the calls of executors.
+    pub fn add_grpc(&self, routes: &mut RoutesBuilder) {
+        let size = self.triggers.node.config().message_bytes_max;
+        routes.add_service(with_gzip!(SchedulerServiceServer::new(self.triggers.clone()), size));
+        routes.add_service(with_gzip!(ExecutorServiceServer::new(self.executors.clone()), size));
+    }
+
+    /// Returns the HTTP routes that are not declared.
+    pub fn http(&self, api: &Api) -> Router {
+        let triggers: OpenApiRouter = trigger_routes().with_state(api.with(&self.triggers));
+        triggers.merge(executors::http::routes().with_state(api.with(&self.executors))).into()
+    }
+
+    /// Describes the routes of [`http`](Self::http).
+    pub fn document() -> OpenApi {
+        trigger_routes().into_openapi().merge_from(executors::http::routes().into_openapi())
+    }
+}
+
+fn trigger_routes() -> OpenApiRouter<Api<TriggerHandler>> {
+    triggers::http_list::routes().merge(triggers::http_watch::routes())
+}

@@ -1,0 +1,71 @@
+//! Metrics and warnings about series.
+
+use std::collections::BTreeMap;
+
+use domain::series::{self, TIMER_TOPIC, Why};
+use node::Node;
+use node::metrics::gauges::Page;
+use node::partition::Partition;
+
+/// Occurrences that did not run, by `namespace`, `partition` and `reason`.
+const NOT_RUN: &str = "bosingak_series_not_run_total";
+/// Series that keep skipping, by `namespace` and `partition`.
+const SKIPPING: &str = "bosingak_series_skipping";
+/// Series that the cluster status names one by one.
+const WARNINGS_MAX: usize = 5;
+
+/// Writes the counts of partitions led here. They come from rows, so a new leader goes on with them.
+pub fn figures(page: &mut Page, led: &[&Partition]) {
+    page.counter(NOT_RUN, "Occurrences of series that did not run, of partitions led here");
+    for partition in led {
+        for namespace in namespaces(partition) {
+            // Zeros too: a rate does not see the step from no sample to the first.
+            for why in Why::ALL {
+                let Ok(count) = partition.find_local(|rows| series::not_run_count(rows, &namespace, why)) else {
+                    continue;
+                };
+                let (namespace, number) = (namespace.clone(), partition.number().to_string());
+                let labels = [("namespace", namespace), ("partition", number), ("reason", why.name().to_owned())];
+                page.value(&labels, count as f64);
+            }
+        }
+    }
+    page.gauge(SKIPPING, "Series that skipped 3 or more occurrences in a row because their work has not ended");
+    for partition in led {
+        let mut counts: BTreeMap<String, u32> = namespaces(partition).into_iter().map(|name| (name, 0)).collect();
+        let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;
+        if partition.read_local(|rows| series::for_each_skipping(rows, count)).is_ok() {
+            for (namespace, count) in counts {
+                page.value(&[("namespace", namespace), ("partition", partition.number().to_string())], count.into());
+            }
+        }
+    }
+}
+
+/// Returns the warnings about series that keep skipping, from this node's replicas.
+pub fn warnings(node: &Node) -> Vec<String> {
+    let (mut warnings, mut more) = (Vec::new(), 0);
+    for partition in node.partitions() {
+        let warn = |namespace: &str, series: series::Series| {
+            if warnings.len() == WARNINGS_MAX {
+                more += 1;
+                return;
+            }
+            warnings.push(format!(
+                "series {namespace}/{} has skipped {} occurrences in a row, because trigger {} has not ended: abort \
+                 it, or give topic {} a maximum run time",
+                series.id, series.skipped_in_a_row, series.work, series.settings.template.topic
+            ));
+        };
+        // A replica that is not open has an alarm of its own.
+        let _ = partition.read_local(|rows| series::for_each_skipping(rows, warn));
+    }
+    warnings.extend((more > 0).then(|| format!("{more} more series keep skipping occurrences")));
+    warnings
+}
+
+/// Returns the namespaces that have had a series in this partition.
+fn namespaces(partition: &Partition) -> Vec<String> {
+    let topics = partition.feed().topics();
+    topics.iter().filter(|topic| topic.name == TIMER_TOPIC).map(|topic| topic.namespace.clone()).collect()
+}

@@ -1,0 +1,69 @@
+//! Control over the work of a series: a manual run, and the abort of what is pending.
+
+use domain::series::{self, Command, Kind, Recurring, RunNow, RunResult};
+use node::admission::Intake;
+use node::error::{Error, invalid};
+use node::validate::Violations;
+use proto::series::v1;
+use rpc::calls::{At, Lead};
+use scheduler::command::Abort;
+use scheduler::read;
+use scheduler::reply::Refusal;
+use scheduler::upgrade::LEVEL_CONTROL;
+
+use super::SeriesHandler;
+use crate::triggers::fired;
+
+/// Aborts that are in flight at a time.
+const CHUNK: usize = 100;
+
+impl Lead<v1::RunSeriesNowRequest> for SeriesHandler {
+    async fn lead(&self, at: At<'_>, message: v1::RunSeriesNowRequest) -> Result<v1::RunSeriesNowResponse, Error> {
+        series::check_id("id", &message.id).map_err(invalid)?;
+        let mut v = Violations::new();
+        let request = v.request_id("request_id", &message.request_id);
+        let request = v.finish(request)?;
+        if at.partition.writes_at() < LEVEL_CONTROL {
+            return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
+        }
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let is_new = |series: &series::Series| series.manual_runs.iter().all(|run| run.request != request);
+        let found = at.partition.find_local(|rows| series::get(rows, at.namespace, &message.id))?;
+        if let Some(series) = found.filter(is_new) {
+            intake.check_topic("series.trigger.topic", &series.settings.template.topic)?;
+        }
+        let _admission = intake
+            .admit(|rows| Ok(series::get(rows, at.namespace, &message.id)?.as_ref().is_some_and(is_new).into()))
+            .await?;
+        let command = Command { series: message.id, kind: Some(Kind::RunNow(RunNow { request })) };
+        let answered = at.partition.commit_as::<Recurring>(at.namespace, command).await?;
+        let run = answered.answer.run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
+        let result = match run.result() {
+            RunResult::Started => v1::RunNowResult::Started,
+            RunResult::Buffered => v1::RunNowResult::Buffered,
+            RunResult::Skipped => v1::RunNowResult::Skipped,
+        };
+        Ok(v1::RunSeriesNowResponse { result: result.into(), trigger_id: run.work, replayed: answered.replayed })
+    }
+}
+
+/// Aborts the work of a series that has not ended, and returns the number of triggers that it stopped.
+pub(super) async fn abort_pending(at: At<'_>, id: &str) -> Result<u32, Error> {
+    let prefix = format!("{}{{{id}}}.", series::WORK_PREFIX);
+    let pending = at.partition.read(|rows| read::pending_with_prefix(rows, at.namespace, &prefix)).await?;
+    let mut aborted = 0;
+    for chunk in pending.chunks(CHUNK) {
+        let aborts = chunk.iter().map(|(id, generation)| {
+            let command = Abort { namespace: at.namespace.to_owned(), id: id.clone(), ..Abort::default() };
+            fired::abort(at.partition, command, *generation)
+        });
+        for result in futures::future::join_all(aborts).await {
+            match result {
+                Ok((_, is_stopped)) => aborted += u32::from(is_stopped),
+                Err(Error::Refused { refusal: Refusal::AlreadyEnded(_) | Refusal::NotFound, .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    Ok(aborted)
+}

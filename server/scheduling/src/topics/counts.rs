@@ -1,0 +1,60 @@
+//! Triggers of each topic in one partition. They come from counters and the wheel, so a large backlog costs no more than a small one.
+
+use std::collections::BTreeMap;
+
+use node::error::Error;
+use node::leadership::canary;
+use node::partition::Partition;
+use node::replica::machine::Rows;
+use scheduler::lane::{Class, LaneId};
+use scheduler::read;
+use scheduler::record::Topic;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Delay;
+
+/// How far ahead a trigger counts as due soon.
+const SOON: Delay = Delay::from_secs(12 * 3_600);
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Counts {
+    /// Due within the next 12 hours.
+    pub soon: u64,
+    /// First attempts that are due and have not ended.
+    pub due: u64,
+    /// Later attempts that are due.
+    pub retries_due: u64,
+    pub retrying: u64,
+    pub dead_lettered: u64,
+    pub completed: u64,
+}
+
+/// The wanted topics with their counts, from this node's replica. Canaries are left out.
+pub(super) async fn of(
+    partition: &Partition,
+    is_wanted: impl Fn(&Topic) -> bool,
+) -> Result<Vec<(Topic, Counts)>, Error> {
+    let until = partition.estimated_present().after(SOON);
+    let ((pending, soon), topics, snapshot) =
+        partition.with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until))).await?;
+    let wanted = topics.iter().filter(|topic| !canary::is_own(topic) && is_wanted(topic));
+    let counted = wanted.map(|topic| {
+        let soon = soon.get(&topic.id).copied().unwrap_or(0);
+        Ok((topic.clone(), Counts { soon, ..of_topic(&Rows(&snapshot), topic, &pending)? }))
+    });
+    partition.read_local(|_| counted.collect())
+}
+
+fn of_topic(rows: &dyn Read, topic: &Topic, pending: &BTreeMap<LaneId, u64>) -> Result<Counts, StoreError> {
+    let mut counts = Counts::default();
+    for class in Class::ALL {
+        let (live, done) = read::lane_counts(rows, topic.lane(class))?;
+        let due = live.saturating_sub(pending.get(&topic.lane(class)).copied().unwrap_or(0));
+        counts.completed += done;
+        match class {
+            Class::High | Class::Normal | Class::Low => counts.due += due,
+            Class::Retry => (counts.retrying, counts.retries_due) = (live, due),
+            Class::Dead => counts.dead_lettered = live,
+        }
+    }
+    Ok(counts)
+}

@@ -1,0 +1,120 @@
+//! The state of delivery in one partition, as its leader knows it.
+//!
+//! A dispatcher reads only the rows that it is about to hand out, so the numbers come from the counters of lanes and
+//! from the wheel. Their cost depends on the number of topics, not on the number of triggers.
+
+use std::collections::{BTreeMap, HashSet};
+
+use node::leadership::canary;
+use node::leadership::dispatch::Standing;
+use node::partition::Partition;
+use node::partition::backlog::{self, Backlog};
+use node::replica::machine::Rows;
+use node::validate::RESERVED;
+use scheduler::dispatcher::{Cause, LaneStatus};
+use scheduler::lane::{LaneId, TopicId};
+use scheduler::read;
+use scheduler::record::Topic;
+use scheduler::store::{Read, StoreError};
+use scheduler::time::{Delay, Timestamp};
+
+/// How far ahead the work of a topic without an executor is counted.
+const UNSERVED_AHEAD: Delay = Delay::from_secs(3_600);
+
+/// Canaries are in none of these numbers, and the server's own sessions are not executors.
+#[derive(Debug, Default)]
+pub(super) struct Delivery {
+    pub executors: usize,
+    /// Deliveries that the executors still allow.
+    pub credit: u64,
+    pub backlog: Backlog,
+    /// Triggers that fired and have not ended.
+    pub overdue: u64,
+    /// Triggers that are due and not handed out.
+    pub waiting: BTreeMap<Cause, u64>,
+    pub past_target: Option<Delay>,
+    /// Topics without an executor, each with its triggers that are due now or within the hour.
+    pub unserved: Vec<(Topic, u64)>,
+}
+
+impl Delivery {
+    /// Returns `None` unless this node leads the partition and its dispatcher answers.
+    pub async fn of(partition: &Partition, now: Timestamp) -> Option<Delivery> {
+        let standing = backlog::standing(partition).await?;
+        let until = partition.present().after(UNSERVED_AHEAD);
+        let counted = partition.with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.by_topic(until)));
+        let ((pending, soon), topics, snapshot) = counted.await.ok()?;
+
+        let status = &standing.status;
+        let executors = || status.sessions.iter().filter(|session| !canary::is_session(session));
+        let mut delivery = Delivery {
+            executors: executors().count(),
+            credit: executors().map(|session| u64::from(session.credit)).sum(),
+            backlog: Backlog::of_partition(partition, status, now),
+            past_target: status.lanes.iter().map(|lane| backlog::past_target(partition, &standing, lane, now)).max(),
+            ..Delivery::default()
+        };
+        let due = partition.read_local(|_| due_by_lane(&Rows(&snapshot), &status.lanes, &pending)).ok()?;
+        let mut work = soon;
+        for (lane, due) in due {
+            let is_held = topics.get(lane.lane.topic().0 as usize).is_some_and(Topic::is_held);
+            delivery.add(lane, due, is_held);
+            *work.entry(lane.lane.topic()).or_default() += due;
+        }
+        delivery.unserved = unserved(&standing, &topics, &work);
+        Some(delivery)
+    }
+
+    /// Adds a lane with `due` triggers that have not ended. `is_held` is true under a pause or a rate limit.
+    fn add(&mut self, lane: &LaneStatus, due: u64, is_held: bool) {
+        let known = (lane.ready + lane.held) as u64;
+        self.overdue += known;
+        let Some(cause) = lane.cause else { return };
+        *self.waiting.entry(cause).or_default() += lane.ready as u64;
+        let unread = due.saturating_sub(known);
+        // The rest of a held topic has not fired, whatever the rows that were read are waiting for.
+        let cause = match cause {
+            Cause::Paused | Cause::NoExecutor => cause,
+            _ if is_held => Cause::RateLimit,
+            _ => cause,
+        };
+        *self.waiting.entry(cause).or_default() += unread;
+        if !matches!(cause, Cause::Paused | Cause::RateLimit) {
+            self.overdue += unread;
+        }
+    }
+}
+
+/// Returns each lane with the number of its triggers that are due and have not ended.
+fn due_by_lane<'a>(
+    rows: &dyn Read,
+    lanes: &'a [LaneStatus],
+    pending: &BTreeMap<LaneId, u64>,
+) -> Result<Vec<(&'a LaneStatus, u64)>, StoreError> {
+    let count = |lane: &'a LaneStatus| {
+        let (live, _) = read::lane_counts(rows, lane.lane)?;
+        Ok((lane, live.saturating_sub(pending.get(&lane.lane).copied().unwrap_or(0))))
+    };
+    lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE).map(count).collect()
+}
+
+/// Returns the topics that have work and need an executor for it.
+fn unserved(standing: &Standing, topics: &[Topic], work: &BTreeMap<TopicId, u64>) -> Vec<(Topic, u64)> {
+    let mut served: HashSet<(&str, &str)> = HashSet::new();
+    for session in standing.status.sessions.iter().filter(|session| !session.draining) {
+        served.extend(session.subscribed.iter().map(|topic| (&*session.namespace, &**topic)));
+    }
+    // A polling worker has no session between two polls, or while it works on a long job.
+    served.extend(standing.polled.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
+    let working = standing.status.lanes.iter().filter(|lane| lane.held > 0);
+    served.extend(working.map(|lane| (&*lane.namespace, &*lane.topic)));
+
+    let mut unserved = Vec::new();
+    for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(RESERVED)) {
+        let count = work.get(&topic.id).copied().unwrap_or(0);
+        if count > 0 && !served.contains(&(&*topic.namespace, &*topic.name)) {
+            unserved.push((topic.clone(), count));
+        }
+    }
+    unserved
+}

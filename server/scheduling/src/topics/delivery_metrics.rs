@@ -1,0 +1,99 @@
+//! Metrics of delivery, by partition. The leader reports the values and followers report zero.
+//!
+//! A node reports nothing for a partition that has no leader, or whose dispatcher on this node does not answer.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use node::metrics::gauges::Page;
+use node::partition::Partition;
+use node::{Node, metrics as m};
+use scheduler::dispatcher::Cause;
+use scheduler::time::{Delay, Timestamp};
+
+use super::delivery::Delivery;
+
+/// A partition that takes longer is left out of this scrape.
+const WITHIN: Duration = Duration::from_secs(1);
+/// Topics without an executor that are reported by name, in each partition. The rest are added up as `other`.
+const NAMED_MAX: usize = 50;
+
+const CAUSES: [(Cause, &str); 8] = [
+    (Cause::NoExecutor, "no_executor"),
+    (Cause::NoCredit, "no_credit"),
+    (Cause::Paused, "paused"),
+    (Cause::RateLimit, "rate_limit"),
+    (Cause::Concurrency, "concurrency"),
+    (Cause::Grace, "grace"),
+    (Cause::Undecided, "undecided"),
+    (Cause::Queued, "queued"),
+];
+
+pub async fn delivery_metrics(page: &mut Page, node: &Node) {
+    let now = node.clock().wall();
+    let answers = futures::future::join_all(node.partitions().iter().map(|partition| known(partition, now))).await;
+    let all: Vec<(u32, Delivery)> = answers.into_iter().flatten().collect();
+
+    let mut gauge = |name: &'static str, help: &str, value: fn(&Delivery) -> f64| {
+        page.gauge(name, help);
+        for (partition, delivery) in &all {
+            page.value(&[("partition", partition.to_string())], value(delivery));
+        }
+    };
+    gauge(m::EXECUTORS, "Executors connected", |it| it.executors as f64);
+    gauge(m::IN_FLIGHT, "Deliveries under lease", |it| it.backlog.held as f64);
+    gauge(m::OVERDUE, "Triggers that fired and have not ended", |it| it.overdue as f64);
+    gauge(m::OLDEST_OVERDUE, "Lateness of the oldest trigger that fired and has not ended", |it| {
+        seconds(it.backlog.oldest)
+    });
+    gauge(m::OLDEST_WAITING, "Lateness of the oldest trigger that waits and is not held back on purpose", |it| {
+        seconds(it.backlog.oldest_waiting)
+    });
+    gauge(m::PAST_TARGET, "Seconds by which the oldest waiting trigger has missed the target of its topic", |it| {
+        seconds(it.past_target)
+    });
+
+    page.gauge(m::CAPACITY, "Deliveries that the executors connected to this node still allow");
+    page.value(&[], all.iter().map(|(_, delivery)| delivery.credit).sum::<u64>() as f64);
+
+    page.gauge(m::WAITING, "Triggers that are due and wait to be handed out, by cause");
+    for (partition, delivery) in &all {
+        for (cause, name) in CAUSES {
+            let count = delivery.waiting.get(&cause).copied().unwrap_or(0);
+            page.value(&[("partition", partition.to_string()), ("cause", name.to_owned())], count as f64);
+        }
+    }
+
+    page.gauge(m::UNSERVED, "Triggers that are due now or within an hour, and whose topic has no executor");
+    for (partition, delivery) in all {
+        unserved(page, partition, delivery);
+    }
+}
+
+async fn known(partition: &Partition, now: Timestamp) -> Option<(u32, Delivery)> {
+    if !partition.has_leader() {
+        return None;
+    }
+    let delivery = match partition.leads() {
+        true => tokio::time::timeout(WITHIN, Delivery::of(partition, now)).await.ok()??,
+        false => Delivery::default(),
+    };
+    Some((partition.number(), delivery))
+}
+
+fn unserved(page: &mut Page, partition: u32, mut delivery: Delivery) {
+    delivery.unserved.sort_by_key(|(_, count)| Reverse(*count));
+    let mut sums: BTreeMap<(String, String), u64> = BTreeMap::new();
+    for (rank, (topic, count)) in delivery.unserved.into_iter().enumerate() {
+        let name = if rank < NAMED_MAX { (topic.namespace, topic.name) } else { ("other".into(), "other".into()) };
+        *sums.entry(name).or_default() += count;
+    }
+    for ((namespace, topic), count) in sums {
+        page.value(&[("namespace", namespace), ("topic", topic), ("partition", partition.to_string())], count as f64);
+    }
+}
+
+fn seconds(delay: Option<Delay>) -> f64 {
+    delay.map_or(0.0, |delay| delay.as_millis() as f64 / 1_000.0)
+}

@@ -1,0 +1,86 @@
+//! Metrics of topics and pauses. Every node reports every partition, so that no series moves with a leader.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use node::Node;
+use node::metrics::gauges::Page;
+use scheduler::record::Topic;
+
+use super::counts::{self, Counts};
+use super::pause;
+
+/// Topics that are reported by name. The rest are added up as `other`.
+const NAMED_MAX: usize = 200;
+/// A replica that takes longer is left out of this scrape.
+const WITHIN: Duration = Duration::from_secs(1);
+
+/// Namespace and name.
+type Name<'a> = (&'a str, &'a str);
+
+pub async fn figures(page: &mut Page, node: &Node) {
+    let count = |partition| tokio::time::timeout(WITHIN, counts::of(partition, |_| true));
+    let answers = futures::future::join_all(node.partitions().iter().map(count)).await;
+    let mut all = Vec::new();
+    for (partition, answer) in answers.into_iter().enumerate() {
+        all.extend(answer.into_iter().flatten().flatten().map(|(topic, counts)| (partition, topic, counts)));
+    }
+    let named = largest(&all);
+    let name = |topic: &Topic| match named.contains(&(&*topic.namespace, &*topic.name)) {
+        true => vec![("namespace", topic.namespace.clone()), ("topic", topic.name.clone())],
+        false => vec![("namespace", "other".to_owned()), ("topic", "other".to_owned())],
+    };
+    let write = |page: &mut Page, state: Option<&str>, value: fn(&Topic, &Counts) -> u64| {
+        let mut sums = BTreeMap::new();
+        for (partition, topic, counts) in &all {
+            let mut labels = name(topic);
+            labels.push(("partition", partition.to_string()));
+            labels.extend(state.map(|state| ("state", state.to_owned())));
+            *sums.entry(labels).or_insert(0) += value(topic, counts);
+        }
+        sums.into_iter().for_each(|(labels, sum)| page.value(&labels, sum as f64));
+    };
+    page.gauge("bosingak_topic_due_triggers", "Triggers that are due within 12 hours, or held back by a pause");
+    write(page, None, |topic, it| it.soon + if topic.is_paused() { it.due + it.retries_due } else { 0 });
+    page.gauge(
+        "bosingak_topic_triggers",
+        "Triggers by state; fired is what is due, not paused and in its first attempt",
+    );
+    write(page, Some("fired"), |topic, it| if topic.is_paused() { 0 } else { it.due });
+    write(page, Some("retrying"), |_, it| it.retrying);
+    write(page, Some("dead_lettered"), |_, it| it.dead_lettered);
+    page.counter("bosingak_topic_completed_total", "Triggers completed since the partition began");
+    write(page, None, |_, it| it.completed);
+
+    let mut ages = BTreeMap::new();
+    for (partition, topic, _) in all.iter().filter(|(_, topic, _)| topic.is_paused()) {
+        let age = ages.entry(name(topic)).or_insert(0);
+        *age = paused_seconds(node, *partition, topic).max(*age);
+    }
+    page.gauge("bosingak_paused_seconds", "Age of the pause that holds a topic");
+    ages.into_iter().for_each(|(labels, age)| page.value(&labels, age as f64));
+}
+
+fn paused_seconds(node: &Node, partition: usize, topic: &Topic) -> i64 {
+    /// A pause of the first release has no start. It counts from when this process first reported one.
+    static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
+    let now = node::wire::moment(node.present()).seconds;
+    let pause = node.partitions()[partition]
+        .find_local(|rows| pause::of_topic(rows, &topic.namespace, &topic.name, &topic.settings));
+    let Ok(Some(pause)) = pause else { return 0 };
+    now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)
+}
+
+/// The topics with the most triggers. Completed ones count, so that the choice seldom changes.
+fn largest(all: &[(usize, Topic, Counts)]) -> BTreeSet<Name<'_>> {
+    let mut sizes = BTreeMap::new();
+    for (_, topic, it) in all {
+        *sizes.entry((&*topic.namespace, &*topic.name)).or_insert(0) +=
+            it.soon + it.due + it.dead_lettered + it.completed;
+    }
+    let mut sizes: Vec<_> = sizes.into_iter().collect();
+    sizes.sort_by_key(|(_, size)| Reverse(*size));
+    sizes.into_iter().take(NAMED_MAX).map(|(name, _)| name).collect()
+}

@@ -1,0 +1,24 @@
+//! The calls about topics and namespaces: settings, pauses and backlogs.
+
+pub(crate) mod backlog;
+mod counts;
+mod delivery;
+pub(crate) mod delivery_metrics;
+pub(crate) mod metrics;
+mod namespaces;
+mod pause;
+mod settings;
+
+use std::sync::Arc;
+
+use node::Node;
+
+/// Answers the calls about topics and namespaces.
+#[derive(Clone)]
+pub(crate) struct TopicHandler {
+    pub node: Node,
+    /// Held while a topic is read and changed in partition 0.
+    pub(crate) topic_change: Arc<tokio::sync::Mutex<()>>,
+}
+
+rpc::handler!(TopicHandler: TopicService, NamespaceService);

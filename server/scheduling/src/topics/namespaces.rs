@@ -1,0 +1,170 @@
+//! NamespaceService: pauses, quotas and sealing of whole namespaces. Partition 0 decides about them, as about settings of topics.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use node::cluster::quota;
+use node::error::Error;
+use node::partition::Partition;
+use node::peers::settings_sync::Change;
+use node::validate::{RESERVED_NAMESPACE, Violations};
+use proto::v1;
+use rpc::calls::{At, Lead};
+use scheduler::command::{NamespaceSettings, Pause};
+use scheduler::read;
+use scheduler::record::{EVERY_NAMESPACE, Namespace};
+
+use super::{TopicHandler, pause};
+
+const SCHEDULES_PER_SECOND_MAX: u32 = 1_000_000;
+/// How often a partition without a leader is asked to confirm a change.
+const ASK_EVERY: Duration = Duration::from_millis(20);
+
+impl Lead<v1::UpdateNamespaceRequest> for TopicHandler {
+    async fn lead(
+        &self,
+        at: At<'_>,
+        message: v1::UpdateNamespaceRequest,
+    ) -> Result<v1::UpdateNamespaceResponse, Error> {
+        let mut v = Violations::new();
+        v.require(at.namespace != EVERY_NAMESPACE, "namespace", || "expected the name of one namespace, got *".into());
+        let rate = message.schedules_per_second.unwrap_or_default();
+        v.require(rate <= SCHEDULES_PER_SECOND_MAX, "schedules_per_second", || {
+            format!("expected at most {SCHEDULES_PER_SECOND_MAX}, or 0 for unlimited, got {rate}")
+        });
+        v.finish(())?;
+        let key_hash =
+            message.sealed.map(|sealed| if sealed { self.key_hash(at) } else { Ok(Vec::new()) }).transpose()?;
+        let update = |stored: &Namespace| {
+            let before = stored.settings.clone().unwrap_or_default();
+            let after = NamespaceSettings {
+                pending_max: message.pending_max.unwrap_or(before.pending_max),
+                schedules_per_second: message.schedules_per_second.unwrap_or(before.schedules_per_second),
+                key_hash: key_hash.clone().unwrap_or(before.key_hash),
+            };
+            let settings = Some(after).filter(|after| *after != NamespaceSettings::default());
+            Ok(Namespace { settings, ..stored.clone() })
+        };
+        let change = self.change_namespace(at, update).await?;
+        let confirm = |partition| self.bring_to_leader(partition, at.namespace, &change);
+        futures::future::try_join_all(self.node.partitions().iter().map(confirm)).await?;
+        Ok(v1::UpdateNamespaceResponse { namespace: Some(self.namespace(at).await?) })
+    }
+}
+
+impl Lead<v1::PauseNamespaceRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, message: v1::PauseNamespaceRequest) -> Result<v1::PauseNamespaceResponse, Error> {
+        let change = self.set_pause(at, |before| pause::noted(at, &message.reason, before).map(Some)).await?;
+        let (outstanding, unconfirmed) = self.confirm_pause(at, "", &change).await;
+        Ok(v1::PauseNamespaceResponse { namespace: Some(self.namespace(at).await?), outstanding, unconfirmed })
+    }
+}
+
+impl Lead<v1::ResumeNamespaceRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, _: v1::ResumeNamespaceRequest) -> Result<v1::ResumeNamespaceResponse, Error> {
+        self.set_pause(at, |_| Ok(None)).await?.spread(&self.node).await;
+        Ok(v1::ResumeNamespaceResponse { namespace: Some(self.namespace(at).await?) })
+    }
+}
+
+impl Lead<v1::ListNamespacesRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, _: v1::ListNamespacesRequest) -> Result<v1::ListNamespacesResponse, Error> {
+        let stored = at.partition.read(read::namespaces).await?;
+        let topics = self.topic_names();
+        let set = stored.iter().filter(|one| one.pause.is_some() || one.settings.is_some()).map(|one| &one.namespace);
+        let names: BTreeSet<_> = topics.keys().chain(set).collect();
+        Ok(v1::ListNamespacesResponse {
+            namespaces: names.into_iter().map(|name| self.shown_namespace(name, &stored, &topics)).collect(),
+        })
+    }
+}
+
+/// Names of topics, by namespace.
+type TopicNames = BTreeMap<String, BTreeSet<String>>;
+
+impl TopicHandler {
+    /// Changes the pause of a namespace in partition 0.
+    async fn set_pause(
+        &self,
+        at: At<'_>,
+        pause: impl Fn(Option<Pause>) -> Result<Option<Pause>, Error>,
+    ) -> Result<Change, Error> {
+        self.change_namespace(at, |stored| Ok(Namespace { pause: pause(stored.pause.clone())?, ..stored.clone() }))
+            .await
+    }
+
+    /// Changes the row of a namespace in partition 0.
+    async fn change_namespace(
+        &self,
+        at: At<'_>,
+        change: impl Fn(&Namespace) -> Result<Namespace, Error>,
+    ) -> Result<Change, Error> {
+        let mut v = Violations::new();
+        v.not_reserved_namespace("namespace", at.namespace);
+        v.finish(())?;
+        // A change that comes in between takes the version. Then this one is made again on top of it.
+        loop {
+            let stored = at.partition.read(|rows| read::namespace(rows, at.namespace)).await?;
+            let changed = change(&stored)?;
+            if changed == stored {
+                return Ok(stored.into());
+            }
+            let wanted = Namespace { version: stored.version + 1, ..changed };
+            Change::from(wanted.clone()).propose(at.partition)?.answer().await?.accepted(0)?;
+            if at.partition.read(|rows| read::namespace(rows, at.namespace)).await? == wanted {
+                return Ok(wanted.into());
+            }
+        }
+    }
+
+    /// The hash of the key that this node has for the namespace.
+    fn key_hash(&self, at: At<'_>) -> Result<Vec<u8>, Error> {
+        let key = at.partition.keyring().read(at.namespace);
+        Ok(key.map_err(|why| Error::NoPayloadKey { node: self.node.raft().id(), why })?.hash().to_vec())
+    }
+
+    /// Returns when the leader of a partition has applied a change. It may do so later than this node's replica, so it is asked something that
+    /// it answers after a read barrier.
+    async fn bring_to_leader(&self, partition: &Partition, namespace: &str, change: &Change) -> Result<(), Error> {
+        change.bring(&self.node, partition).await;
+        loop {
+            match self.backlog_at_leader(partition, namespace, "").await {
+                Ok(_) => return Ok(()),
+                Err(error @ Error::UpgradeUnfinished { .. }) => return Err(error),
+                Err(_) => {}
+            }
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+    }
+
+    async fn namespace(&self, at: At<'_>) -> Result<v1::Namespace, Error> {
+        Ok(self.shown_namespace(at.namespace, &at.partition.read(read::namespaces).await?, &self.topic_names()))
+    }
+
+    fn topic_names(&self) -> TopicNames {
+        let mut names = TopicNames::new();
+        for partition in self.node.partitions() {
+            for topic in partition.feed().topics().iter().filter(|topic| topic.namespace != RESERVED_NAMESPACE) {
+                names.entry(topic.namespace.clone()).or_default().insert(topic.name.clone());
+            }
+        }
+        names
+    }
+
+    fn shown_namespace(&self, name: &str, stored: &[Namespace], topics: &TopicNames) -> v1::Namespace {
+        let row = |name: &str| stored.iter().find(|one| one.namespace == name).cloned();
+        let pause_of = |name: &str| pause::of_namespace(row(name)?);
+        let own = topics.iter().filter(|(namespace, _)| name == EVERY_NAMESPACE || *namespace == name);
+        let settings = row(name).and_then(|row| row.settings).unwrap_or_default();
+        v1::Namespace {
+            name: name.to_owned(),
+            pause: pause_of(name).or_else(|| pause_of(EVERY_NAMESPACE)),
+            topics: own.clone().map(|(_, names)| names.len() as u32).sum(),
+            pending: own.map(|(namespace, _)| quota::pending(self.node.partitions(), namespace)).sum(),
+            pending_max: settings.pending_max,
+            schedules_per_second: settings.schedules_per_second,
+            schedules_per_second_used: self.node.quotas().schedules_per_second(name),
+            sealed: !settings.key_hash.is_empty(),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Pauses: what is noted of one, and the proof that it has stopped every leader.
+
+use std::time::Duration;
+
+use node::error::Error;
+use node::partition::Partition;
+use node::peers::settings_sync::Change;
+use node::validate::Violations;
+use node::wire;
+use proto::v1;
+use rpc::calls::At;
+use scheduler::command::{Pause, TopicSettings};
+use scheduler::read;
+use scheduler::record::{Namespace, pauses_with_namespace};
+use scheduler::store::{Read, StoreError};
+use scheduler::time::Timestamp;
+
+use super::TopicHandler;
+
+const REASON_CHARS_MAX: usize = 200;
+/// How long a partition has to confirm a pause. An election fits in.
+const CONFIRM_WITHIN: Duration = Duration::from_secs(5);
+const ASK_EVERY: Duration = Duration::from_millis(20);
+
+/// The pause that a call asks for. A repeat keeps the start, and the reason unless it gives another.
+pub(crate) fn noted(at: At<'_>, reason: &str, before: Option<Pause>) -> Result<Pause, Error> {
+    let mut v = Violations::new();
+    let reason = v.name("reason", reason, 0..=REASON_CHARS_MAX);
+    let key = at.call.key_id().to_owned();
+    v.finish(match before {
+        Some(before) if reason.is_empty() => before,
+        Some(before) => Pause { reason, key, ..before },
+        None => Pause { reason, key, since: at.partition.present().as_millis() },
+    })
+}
+
+/// The pause that holds a topic: its own, else its namespace's, else that of all namespaces.
+pub(crate) fn of_topic(
+    rows: &dyn Read,
+    namespace: &str,
+    topic: &str,
+    settings: &TopicSettings,
+) -> Result<Option<v1::Pause>, StoreError> {
+    if settings.paused {
+        return Ok(Some(settings.pause.clone().map(|pause| shown(pause, String::new())).unwrap_or_default()));
+    }
+    Ok(read::paused_namespace(rows, namespace, topic)?.and_then(of_namespace))
+}
+
+pub(crate) fn of_namespace(stored: Namespace) -> Option<v1::Pause> {
+    Some(shown(stored.pause?, stored.namespace))
+}
+
+fn shown(Pause { reason, since, key }: Pause, namespace: String) -> v1::Pause {
+    v1::Pause { reason, since: Some(wire::moment(Timestamp::from_millis(since))), key_id: key, namespace }
+}
+
+impl TopicHandler {
+    /// Brings a pause to every partition and waits until its leader has stopped. An empty `topic` stands for the whole namespace.
+    ///
+    /// Returns the number of triggers that executors still hold, and the partitions that did not confirm.
+    pub(crate) async fn confirm_pause(&self, at: At<'_>, topic: &str, change: &Change) -> (u64, Vec<u32>) {
+        let within = CONFIRM_WITHIN.min(at.call.left() * 2 / 3);
+        let confirm = |partition| tokio::time::timeout(within, self.stopped(partition, at.namespace, topic, change));
+        let answers = futures::future::join_all(self.node.partitions().iter().map(confirm)).await;
+        let answers: Vec<Option<u64>> = answers.into_iter().map(|answer| answer.ok().flatten()).collect();
+        let unconfirmed = (0..).zip(&answers).filter(|(_, answer)| answer.is_none()).map(|(number, _)| number);
+        (answers.iter().flatten().sum(), unconfirmed.collect())
+    }
+
+    /// What executors hold once the leader has stopped. `None`: the leader is of the first release, which goes on with what has fired.
+    async fn stopped(&self, partition: &Partition, namespace: &str, topic: &str, change: &Change) -> Option<u64> {
+        change.bring(&self.node, partition).await;
+        loop {
+            match self.backlog_at_leader(partition, namespace, topic).await {
+                Ok(mut answer) if answer.unconfirmed.is_empty() => {
+                    answer.topics.retain(|one| one.topic == topic || pauses_with_namespace(&one.topic));
+                    if answer.topics.iter().all(|one| one.stopped) {
+                        return Some(answer.topics.iter().map(|one| one.outstanding).sum());
+                    }
+                }
+                Err(Error::UpgradeUnfinished { .. }) => return None,
+                Ok(_) | Err(_) => {}
+            }
+            tokio::time::sleep(ASK_EVERY).await;
+        }
+    }
+}

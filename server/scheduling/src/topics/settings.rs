@@ -1,0 +1,227 @@
+//! TopicService: settings of topics, the same in every partition.
+//!
+//! Partition 0 decides about a change and gives it a version; then every partition applies it, and only then is it
+//! acknowledged. `settings::reconcile` brings a change to partitions that did not hear of it when it was made.
+
+use std::collections::BTreeMap;
+
+use node::error::Error;
+use node::leadership::targets;
+use node::peers::settings_sync::Change;
+use node::validate::Violations;
+use node::wire;
+use proto::v1;
+use rpc::calls::{At, Lead};
+use scheduler::command::{SetTopic, TopicSettings};
+use scheduler::read;
+use scheduler::record::{self, Topic};
+use scheduler::reply::{Refusal, Reply};
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
+
+use super::{TopicHandler, pause};
+use crate::convert;
+
+/// The longest target: a day.
+const TARGET_MS_MAX: u64 = 86_400_000;
+
+impl Lead<v1::GetTopicRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetTopicRequest) -> Result<v1::GetTopicResponse, Error> {
+        check(at.namespace, &message.name)?;
+        node::peers::read_index::catch_up(&self.node, at.call).await;
+        Ok(v1::GetTopicResponse { topic: Some(self.topic(at.namespace, &message.name).await?) })
+    }
+}
+
+impl Lead<v1::ListTopicsRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, _: v1::ListTopicsRequest) -> Result<v1::ListTopicsResponse, Error> {
+        let mut found: BTreeMap<String, Option<Topic>> = BTreeMap::new();
+        for topic in at.partition.read(|rows| read::topics(rows)).await? {
+            if topic.namespace == at.namespace {
+                found.insert(topic.name.clone(), Some(topic));
+            }
+        }
+        node::peers::read_index::catch_up(&self.node, at.call).await;
+        for partition in self.node.partitions() {
+            for topic in partition.feed().topics().iter().filter(|topic| topic.namespace == at.namespace) {
+                found.entry(topic.name.clone()).or_insert(None);
+            }
+        }
+        let topics = found.into_iter().map(|(name, stored)| self.shown(at.namespace, &name, stored));
+        Ok(v1::ListTopicsResponse { topics: topics.collect::<Result<_, _>>()? })
+    }
+}
+
+impl Lead<v1::UpdateTopicRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, message: v1::UpdateTopicRequest) -> Result<v1::UpdateTopicResponse, Error> {
+        let limits = message.limits.unwrap_or_default();
+        let change = |before: &TopicSettings| convert::topic_settings(before, &limits);
+        let topic = self.change(at, &message.name, message.expected_version, change).await?;
+        Ok(v1::UpdateTopicResponse { topic: Some(topic) })
+    }
+
+    fn level_needed(message: &v1::UpdateTopicRequest) -> u32 {
+        if message.limits.is_some_and(|limits| limits.max_run_time.is_some()) { LEVEL_CONTROL } else { LEVEL_FIRST }
+    }
+}
+
+impl Lead<v1::PauseTopicRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, message: v1::PauseTopicRequest) -> Result<v1::PauseTopicResponse, Error> {
+        let request = v1::PauseDeliveryRequest { name: message.name, ..Default::default() };
+        let change = self.pause(at, &request).await?;
+        // This answer cannot name partitions, so it waits for all of them.
+        change.spread(&self.node).await;
+        self.confirm_pause(at, &request.name, &change).await;
+        Ok(v1::PauseTopicResponse { topic: Some(self.topic(at.namespace, &request.name).await?) })
+    }
+}
+
+impl Lead<v1::PauseDeliveryRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, message: v1::PauseDeliveryRequest) -> Result<v1::PauseDeliveryResponse, Error> {
+        let change = self.pause(at, &message).await?;
+        let (outstanding, unconfirmed) = self.confirm_pause(at, &message.name, &change).await;
+        let topic = Some(self.topic(at.namespace, &message.name).await?);
+        Ok(v1::PauseDeliveryResponse { topic, outstanding, unconfirmed })
+    }
+}
+
+impl Lead<v1::SetTopicTargetRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, message: v1::SetTopicTargetRequest) -> Result<v1::SetTopicTargetResponse, Error> {
+        let mut v = Violations::new();
+        let target =
+            wire::delay_of(&mut v, "target", &message.target.unwrap_or_default(), wire::Range(0, TARGET_MS_MAX));
+        let target_ms = v.finish(target.as_millis())?;
+        let change = |before: &TopicSettings| Ok(TopicSettings { target_ms, ..before.clone() });
+        Ok(v1::SetTopicTargetResponse { topic: Some(self.change(at, &message.name, 0, change).await?) })
+    }
+}
+
+impl Lead<v1::ResumeTopicRequest> for TopicHandler {
+    async fn lead(&self, at: At<'_>, message: v1::ResumeTopicRequest) -> Result<v1::ResumeTopicResponse, Error> {
+        let resume = |before: &TopicSettings| Ok(TopicSettings { paused: false, pause: None, ..before.clone() });
+        Ok(v1::ResumeTopicResponse { topic: Some(self.change(at, &message.name, 0, resume).await?) })
+    }
+}
+
+impl TopicHandler {
+    /// What partition 0 has stored of a topic. Linearizable.
+    async fn stored(&self, namespace: &str, name: &str) -> Result<Option<Topic>, Error> {
+        self.node.partition(0)?.read(|rows| read::find_topic(rows, namespace, name)).await
+    }
+
+    async fn topic(&self, namespace: &str, name: &str) -> Result<v1::Topic, Error> {
+        self.shown(namespace, name, self.stored(namespace, name).await?)
+    }
+
+    /// Pauses a topic in partition 0.
+    async fn pause(&self, at: At<'_>, message: &v1::PauseDeliveryRequest) -> Result<Change, Error> {
+        // While an upgrade is unfinished, apply would drop the reason.
+        let is_kept = at.partition.writes_at() >= LEVEL_CORRECTED;
+        let pause = |before: &TopicSettings| {
+            let pause = pause::noted(at, &message.reason, before.pause.clone())?;
+            Ok(TopicSettings { paused: true, pause: is_kept.then_some(pause), ..before.clone() })
+        };
+        self.decide_change(at, &message.name, 0, pause).await
+    }
+
+    /// Changes a topic in partition 0, then everywhere; answers when every partition has applied it.
+    async fn change(
+        &self,
+        at: At<'_>,
+        name: &str,
+        expected_version: u64,
+        change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
+    ) -> Result<v1::Topic, Error> {
+        self.decide_change(at, name, expected_version, change).await?.spread(&self.node).await;
+        self.topic(at.namespace, name).await
+    }
+
+    /// Changes a topic in partition 0.
+    async fn decide_change(
+        &self,
+        at: At<'_>,
+        name: &str,
+        expected_version: u64,
+        change: impl Fn(&TopicSettings) -> Result<TopicSettings, Error>,
+    ) -> Result<Change, Error> {
+        let At { partition: meta, namespace, call } = at;
+        check(namespace, name)?;
+        // The loop is still needed: the change of a call that was given up may be under way.
+        let turn = self.topic_change.lock().await;
+        let decided = loop {
+            let stored = self.stored(namespace, name).await?;
+            let found = stored.as_ref().map_or(0, |topic| topic.version);
+            if expected_version != 0 && expected_version != found {
+                let refusal = Refusal::VersionMismatch { expected: expected_version, found };
+                return Err(Error::Refused { partition: 0, refusal });
+            }
+            let settings = change(&stored.map_or_else(record::default_settings, |topic| topic.settings))?;
+            let settings = Some(node::cluster::shares::share_of(&settings, 0, self.node.config().partitions));
+            let command = SetTopic { namespace: namespace.into(), topic: name.into(), version: found + 1, settings };
+            match Change::Topic(command.clone()).propose(meta)?.answer().await?.accepted(0) {
+                // An equal version is answered as done: whether it is ours shows in what is stored.
+                Ok(Reply::Done) => match self.stored(namespace, name).await? {
+                    Some(topic) if topic.version == found + 1 && Some(&topic.settings) == command.settings.as_ref() => {
+                        break Change::Topic(command);
+                    }
+                    Some(topic) if topic.version > found + 1 && expected_version != 0 => {
+                        return Err(Error::OutcomeUnknown {
+                            reason: "another leader changed the topic meanwhile".into(),
+                        });
+                    }
+                    _ => {}
+                },
+                Ok(other) => return Err(node::error::unexpected("SetTopic", other)),
+                // Somebody else's change came in between: what was asked for is applied on top of it.
+                Err(Error::Refused { refusal: Refusal::StaleTopicVersion { .. }, .. }) if expected_version == 0 => {}
+                Err(error) => return Err(error),
+            }
+            if call.left().is_zero() {
+                return Err(Error::OutcomeUnknown { reason: "other changes kept coming in between".into() });
+            }
+        };
+        drop(turn);
+        Ok(decided)
+    }
+
+    /// A topic with its counts over all partitions, from this node's replicas.
+    fn shown(&self, namespace: &str, name: &str, stored: Option<Topic>) -> Result<v1::Topic, Error> {
+        let mut counts = v1::TopicCounts::default();
+        let mut exists = stored.is_some();
+        for partition in self.node.partitions() {
+            let found = partition.read_local(|rows| {
+                let Some(topic) = read::find_topic(rows, namespace, name)? else { return Ok(None) };
+                read::topic_counts(rows, topic.id).map(Some)
+            });
+            // A replica that is not open here must not hide that a pause has worked elsewhere.
+            if found.is_err() && stored.as_ref().is_some_and(Topic::is_paused) {
+                continue;
+            }
+            let Some(found) = found? else { continue };
+            exists = true;
+            counts.scheduled += found.scheduled;
+            counts.fired += found.fired;
+            counts.retrying += found.retrying;
+            counts.dead_lettered += found.dead_lettered;
+            counts.completed_total += found.completed_total;
+        }
+        if !exists {
+            return Err(Error::NoSuchTopic { namespace: namespace.into(), topic: name.into() });
+        }
+        let (settings, version) =
+            stored.map_or_else(|| (record::default_settings(), 0), |topic| (topic.settings, topic.version));
+        let partitions = self.node.config().partitions;
+        let mut topic = convert::topic(namespace.into(), name.into(), &settings, version, partitions);
+        topic.counts = Some(counts);
+        topic.pause = self.node.partition(0)?.read_local(|rows| pause::of_topic(rows, namespace, name, &settings))?;
+        topic.target = Some(wire::delay(targets::of(name, &settings, self.node.config().late_bound)));
+        Ok(topic)
+    }
+}
+
+fn check(namespace: &str, name: &str) -> Result<(), Error> {
+    let mut v = Violations::new();
+    v.not_reserved_namespace("namespace", namespace);
+    v.topic("name", name);
+    v.not_reserved("name", name);
+    v.finish(())
+}

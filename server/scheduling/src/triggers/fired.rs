@@ -1,0 +1,90 @@
+//! Control over triggers that have fired: Abort and RetryNow.
+
+use bytes::Bytes;
+use node::error::{Error, unexpected};
+use node::leadership::dispatch::Event;
+use node::partition::Partition;
+use node::validate::Violations;
+use node::wire;
+use proto::v1;
+use rpc::calls::{At, Lead};
+use scheduler::command::{Abort, Kind, RetryNow};
+use scheduler::dispatcher::Verdict;
+use scheduler::lane::Generation;
+use scheduler::read;
+use scheduler::reply::{Receipt, Refusal, Reply};
+use scheduler::upgrade::LEVEL_CONTROL;
+use tokio::sync::oneshot;
+
+use super::TriggerHandler;
+
+impl Lead<v1::AbortRequest> for TriggerHandler {
+    async fn lead(&self, at: At<'_>, message: v1::AbortRequest) -> Result<v1::AbortResponse, Error> {
+        let request = check(at, &message.id, &message.request_id)?;
+        let found = at.partition.find_local(|rows| read::get(rows, at.namespace, &message.id))?;
+        let generation = found.map_or(Generation::from_number(0), |view| view.generation);
+        let (namespace, expected_generation) = (at.namespace.to_owned(), message.expected_generation);
+        let command = Abort { namespace, id: message.id, expected_generation, request, undelivered_generation: 0 };
+        let (receipt, _) = abort(at.partition, command, generation).await?;
+        Ok(v1::AbortResponse { receipt: Some(wire::receipt(at.partition.number(), &receipt)) })
+    }
+}
+
+impl Lead<v1::RetryNowRequest> for TriggerHandler {
+    async fn lead(&self, at: At<'_>, message: v1::RetryNowRequest) -> Result<v1::RetryNowResponse, Error> {
+        let request = check(at, &message.id, &message.request_id)?;
+        let (namespace, expected_generation) = (at.namespace.to_owned(), message.expected_generation);
+        let command = RetryNow { namespace, id: message.id, expected_generation, request };
+        match at.partition.decide(Kind::RetryNow(command)).await? {
+            Reply::Moved(receipt) => {
+                Ok(v1::RetryNowResponse { receipt: Some(wire::receipt(at.partition.number(), &receipt)) })
+            }
+            other => Err(unexpected("RetryNow", other)),
+        }
+    }
+}
+
+/// Aborts a trigger through the dispatcher, which knows whether `generation` was delivered. Returns the receipt, and
+/// whether this command stopped the trigger.
+pub(crate) async fn abort(
+    partition: &Partition,
+    command: Abort,
+    generation: Generation,
+) -> Result<(Receipt, bool), Error> {
+    let number = partition.number();
+    let dispatcher = partition.ready().await?;
+    if partition.writes_at() < LEVEL_CONTROL {
+        return Err(Error::UpgradeUnfinished { partition: number });
+    }
+    let (reply, results) = oneshot::channel();
+    dispatcher.tell(number, Event::Abort { command, generation, reply }).await?;
+    let result = results.await.ok().and_then(|mut results| results.pop());
+    let result = result.ok_or_else(|| Error::OutcomeUnknown { reason: "leadership was lost".into() })?;
+    match (result.verdict, result.receipt) {
+        (Verdict::NotFound, _) => Err(Error::Refused { partition: number, refusal: Refusal::NotFound }),
+        (Verdict::Refused(refusal), _) => Err(Error::Refused { partition: number, refusal }),
+        (verdict, Some(receipt)) => Ok((receipt, verdict == Verdict::Accepted)),
+        (verdict, None) => Err(Error::Internal(format!("Abort was answered with {verdict:?}"))),
+    }
+}
+
+/// Checks the fields that both calls have, and returns the request id.
+fn check(at: At<'_>, id: &str, request_id: &str) -> Result<Bytes, Error> {
+    let mut v = Violations::new();
+    v.not_reserved_namespace("namespace", at.namespace);
+    v.id("id", id);
+    if domain::triggers::Business::of(id).is_some() {
+        v.push(
+            "id",
+            "expected a trigger of your own; for that of a gift, an order or a payment, use the calls of its owner",
+        );
+    } else {
+        v.callers_id("id", id);
+    }
+    let request = v.request_id("request_id", request_id);
+    let request = v.finish(request)?;
+    if at.partition.writes_at() < LEVEL_CONTROL {
+        return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
+    }
+    Ok(request)
+}

@@ -1,0 +1,181 @@
+//! Listing triggers, page by page, partition after partition.
+
+use node::call::Call;
+use node::error::Error;
+use node::leadership::canary;
+use node::validate::Violations;
+use node::wire;
+use proto::v1;
+use rpc::calls::Anywhere;
+use rpc::response_size::{LISTED_BYTES_MAX, Room};
+use scheduler::command::Label;
+use scheduler::read::{self, Cursor, ListQuery};
+
+use super::TriggerHandler;
+use super::service::states_of;
+
+/// The length of a token for the beginning of a partition.
+const PARTITION_CHARS: usize = 8;
+
+/// Triggers, and the token of the page behind them.
+pub(super) type Listed = (Vec<v1::Trigger>, String);
+
+/// From the leader of one partition after the other.
+impl Anywhere<v1::ListRequest> for TriggerHandler {
+    async fn anywhere(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<v1::ListResponse, Error> {
+        let part = |page_size, page_token| {
+            self.list_part(namespace, v1::ListRequest { page_size, page_token, ..message.clone() }, call)
+        };
+        let (triggers, next_page_token) = fill(message.page_size, message.page_token.clone(), call, part).await?;
+        Ok(v1::ListResponse { triggers, next_page_token })
+    }
+}
+
+/// Fills a page with the parts that the leaders of partitions answer. It ends where a part ends within its partition: the page is full then, or
+/// as many rows were read as one call may.
+pub(super) async fn fill<F>(
+    size: u32,
+    mut token: String,
+    call: Call,
+    part: impl Fn(u32, String) -> F,
+) -> Result<Listed, Error>
+where
+    F: Future<Output = Result<Listed, Error>>,
+{
+    // The first part refuses a wrong size, together with whatever else is wrong.
+    let (mut room, mut page) = (Room::of(Violations::new().page_size("page_size", size)), Vec::new());
+    loop {
+        let (triggers, next) = part(room.items as u32, token.clone()).await?;
+        if !triggers.iter().all(|trigger| room.takes(trigger)) && !page.is_empty() {
+            // The next page begins with this part.
+            return Ok((page, token));
+        }
+        page.extend(triggers);
+        token = next;
+        // A node that passed the call on fills the page itself. With many large partitions the caller must get a token in time.
+        if room.items == 0 || token.len() != PARTITION_CHARS || call.forwarded || call.left() < call.given / 2 {
+            return Ok((page, token));
+        }
+    }
+}
+
+impl TriggerHandler {
+    /// The part of a page that is in the partition of its token.
+    async fn list_part(&self, namespace: &str, message: v1::ListRequest, call: Call) -> Result<Listed, Error> {
+        let mut v = Violations::new();
+        let limit = v.page_size("page_size", message.page_size);
+        let query = query_of(&mut v, namespace.to_owned(), message.filter.clone().unwrap_or_default());
+        let partitions = self.node.partitions().len();
+        let at = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
+        v.finish(())?;
+        let partition = self.node.partition(at.partition)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok((answer.triggers, answer.next_page_token));
+        }
+        let query = ListQuery { limit, present: partition.present(), ..query };
+        let page = partition.read(|rows| read::list(rows, &query, at.after)).await?;
+        let places: Vec<Cursor> =
+            page.items.iter().map(|view| Cursor { lane: view.lane, position: view.position }).collect();
+        let (count, mut triggers) = (places.len(), Vec::new());
+        let last = Room::of(count).fill(&mut triggers, places.into_iter().zip(partition.shown(page.items).await));
+        let after = if triggers.len() < count { last } else { page.next };
+        Ok((triggers, at.next(after, partitions, |cursor| cursor.to_bytes().to_vec())))
+    }
+}
+
+/// Checks a filter.
+pub fn query_of(v: &mut Violations, namespace: String, filter: v1::TriggerFilter) -> ListQuery {
+    if !filter.topic.is_empty() {
+        v.topic("filter.topic", &filter.topic);
+    }
+    // Whoever asks for the canaries need not know where they are.
+    let namespace = if filter.topic == canary::TOPIC { canary::NAMESPACE.into() } else { namespace };
+    v.labels("filter.labels", &filter.labels);
+    ListQuery {
+        namespace,
+        topic: Some(filter.topic).filter(|topic| !topic.is_empty()),
+        states: states_of(v, "filter.states", &filter.states),
+        due_from: filter.due_from.map(|at| wire::moment_of(v, "filter.due_from", &at)),
+        due_to: filter.due_to.map(|at| wire::moment_of(v, "filter.due_to", &at)),
+        labels: filter.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
+        bytes: LISTED_BYTES_MAX,
+        ..ListQuery::default()
+    }
+}
+
+/// Where a page begins: in which partition, and after what in it. Opaque to clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PageToken<C> {
+    pub partition: u32,
+    pub after: Option<C>,
+}
+
+impl<C> PageToken<C> {
+    /// Reads a token; empty is the first page.
+    pub fn parse(
+        v: &mut Violations,
+        field: &str,
+        text: &str,
+        partitions: usize,
+        cursor: impl FnOnce(&[u8]) -> Option<C>,
+    ) -> PageToken<C> {
+        let first = PageToken { partition: 0, after: None };
+        if text.is_empty() {
+            return first;
+        }
+        let parse = || {
+            let bytes = hex::decode(text).ok()?;
+            let (partition, after) = bytes.split_first_chunk::<4>()?;
+            let partition = u32::from_be_bytes(*partition);
+            let after = if after.is_empty() { None } else { Some(cursor(after)?) };
+            ((partition as usize) < partitions).then_some(PageToken { partition, after })
+        };
+        parse().unwrap_or_else(|| {
+            v.push(field, "expected the next_page_token of an earlier answer");
+            first
+        })
+    }
+
+    /// The token behind a place of this partition, or else that of the next partition; empty behind the last.
+    pub fn next(self, after: Option<C>, partitions: usize, bytes: impl FnOnce(C) -> Vec<u8>) -> String {
+        let partition = self.partition + u32::from(after.is_none());
+        if (partition as usize) < partitions { PageToken { partition, after }.text(bytes) } else { String::new() }
+    }
+
+    /// Writes a token.
+    pub fn text(self, bytes: impl FnOnce(C) -> Vec<u8>) -> String {
+        let mut token = self.partition.to_be_bytes().to_vec();
+        token.extend(self.after.map(bytes).unwrap_or_default());
+        hex::encode(&token)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn parse(text: &str) -> Result<PageToken<Vec<u8>>, Error> {
+        let mut v = Violations::new();
+        let token = PageToken::parse(&mut v, "page_token", text, 4, |bytes| Some(bytes.to_vec()));
+        v.finish(token)
+    }
+
+    #[test]
+    fn tokens_come_back() {
+        for token in [PageToken { partition: 0, after: None }, PageToken { partition: 3, after: Some(vec![1, 2, 255]) }]
+        {
+            assert_eq!(parse(&token.clone().text(|bytes| bytes)).expect("ours"), token);
+        }
+        assert_eq!(parse("").expect("the first page"), PageToken { partition: 0, after: None });
+        assert!(parse("00000004").is_err(), "there are four partitions");
+    }
+
+    proptest! {
+        #[test]
+        fn no_text_makes_it_panic(text in ".*") {
+            let _ = parse(&text);
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! The calls that schedule, change, read and watch triggers and dead letters.
+
+pub mod dead_letters;
+mod debounce;
+pub(crate) mod fired;
+mod forecast;
+pub(crate) mod http_list;
+pub(crate) mod http_watch;
+pub mod list;
+mod propose;
+mod schedule_stream;
+mod service;
+mod transact;
+pub mod watch;
+
+use node::Node;
+
+/// Answers the calls about triggers.
+#[derive(Clone)]
+pub(crate) struct TriggerHandler {
+    pub node: Node,
+}
+
+rpc::handler!(TriggerHandler: SchedulerService, DeadLetterService);

@@ -1,0 +1,142 @@
+//! Checked Schedule requests on their way through the log: one alone, or many in bulk.
+
+use leader::entry::Commands;
+use node::error::Error;
+use node::leadership::proposer::AwaitedAll;
+use node::partition::Partition;
+use node::wire;
+use proto::v1;
+use scheduler::command::{Command, IfExists, Kind};
+use scheduler::read;
+use scheduler::reply::{Refusal, Reply};
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
+
+use crate::convert::{Scheduled, Sent};
+
+/// What a caller is told about one request.
+pub(super) type Answered = Result<v1::ScheduleResponse, Error>;
+
+/// Proposes one, and waits for its answer.
+pub(super) async fn one(partition: &Partition, scheduled: Scheduled) -> Answered {
+    if needs_upgrade(partition, &scheduled) {
+        return Err(Error::UpgradeUnfinished { partition: partition.number() });
+    }
+    let Scheduled { command, sent } = scheduled;
+    let asked = Asked { sent, namespace: command.namespace.clone(), id: command.id.clone() };
+    let awaited = partition.proposer().propose(Kind::Schedule(command))?;
+    asked.answer(partition, awaited.answer().await?.reply)
+}
+
+/// Whether it has a condition that apply would ignore at the level in force.
+pub(super) fn needs_upgrade(partition: &Partition, scheduled: &Scheduled) -> bool {
+    match scheduled.command.if_exists() {
+        IfExists::Same => false,
+        IfExists::Keep | IfExists::Replace => partition.writes_at() < LEVEL_CORRECTED,
+        IfExists::Restart => partition.writes_at() < LEVEL_CONTROL,
+    }
+}
+
+/// Returns the response to a Schedule that was not rejected, with the present state of the trigger.
+pub(super) fn response(partition: &Partition, namespace: String, id: String, reply: Reply) -> Answered {
+    let mut response = wire::schedule_response(partition.number(), namespace, id, reply)?;
+    // A replay has the receipt of the first request. The write has succeeded, so a failed read leaves the state unset.
+    if response.replayed {
+        let found = partition.find_local(|rows| read::get(rows, &response.namespace, &response.id));
+        response.set_state(found.ok().flatten().map(|view| wire::state(view.state)).unwrap_or_default());
+    }
+    Ok(response)
+}
+
+/// What is kept of a request to answer it.
+struct Asked {
+    sent: Sent,
+    namespace: String,
+    id: String,
+}
+
+impl Asked {
+    fn answer(self, partition: &Partition, reply: Reply) -> Answered {
+        let reply = match reply {
+            Reply::Refused(refusal) => self
+                .first_reply(partition, &refusal)?
+                .ok_or(Error::Refused { partition: partition.number(), refusal })?,
+            reply => reply,
+        };
+        response(partition, self.namespace, self.id, reply)
+    }
+
+    /// The first reply, if the id was taken by the same request with its defaults said another way.
+    fn first_reply(&self, partition: &Partition, refusal: &Refusal) -> Result<Option<Reply>, Error> {
+        if !matches!(refusal, Refusal::AlreadyExists(_)) {
+            return Ok(None);
+        }
+        let found = partition.find_local(|rows| read::first_reply(rows, &self.namespace, &self.id))?;
+        let key = partition.keyring().key(&self.namespace).ok();
+        Ok(found.filter(|(fingerprint, _)| self.sent.may_be(*fingerprint, key.as_ref())).map(|(_, first)| first))
+    }
+}
+
+/// Requests of one call or stream, each with a tag of the caller's. Those of a partition share an item of its queue and keep their order.
+pub(super) struct Bulk<T>(Vec<(Commands, Group<T>)>);
+
+struct Group<T> {
+    partition: Partition,
+    requests: Vec<(T, Asked)>,
+}
+
+/// Requests of a [`Bulk`] that go into one entry.
+pub(super) struct Queued<T> {
+    group: Group<T>,
+    awaited: Result<AwaitedAll, Error>,
+}
+
+impl<T> Bulk<T> {
+    pub(super) fn new() -> Bulk<T> {
+        Bulk(Vec::new())
+    }
+
+    /// Adds a request for a partition that this node leads, in a namespace that needs no [`Intake`](node::admission::Intake).
+    /// The caller has ruled out [`needs_upgrade`].
+    pub(super) fn add(&mut self, partition: &Partition, Scheduled { command, sent }: Scheduled, tag: T) {
+        let (command, bytes_max) =
+            (Command { kind: Some(Kind::Schedule(command)) }, partition.proposer().bulk_bytes_max());
+        let open = self.0.iter().rposition(|(_, group)| group.partition.number() == partition.number());
+        let place = open.filter(|place| self.0[*place].0.push(&command, bytes_max)).unwrap_or_else(|| {
+            let mut commands = Commands::default();
+            commands.push(&command, bytes_max);
+            self.0.push((commands, Group { partition: partition.clone(), requests: Vec::new() }));
+            self.0.len() - 1
+        });
+        let Some(Kind::Schedule(command)) = command.kind else { unreachable!("it was made above") };
+        self.0[place].1.requests.push((tag, Asked { sent, namespace: command.namespace, id: command.id }));
+    }
+
+    /// Queues all, so that they share entries.
+    pub(super) fn propose(self) -> Vec<Queued<T>> {
+        let propose = |(commands, group): (Commands, Group<T>)| Queued {
+            awaited: group.partition.proposer().propose_all(commands),
+            group,
+        };
+        self.0.into_iter().map(propose).collect()
+    }
+}
+
+impl<T> Queued<T> {
+    /// Waits for the entry, or fails with `give_up`, and tells each request its answer.
+    pub(super) async fn finish(self, give_up: impl Future<Output = Error>, mut tell: impl FnMut(T, Answered)) {
+        let Queued { group: Group { partition, requests }, awaited } = self;
+        let replies = tokio::select! {
+            biased;
+            replies = async { awaited?.replies().await } => replies,
+            error = give_up => Err(error),
+        };
+        match replies {
+            Ok(replies) => {
+                for ((tag, asked), reply) in requests.into_iter().zip(replies) {
+                    tell(tag, asked.answer(&partition, reply));
+                }
+            }
+            Err(error) => requests.into_iter().for_each(|(tag, _)| tell(tag, Err(error.clone()))),
+        }
+    }
+}

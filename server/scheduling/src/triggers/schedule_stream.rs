@@ -1,0 +1,123 @@
+//! ScheduleStream: items that have arrived together are proposed in bulk, and each is answered as soon as its entry is applied.
+
+use futures::FutureExt;
+use node::admission::Intake;
+use node::call::Call;
+use node::error::Error;
+use node::wire::status;
+use proto::v1;
+use rpc::auth::caller::Caller;
+use rpc::calls::{Answers, Lead};
+use scheduler::upgrade::LEVEL_FIRST;
+use tokio::sync::mpsc::{self, OwnedPermit};
+use tokio_stream::StreamExt;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Status, Streaming};
+
+use super::TriggerHandler;
+use super::propose::{Answered, Bulk};
+use super::service::{level_needed, missing_answer, with_id, within};
+use crate::convert;
+
+/// Items of a stream that may be unanswered.
+const UNANSWERED_MAX: usize = 8_192;
+/// Items that are read before they are proposed.
+const AT_ONCE: usize = 512;
+
+type Room = OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>;
+
+/// Where the answer to an item goes.
+struct Slot {
+    sequence: u64,
+    room: Room,
+}
+
+impl Slot {
+    fn send(self, answer: Answered) {
+        use v1::schedule_stream_response::Result as Item;
+        let result = answer.map_or_else(|error| Item::Error(status::rpc_status(error)), Item::Ok);
+        self.room.send(Ok(v1::ScheduleStreamResponse { sequence: self.sequence, result: Some(result) }));
+    }
+
+    /// With the whole path of wrong fields.
+    fn send_of_item(self, answer: Answered) {
+        self.send(answer.map_err(|error| within("item.", error)));
+    }
+}
+
+impl TriggerHandler {
+    pub(super) fn schedule_each(
+        &self,
+        request: Request<Streaming<v1::ScheduleStreamRequest>>,
+    ) -> Answers<v1::ScheduleStreamResponse> {
+        let call = Call::of_item(request.metadata(), self.node.config().call_timeout);
+        let caller = Caller::of(request.extensions());
+        let mut items = request.into_inner();
+        let handler = self.clone();
+        let (answers, stream) = mpsc::channel(UNANSWERED_MAX);
+        tokio::spawn(async move {
+            let mut is_open = true;
+            while is_open {
+                // Room for the answer is taken before an item is read, so that a caller who does not take answers is not read from either.
+                let Ok(room) = answers.clone().reserve_owned().await else { return };
+                let item = tokio::select! {
+                    item = items.next() => item,
+                    () = handler.node.stopping() => {
+                        room.send(Err(Status::from(Error::ShuttingDown)));
+                        return;
+                    }
+                };
+                let arrived = std::iter::from_fn(|| {
+                    let room = answers.clone().try_reserve_owned().ok()?;
+                    Some((items.next().now_or_never()?, room))
+                });
+                let (mut bulk, call) = (Bulk::new(), call.renewed());
+                for (item, room) in std::iter::once((item, room)).chain(arrived).take(AT_ONCE) {
+                    // The caller ended or broke off; what is under way still gets its answers.
+                    let Some(Ok(item)) = item else {
+                        is_open = false;
+                        break;
+                    };
+                    handler.schedule_item(item.item, Slot { sequence: item.sequence, room }, &caller, call, &mut bulk);
+                }
+                for queued in bulk.propose() {
+                    let too_late = tokio::time::sleep(call.left()).map(|()| missing_answer());
+                    tokio::spawn(queued.finish(too_late, Slot::send_of_item));
+                }
+            }
+        });
+        Box::pin(ReceiverStream::new(stream))
+    }
+
+    /// Adds an item to `bulk`. One that is for another leader, or has to be sealed or counted, gets a call of its own.
+    fn schedule_item(
+        &self,
+        item: Option<v1::ScheduleRequest>,
+        slot: Slot,
+        caller: &Caller,
+        call: Call,
+        bulk: &mut Bulk<Slot>,
+    ) {
+        let Some(message) = item.map(with_id) else {
+            return slot.send(Err(Error::invalid("item", "expected a request, got none")));
+        };
+        if let Err(error) = caller.check_namespace(&message.namespace) {
+            return slot.send(Err(error));
+        }
+        let (namespace, partition) = self.place_of(&message);
+        let level = level_needed(&message);
+        let needs_upgrade = level > LEVEL_FIRST && partition.writes_at() < level;
+        if partition.leads() && Intake::is_needless(&self.node, partition, namespace, &message.topic) && !needs_upgrade
+        {
+            return match convert::schedule(message, self.node.zones(), "") {
+                Ok(scheduled) => bulk.add(partition, scheduled, slot),
+                Err(error) => slot.send_of_item(Err(error)),
+            };
+        }
+        let handler = self.clone();
+        tokio::spawn(async move {
+            let answer = tokio::time::timeout(call.left(), handler.ask(message, call)).await;
+            slot.send_of_item(answer.unwrap_or_else(|_| Err(missing_answer())));
+        });
+    }
+}

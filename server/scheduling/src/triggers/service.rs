@@ -1,0 +1,321 @@
+//! SchedulerService: schedule, cancel, reschedule, run now, get, and their batches.
+
+use std::collections::BTreeMap;
+
+use node::admission::Intake;
+use node::call::Call;
+use node::error::{Error, unexpected};
+use node::partition::Partition;
+use node::validate::{DEFAULT_NAMESPACE, Violations};
+use node::wire::{self, status};
+use proto::v1;
+use proto::v1::scheduler_service_client::SchedulerServiceClient;
+use proto::v1::scheduler_service_server::SchedulerService;
+use rpc::auth::caller::Caller;
+use rpc::calls::{self, Answers, At, Lead};
+use scheduler::command::Kind;
+use scheduler::read;
+use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::TriggerHandler;
+use super::propose::{self, Bulk};
+use crate::convert;
+
+#[tonic::async_trait]
+impl SchedulerService for TriggerHandler {
+    async fn batch_schedule(
+        &self,
+        request: Request<v1::BatchScheduleRequest>,
+    ) -> Result<Response<v1::BatchScheduleResponse>, Status> {
+        let caller = Caller::of(request.extensions());
+        request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
+        calls::answer(&self.node, "BatchSchedule", request, async |message, call| {
+            self.schedule_batch(message, call).await
+        })
+        .await
+    }
+
+    async fn schedule_stream(
+        &self,
+        request: Request<Streaming<v1::ScheduleStreamRequest>>,
+    ) -> Result<Response<Answers<v1::ScheduleStreamResponse>>, Status> {
+        Ok(Response::new(self.schedule_each(request)))
+    }
+
+    async fn batch_cancel(
+        &self,
+        request: Request<v1::BatchCancelRequest>,
+    ) -> Result<Response<v1::BatchCancelResponse>, Status> {
+        let caller = Caller::of(request.extensions());
+        request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
+        calls::answer(&self.node, "BatchCancel", request, async |message, call| self.cancel_batch(message, call).await)
+            .await
+    }
+
+    async fn watch(&self, request: Request<v1::WatchRequest>) -> Result<Response<Answers<v1::WatchResponse>>, Status> {
+        Caller::of(request.extensions()).check_namespace(&request.get_ref().namespace)?;
+        let stream = self.watch_triggers(request.into_inner()).map_err(Status::from)?;
+        Ok(Response::new(stream))
+    }
+}
+
+impl TriggerHandler {
+    /// Schedules in a partition that this node leads.
+    async fn schedule_one(
+        &self,
+        partition: &Partition,
+        message: v1::ScheduleRequest,
+        prefix: &str,
+    ) -> Result<v1::ScheduleResponse, Error> {
+        let mut scheduled = convert::schedule(message, self.node.zones(), prefix)?;
+        let namespace = scheduled.command.namespace.clone();
+        let intake = Intake::of(&self.node, partition, &namespace).await?;
+        intake.check_schedule(prefix, &scheduled.command)?;
+        intake.seal_schedule(&mut scheduled.command)?;
+        let _admission = intake.admit_schedules(&[&scheduled.command]).await?;
+        propose::one(partition, scheduled).await
+    }
+
+    /// The namespace and partition of a request that has an id.
+    pub(super) fn place_of<'m>(&self, message: &'m v1::ScheduleRequest) -> (&'m str, &Partition) {
+        let namespace = if message.namespace.is_empty() { DEFAULT_NAMESPACE } else { &message.namespace };
+        (namespace, self.node.partition_of(namespace, &message.id))
+    }
+
+    async fn schedule_batch(
+        &self,
+        message: v1::BatchScheduleRequest,
+        call: Call,
+    ) -> Result<v1::BatchScheduleResponse, Error> {
+        let mut v = Violations::new();
+        v.batch("items", message.items.len());
+        v.finish(())?;
+        let mut results: Vec<Option<Result<v1::ScheduleResponse, Error>>> = Vec::new();
+        results.resize_with(message.items.len(), || None);
+        let mut bulk = Bulk::new();
+        let mut checked = Vec::new();
+        let mut elsewhere: BTreeMap<String, Vec<(usize, v1::ScheduleRequest)>> = BTreeMap::new();
+        for (place, item) in message.items.into_iter().enumerate() {
+            let mut item = with_id(item);
+            call.fill_traceparent(&mut item.traceparent);
+            let (namespace, partition) = self.place_of(&item);
+            let leads = partition.proposer().is_leading();
+            if leads && !Intake::is_needless(&self.node, partition, namespace, &item.topic) {
+                // Side by side, because an item at a quota waits for the answers to those before it.
+                checked.push(Box::pin(async move {
+                    (place, self.schedule_one(partition, item, &format!("items[{place}].")).await)
+                }));
+            } else if leads {
+                match convert::schedule(item, self.node.zones(), "") {
+                    Ok(scheduled) if propose::needs_upgrade(partition, &scheduled) => {
+                        results[place] = Some(Err(Error::UpgradeUnfinished { partition: partition.number() }));
+                    }
+                    Ok(scheduled) => bulk.add(partition, scheduled, place),
+                    Err(error) => results[place] = Some(Err(within(&format!("items[{place}]."), error))),
+                }
+            } else if self.node.levels().has_build_below(level_needed(&item)) {
+                results[place] = Some(Err(Error::UpgradeUnfinished { partition: partition.number() }));
+            } else {
+                let error = partition.not_leader();
+                match call.pass_on_to(&error) {
+                    Some(leader) => elsewhere.entry(leader).or_default().push((place, item)),
+                    None => results[place] = Some(Err(error)),
+                }
+            }
+        }
+        let queued = bulk.propose();
+        let passed_on = elsewhere.into_iter().map(|(leader, items)| async move {
+            let (places, items): (Vec<usize>, Vec<v1::ScheduleRequest>) = items.into_iter().unzip();
+            let answer = self.pass_batch_on(&leader, v1::BatchScheduleRequest { items }, call).await;
+            (places, answer)
+        });
+        // One after the other: all are under way, and who waits for the first is not woken by each of the others.
+        let here = async {
+            for group in queued {
+                group.finish(std::future::pending(), |place, result| results[place] = Some(result)).await;
+            }
+        };
+        let (passed_on, (), checked) =
+            tokio::join!(futures::future::join_all(passed_on), here, futures::future::join_all(checked));
+        for (place, result) in checked {
+            results[place] = Some(result);
+        }
+        let mut statuses: BTreeMap<usize, proto::RpcStatus> = BTreeMap::new();
+        for (places, answer) in passed_on {
+            match answer {
+                Ok(answer) => {
+                    for (place, item) in places.into_iter().zip(answer.results) {
+                        use v1::batch_schedule_result::Result as Item;
+                        match item.result {
+                            Some(Item::Ok(ok)) => results[place] = Some(Ok(ok)),
+                            Some(Item::Error(error)) => {
+                                statuses.insert(place, error);
+                            }
+                            None => {}
+                        }
+                    }
+                }
+                Err(error) => places.into_iter().for_each(|place| results[place] = Some(Err(error.clone()))),
+            }
+        }
+        let results = results.into_iter().enumerate().map(|(place, result)| {
+            use v1::batch_schedule_result::Result as Item;
+            let item = match (statuses.remove(&place), result) {
+                (Some(status), _) => Item::Error(status),
+                (None, Some(Ok(ok))) => Item::Ok(ok),
+                (None, Some(Err(error))) => Item::Error(status::rpc_status(error)),
+                (None, None) => Item::Error(status::rpc_status(missing_answer())),
+            };
+            v1::BatchScheduleResult { result: Some(item) }
+        });
+        Ok(v1::BatchScheduleResponse { results: results.collect() })
+    }
+
+    async fn pass_batch_on(
+        &self,
+        leader: &str,
+        message: v1::BatchScheduleRequest,
+        call: Call,
+    ) -> Result<v1::BatchScheduleResponse, Error> {
+        let channel = self.node.forwarder().channel(leader)?;
+        let size = self.node.config().message_bytes_max;
+        let mut client = SchedulerServiceClient::new(channel).max_decoding_message_size(size);
+        let answer = client.batch_schedule(call.passed_on(message)).await;
+        answer.map(Response::into_inner).map_err(node::cluster::forward::failed)
+    }
+
+    async fn cancel_batch(
+        &self,
+        message: v1::BatchCancelRequest,
+        call: Call,
+    ) -> Result<v1::BatchCancelResponse, Error> {
+        let mut v = Violations::new();
+        v.batch("items", message.items.len());
+        v.finish(())?;
+        // Polled in order, so that all are queued before any is answered.
+        let items = message.items.into_iter().map(|item| self.ask(item, call));
+        let results = futures::future::join_all(items).await.into_iter().enumerate().map(|(place, result)| {
+            use v1::batch_cancel_result::Result as Item;
+            let item = match result {
+                Ok(ok) => Item::Ok(ok),
+                Err(error) => Item::Error(status::rpc_status(within(&format!("items[{place}]."), error))),
+            };
+            v1::BatchCancelResult { result: Some(item) }
+        });
+        Ok(v1::BatchCancelResponse { results: results.collect() })
+    }
+}
+
+impl Lead<v1::ScheduleRequest> for TriggerHandler {
+    async fn lead(&self, at: At<'_>, mut message: v1::ScheduleRequest) -> Result<v1::ScheduleResponse, Error> {
+        at.call.fill_traceparent(&mut message.traceparent);
+        self.schedule_one(at.partition, message, "").await
+    }
+
+    fn level_needed(message: &v1::ScheduleRequest) -> u32 {
+        level_needed(message)
+    }
+}
+
+impl Lead<v1::CancelRequest> for TriggerHandler {
+    async fn lead(&self, at: At<'_>, message: v1::CancelRequest) -> Result<v1::CancelResponse, Error> {
+        match at.partition.decide(Kind::Cancel(convert::cancel(message, "")?)).await? {
+            Reply::Ended(receipt) => {
+                Ok(v1::CancelResponse { receipt: Some(wire::receipt(at.partition.number(), &receipt)) })
+            }
+            other => Err(unexpected("Cancel", other)),
+        }
+    }
+}
+
+impl Lead<v1::RescheduleRequest> for TriggerHandler {
+    async fn lead(&self, at: At<'_>, message: v1::RescheduleRequest) -> Result<v1::RescheduleResponse, Error> {
+        let command = convert::reschedule(message, self.node.zones())?;
+        let local = command.local.clone();
+        match at.partition.decide(Kind::Reschedule(command)).await? {
+            Reply::Moved(receipt) => Ok(v1::RescheduleResponse {
+                due: Some(wire::moment(receipt.due)),
+                generation: receipt.generation.number(),
+                receipt: Some(wire::receipt(at.partition.number(), &receipt)),
+                local_time: local.map(wire::local_time),
+            }),
+            other => Err(unexpected("Reschedule", other)),
+        }
+    }
+}
+
+impl Lead<v1::RunNowRequest> for TriggerHandler {
+    async fn lead(&self, at: At<'_>, message: v1::RunNowRequest) -> Result<v1::RunNowResponse, Error> {
+        match at.partition.decide(Kind::RunNow(convert::run_now(message)?)).await? {
+            Reply::Moved(receipt) => Ok(v1::RunNowResponse {
+                generation: receipt.generation.number(),
+                receipt: Some(wire::receipt(at.partition.number(), &receipt)),
+            }),
+            other => Err(unexpected("RunNow", other)),
+        }
+    }
+}
+
+impl Lead<v1::GetRequest> for TriggerHandler {
+    async fn lead(&self, at: At<'_>, message: v1::GetRequest) -> Result<v1::GetResponse, Error> {
+        let mut v = Violations::new();
+        v.id("id", &message.id);
+        v.finish(())?;
+        let found =
+            at.partition.find(|rows| read::get_at(rows, at.namespace, &message.id, at.partition.present())).await?;
+        let view = found.ok_or(Error::Refused { partition: at.partition.number(), refusal: Refusal::NotFound })?;
+        Ok(v1::GetResponse { trigger: at.partition.shown(vec![view]).await.pop() })
+    }
+}
+
+/// What is wrong with the fields of an item, with their whole path.
+pub(super) fn within(item: &str, error: Error) -> Error {
+    match error {
+        Error::Invalid(mut found) => {
+            found.iter_mut().for_each(|one| one.field = format!("{item}{}", one.field));
+            Error::Invalid(found)
+        }
+        error => error,
+    }
+}
+
+/// Returns the feature level that the request's `if_exists` needs.
+pub(super) fn level_needed(message: &v1::ScheduleRequest) -> u32 {
+    match message.if_exists() {
+        v1::IfExists::Unspecified | v1::IfExists::Same => LEVEL_FIRST,
+        v1::IfExists::Keep | v1::IfExists::Replace => LEVEL_CORRECTED,
+        v1::IfExists::Restart => LEVEL_CONTROL,
+    }
+}
+
+pub(super) fn with_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
+    if message.id.is_empty() && !message.restarts() {
+        message.id = uuid::Uuid::now_v7().to_string();
+    }
+    message
+}
+
+pub(super) fn missing_answer() -> Error {
+    Error::OutcomeUnknown { reason: "no answer in time".into() }
+}
+
+/// The states of the core that a public state stands for.
+pub(crate) fn states_of(v: &mut Violations, field: &str, states: &[i32]) -> Vec<Outcome> {
+    let mut found = Vec::new();
+    for (place, state) in states.iter().enumerate() {
+        match v1::TriggerState::try_from(*state) {
+            Ok(v1::TriggerState::Scheduled) => found.push(Outcome::Scheduled),
+            Ok(v1::TriggerState::Fired) => found.extend([Outcome::Fired, Outcome::Retrying]),
+            Ok(v1::TriggerState::Completed) => found.push(Outcome::Completed),
+            Ok(v1::TriggerState::DeadLettered) => found.push(Outcome::DeadLettered),
+            Ok(v1::TriggerState::Cancelled) => found.push(Outcome::Cancelled),
+            Ok(v1::TriggerState::Aborted) => found.push(Outcome::Aborted),
+            Ok(v1::TriggerState::Unspecified) | Err(_) => {
+                v.push(&format!("{field}[{place}]"), format!("expected a number of TriggerState, got {state}"));
+            }
+        }
+    }
+    found
+}

@@ -1,0 +1,95 @@
+//! Transact: several changes of triggers with one tag, all or none.
+
+use node::admission::Intake;
+use node::error::{Error, unexpected};
+use node::wire;
+use proto::v1;
+use proto::v1::operation_result::Result as Answer;
+use rpc::calls::{At, Lead};
+use scheduler::command::{Change, Kind, LocalTime, Operation};
+use scheduler::reply::Reply;
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+use super::service::level_needed;
+use super::{TriggerHandler, propose};
+use crate::convert;
+
+impl Lead<v1::TransactRequest> for TriggerHandler {
+    async fn lead(&self, at: At<'_>, mut message: v1::TransactRequest) -> Result<v1::TransactResponse, Error> {
+        at.call.fill_traceparent(&mut message.traceparent);
+        let level = <Self as Lead<v1::TransactRequest>>::level_needed(&message);
+        let mut command = convert::transact(message, self.node.zones())?;
+        if at.partition.writes_at() < level {
+            return Err(Error::UpgradeUnfinished { partition: at.partition.number() });
+        }
+        let intake = Intake::of(&self.node, at.partition, at.namespace).await?;
+        let mut schedules = Vec::new();
+        for (index, operation) in command.operations.iter_mut().enumerate() {
+            if let Some(Change::Schedule(schedule)) = &mut operation.change {
+                intake.check_schedule(&format!("operations[{index}].schedule."), schedule)?;
+                intake.seal_operation(schedule)?;
+                schedules.push(&*schedule);
+            }
+        }
+        let _admission = intake.admit_schedules(&schedules).await?;
+        let asked: Vec<Asked> = command.operations.iter().filter_map(Asked::of).collect();
+        match at.partition.decide(Kind::Transact(command)).await? {
+            Reply::Transacted { replies, replayed } => {
+                let results = asked.into_iter().zip(replies).map(|(asked, reply)| asked.result(at, reply));
+                Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
+            }
+            other => Err(unexpected("Transact", other)),
+        }
+    }
+
+    fn level_needed(message: &v1::TransactRequest) -> u32 {
+        let schedules = message.operations.iter().filter_map(|operation| match &operation.operation {
+            Some(v1::operation::Operation::Schedule(request)) => Some(level_needed(request)),
+            _ => None,
+        });
+        schedules.fold(LEVEL_CORRECTED, u32::max)
+    }
+}
+
+/// What the result of an operation needs beside its reply.
+enum Asked {
+    Schedule { id: String },
+    Cancel,
+    Reschedule { local: Option<LocalTime> },
+    RunNow,
+}
+
+impl Asked {
+    fn of(operation: &Operation) -> Option<Asked> {
+        Some(match operation.change.as_ref()? {
+            Change::Schedule(command) => Asked::Schedule { id: command.id.clone() },
+            Change::Cancel(_) => Asked::Cancel,
+            Change::Reschedule(command) => Asked::Reschedule { local: command.local.clone() },
+            Change::RunNow(_) => Asked::RunNow,
+        })
+    }
+
+    fn result(self, at: At<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
+        let partition = at.partition.number();
+        let answer = match (self, reply) {
+            (Asked::Schedule { id }, reply) => {
+                Answer::Schedule(propose::response(at.partition, at.namespace.to_owned(), id, reply)?)
+            }
+            (Asked::Cancel, Reply::Ended(receipt)) => {
+                Answer::Cancel(v1::CancelResponse { receipt: Some(wire::receipt(partition, &receipt)) })
+            }
+            (Asked::Reschedule { local }, Reply::Moved(receipt)) => Answer::Reschedule(v1::RescheduleResponse {
+                due: Some(wire::moment(receipt.due)),
+                generation: receipt.generation.number(),
+                receipt: Some(wire::receipt(partition, &receipt)),
+                local_time: local.map(wire::local_time),
+            }),
+            (Asked::RunNow, Reply::Moved(receipt)) => Answer::RunNow(v1::RunNowResponse {
+                generation: receipt.generation.number(),
+                receipt: Some(wire::receipt(partition, &receipt)),
+            }),
+            (_, other) => return Err(unexpected("an operation", other)),
+        };
+        Ok(v1::OperationResult { result: Some(answer) })
+    }
+}

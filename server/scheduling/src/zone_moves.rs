@@ -1,0 +1,192 @@
+//! After an update of the zone data, leaders move what waits for a local time whose moment has changed.
+
+use std::time::Duration;
+
+use domain::gift::{self, LocalGift, Move, Moves};
+use domain::series::Series;
+use domain::{keys, stored};
+use futures::future::try_join_all;
+use node::Node;
+use node::error::Error;
+use node::partition::Partition;
+use node::time::zones::Zones;
+use node::validate::RESERVED;
+use scheduler::command::{Kind, LocalTime, Reschedule, When};
+use scheduler::read::{self, LocalTrigger};
+use scheduler::reply::Reply;
+use scheduler::upgrade::LEVEL_CORRECTED;
+
+/// Rows of one read, and so the most commands that wait for an answer.
+const PAGE_ROWS: usize = 1_000;
+/// Fewer of series: each takes a calculation of dates.
+const SERIES_PAGE_ROWS: usize = 200;
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// How many of those that cannot be resolved are named in the log, in one pass.
+const NAMED_MAX: u64 = 100;
+
+/// Makes a pass in each term that this node leads, until it has made one while all nodes had the same zone data.
+pub(crate) async fn run(node: Node, partition: Partition) {
+    let (mut terms, mut settled) = (partition.dispatchers(), None);
+    loop {
+        let leads = terms.borrow_and_update().is_some();
+        // Only leaders resolve local times, so older data has no effect for as long as this term lasts.
+        let agreement = node::health::warnings::zone_agreement(&node);
+        if leads && (agreement.is_none() || agreement != settled) {
+            tokio::select! {
+                () = until_passed(&node, &partition) => settled = agreement,
+                Ok(()) = terms.changed() => continue,
+            }
+        }
+        if terms.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn until_passed(node: &Node, partition: &Partition) {
+    let number = partition.number();
+    let mut pass = Pass { node, partition, zones: node.zones(), moved: 0, unresolved: 0 };
+    loop {
+        if partition.writes_at() >= LEVEL_CORRECTED {
+            match pass.all().await {
+                Ok(()) => break,
+                Err(error) => tracing::debug!(partition = number, %error, "moves to new zone data are tried again"),
+            }
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+    let Pass { zones, moved, unresolved, .. } = pass;
+    if moved + unresolved > 0 {
+        tracing::info!(
+            partition = number,
+            version = zones.version(),
+            moved,
+            unresolved,
+            "local times follow new zone data"
+        );
+    }
+}
+
+/// One look at everything that waits in a partition. What has moved has the new version, so a pass can be repeated.
+struct Pass<'a> {
+    node: &'a Node,
+    partition: &'a Partition,
+    zones: &'a Zones,
+    moved: u64,
+    unresolved: u64,
+}
+
+impl Pass<'_> {
+    async fn all(&mut self) -> Result<(), Error> {
+        self.partition.barrier().await?;
+        self.gifts().await?;
+        self.triggers().await?;
+        self.series().await
+    }
+
+    async fn series(&mut self) -> Result<(), Error> {
+        let (node, partition, mut from) = (self.node, self.partition, None::<Vec<u8>>);
+        // A series stores no version, so nothing else keeps older data from moving it back.
+        if node::health::warnings::zone_versions(node).keys().any(|other| is_newer(other, self.zones.version())) {
+            return Ok(());
+        }
+        loop {
+            let (page, next) = partition.read_local(|rows| {
+                stored::page::<Series>(rows, "series", keys::SERIES, from.as_deref(), SERIES_PAGE_ROWS)
+            })?;
+            let mut awaited = Vec::new();
+            for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
+                awaited.push(async move {
+                    match crate::series::recalculate(node, partition, &namespace, &series.id).await {
+                        // It was deleted meanwhile, or its zone is not known here, which its timer reports.
+                        Err(Error::Domain { .. } | Error::Invalid(_)) => Ok(0),
+                        moved => moved.map(u64::from),
+                    }
+                });
+            }
+            self.moved += try_join_all(awaited).await?.into_iter().sum::<u64>();
+            from = next;
+            if from.is_none() {
+                return Ok(());
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    async fn triggers(&mut self) -> Result<(), Error> {
+        let mut after = None;
+        loop {
+            let (page, next) = self.partition.read_local(|rows| read::local_triggers(rows, after, PAGE_ROWS))?;
+            let mut awaited = Vec::new();
+            // The server's own triggers move with what they belong to.
+            for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(RESERVED)) {
+                let LocalTrigger { namespace, id, generation, resolved, local } = trigger;
+                if let Some((to, local)) = self.changed(&namespace, &id, resolved.as_millis(), local) {
+                    let (expected_generation, when, local) = (generation.number(), Some(When::At(to)), Some(local));
+                    let command =
+                        Reschedule { namespace, id, expected_generation, when, local, ..Reschedule::default() };
+                    awaited.push(self.partition.proposer().propose(Kind::Reschedule(command))?.answer());
+                }
+            }
+            // One that is refused has fired or was changed meanwhile.
+            let answers = try_join_all(awaited).await?;
+            self.moved += answers.iter().filter(|answer| matches!(answer.reply, Reply::Moved(_))).count() as u64;
+            after = next;
+            if after.is_none() {
+                return Ok(());
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    async fn gifts(&mut self) -> Result<(), Error> {
+        let (partition, mut from) = (self.partition, None::<Vec<u8>>);
+        loop {
+            let (page, next) = partition.read_local(|rows| gift::local_gifts(rows, from.as_deref(), PAGE_ROWS))?;
+            let mut awaited = Vec::new();
+            for LocalGift { namespace, id, send_at, local } in page {
+                if let Some((to, local)) = self.changed(&namespace, &id, send_at, local) {
+                    let command = Move { gift: id, from: send_at, to, local: Some(local) };
+                    awaited.push(async move {
+                        match partition.commit_as::<Moves>(&namespace, command).await {
+                            // Such as a gift that was withdrawn meanwhile.
+                            Err(Error::Domain { .. }) => Ok(0),
+                            answer => answer.map(|answered| u64::from(answered.answer)),
+                        }
+                    });
+                }
+            }
+            self.moved += try_join_all(awaited).await?.into_iter().sum::<u64>();
+            from = next;
+            if from.is_none() {
+                return Ok(());
+            }
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// The new moment of a local time, if this node's data is newer than what resolved it, and disagrees.
+    fn changed(&mut self, namespace: &str, id: &str, at: u64, local: LocalTime) -> Option<(u64, LocalTime)> {
+        if !is_newer(self.zones.version(), &local.tzdb) {
+            return None;
+        }
+        match self.zones.resolve(&local.date_time, &local.zone, local.policy as i32) {
+            // A zone that the directory lacks comes from the built-in data, with its version.
+            Ok(found) => (found.moment.as_millis() != at && is_newer(&found.tzdb, &local.tzdb))
+                .then(|| (found.moment.as_millis(), LocalTime { tzdb: found.tzdb, ..local })),
+            Err(error) => {
+                self.unresolved += 1;
+                if self.unresolved <= NAMED_MAX {
+                    tracing::warn!(namespace, id, %error, "the new zone data refuses a local time; it keeps its old moment");
+                }
+                None
+            }
+        }
+    }
+}
+
+/// Versions such as `2026e` sort by age. The first release stored a word where it found no version.
+fn is_newer(version: &str, than: &str) -> bool {
+    let dated = |version: &str| version.starts_with(|first: char| first.is_ascii_digit());
+    (dated(version), version) > (dated(than), than)
+}

@@ -1,0 +1,399 @@
+//! ClusterService: how the cluster is, and steering it.
+
+use std::time::Duration;
+
+use node::call::Call;
+use node::cluster::{partition_list, replace_commands, wrong_state};
+use node::error::Error;
+use node::health::alarms;
+use node::health::report::{self, Survey};
+use node::leadership::canary;
+use node::leadership::dispatch::{self, Standing};
+use node::metrics::lateness;
+use node::partition::Partition;
+use node::partition::backlog::{self, Backlog};
+use node::validate::Violations;
+use node::{Node, wire};
+use proto::admin::v1;
+use proto::admin::v1::cluster_service_client::ClusterServiceClient;
+use proto::admin::v1::cluster_service_server::ClusterService;
+use rpc::calls::Anywhere;
+use scheduler::machine::FEATURE_LEVEL;
+use scheduler::read;
+use scheduler::time::{Delay, Timestamp};
+use tonic::{Request, Response, Status};
+
+use super::AdminHandler;
+
+/// How long a change of members may take.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Late triggers in an answer that does not say how many.
+const LATE_DEFAULT: u32 = 100;
+/// Most late triggers in an answer.
+const LATE_MAX: u32 = 10_000;
+/// How long another node may take to say what was late.
+const LATE_WITHIN: Duration = Duration::from_secs(2);
+
+/// The fields of a partition's status that need a running replica on this node.
+const REPLICA_FIELDS: &[&str] = &[
+    "term",
+    "last_log_index",
+    "committed_index",
+    "applied_index",
+    "snapshot_index",
+    "purged_index",
+    "watermark",
+    "voters",
+    "learners",
+];
+/// The fields that are read from its rows.
+const COUNT_FIELDS: &[&str] = &["scheduled", "fired", "dead_lettered", "completed_total"];
+/// The fields that only the leader's dispatcher knows.
+const DISPATCHER_FIELDS: &[&str] = &["in_flight", "oldest_overdue", "lateness"];
+/// The fields that the leader reports to other nodes.
+const REPORTED_FIELDS: &[&str] = &["lag", "clock_hold"];
+
+#[tonic::async_trait]
+impl ClusterService for AdminHandler {
+    async fn add_node(&self, request: Request<v1::AddNodeRequest>) -> Result<Response<v1::AddNodeResponse>, Status> {
+        let call = Call::of_item(request.metadata(), CHANGE_TIMEOUT);
+        let message = request.into_inner();
+        let mut v = Violations::new();
+        v.require((1..=u64::from(u32::MAX >> 1)).contains(&message.node), "node", || {
+            format!("expected a number from 1 to 2147483647, got {}", message.node)
+        });
+        for (field, address) in [("endpoint", &message.endpoint), ("peer_endpoint", &message.peer_endpoint)] {
+            let valid = address.rsplit_once(':').is_some_and(|(host, port)| {
+                !host.is_empty() && !host.contains('/') && port.parse::<u16>().is_ok_and(|port| port != 0)
+            });
+            v.require(valid, field, || format!("expected HOST:PORT, got {address:?}"));
+        }
+        v.finish(())?;
+        let member =
+            raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
+        self.check_member_has_data(&member, call).await?;
+        self.members_changed(move |node| async move { node.raft().add_node(member).await }).await?;
+        Ok(Response::new(v1::AddNodeResponse { partitions: self.partitions().await? }))
+    }
+
+    async fn remove_node(
+        &self,
+        request: Request<v1::RemoveNodeRequest>,
+    ) -> Result<Response<v1::RemoveNodeResponse>, Status> {
+        let node = request.into_inner().node;
+        self.known(node)?;
+        let has_no_other_voter = |partition: &Partition| {
+            let replicas = partition.group().status().replicas;
+            replicas.iter().filter(|replica| replica.voter).map(|replica| replica.node).eq([node])
+        };
+        if self.node.partitions().iter().any(has_no_other_voter) {
+            return Err(Error::invalid(
+                "node",
+                format!("expected another node than the last voter: add a node before you remove node {node}"),
+            )
+            .into());
+        }
+        self.members_changed(move |this| async move { this.raft().remove_node(node).await }).await?;
+        Ok(Response::new(v1::RemoveNodeResponse { partitions: self.partitions().await? }))
+    }
+
+    async fn drain_node(
+        &self,
+        request: Request<v1::DrainNodeRequest>,
+    ) -> Result<Response<v1::DrainNodeResponse>, Status> {
+        let call = Call::of_item(request.metadata(), CHANGE_TIMEOUT);
+        Ok(Response::new(self.drain(request.into_inner(), call).await?))
+    }
+
+    async fn advance_clock(
+        &self,
+        request: Request<v1::AdvanceClockRequest>,
+    ) -> Result<Response<v1::AdvanceClockResponse>, Status> {
+        let answer = self.advance(request.into_inner()).await.map_err(Status::from)?;
+        Ok(Response::new(answer))
+    }
+}
+
+impl Anywhere<v1::AcceptClockRequest> for AdminHandler {
+    async fn anywhere(
+        &self,
+        _: &str,
+        message: v1::AcceptClockRequest,
+        call: Call,
+    ) -> Result<v1::AcceptClockResponse, Error> {
+        let partition = self.node.partition(message.partition)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let accepted = partition.accept_clock()?;
+        tracing::warn!(partition = partition.number(), %accepted, "an operator accepted this node's clock");
+        Ok(v1::AcceptClockResponse { accepted: Some(wire::moment(accepted)) })
+    }
+}
+
+impl Anywhere<v1::StatusRequest> for AdminHandler {
+    async fn anywhere(&self, _: &str, _: v1::StatusRequest, call: Call) -> Result<v1::StatusResponse, Error> {
+        let (own, survey) =
+            tokio::join!(self.partitions_and_executors(), report::survey(&self.node, call, report::QUICK));
+        let (mut partitions, executors) = own?;
+        for partition in &mut partitions {
+            add_leader_report(partition, &survey);
+        }
+        let me = self.node.raft().id();
+        let unreachable = self.node.unreachable();
+        let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
+            node: member.node,
+            endpoint: member.endpoint,
+            peer_endpoint: member.peer_endpoint,
+            reachable: !unreachable.contains(&member.node),
+            draining: match survey.get(&member.node) {
+                Some(Ok(report)) => report.drained,
+                _ => self.node.drained().contains(member.node),
+            },
+            feature_level: match member.node == me {
+                true => FEATURE_LEVEL,
+                false => self.node.levels().of(member.node).unwrap_or(0),
+            },
+        });
+        Ok(v1::StatusResponse {
+            cluster: self.node.config().cluster.clone(),
+            node: me,
+            version: env!("CARGO_PKG_VERSION").into(),
+            nodes: nodes.collect(),
+            partitions,
+            warnings: [
+                node::health::warnings::of_survey(&survey),
+                node::health::warnings::of(&self.node, scheduling::series::warnings(&self.node)),
+            ]
+            .concat(),
+            alarms: alarms::of_cluster(&self.node, &survey),
+            executors,
+        })
+    }
+}
+
+impl AdminHandler {
+    pub(super) async fn partitions(&self) -> Result<Vec<v1::PartitionStatus>, Error> {
+        Ok(self.partitions_and_executors().await?.0)
+    }
+
+    async fn partitions_and_executors(&self) -> Result<(Vec<v1::PartitionStatus>, Vec<v1::ExecutorStatus>), Error> {
+        let (mut partitions, mut executors) = (Vec::new(), Vec::new());
+        let standings = futures::future::join_all(self.node.partitions().iter().map(backlog::standing)).await;
+        for (partition, dispatching) in self.node.partitions().iter().zip(standings) {
+            let mut status = partition_status(partition, dispatching.as_ref(), self.node.clock().wall())?;
+            // The balancer ignores a pin to a node that was removed.
+            status.pinned_to =
+                self.node.pins().of(status.partition).filter(|to| status.voters.contains(to)).unwrap_or(0);
+            partitions.push(status);
+            let sessions = dispatching.into_iter().flat_map(|standing| standing.status.sessions);
+            executors.extend(sessions.filter(|session| !canary::is_session(session)).map(|session| {
+                v1::ExecutorStatus {
+                    executor: session.executor.to_string(),
+                    partition: partition.number(),
+                    topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
+                    subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
+                    in_flight: session.in_flight,
+                    credit: session.credit,
+                    polls: dispatch::is_poller(&session),
+                }
+            }));
+        }
+        Ok((partitions, executors))
+    }
+
+    /// Rejects a node that is a member already but lacks its replicas: adding it would succeed and repair nothing.
+    async fn check_member_has_data(&self, member: &raft::Member, call: Call) -> Result<(), Error> {
+        let node = member.node;
+        if !self.known(node).is_ok_and(|known| known.peer_endpoint == member.peer_endpoint) {
+            return Ok(());
+        }
+        let reason = match report::survey(&self.node, call, report::PATIENT).await.remove(&node) {
+            Some(Ok(report)) => match alarms::lost_replicas(&self.node.raft().status(), node, &report).as_slice() {
+                [] => return Ok(()),
+                lost => format!("has no data of {}. Run", partition_list(lost)),
+            },
+            Some(Err(report::Missing::OlderBuild)) | None => return Ok(()),
+            Some(Err(_)) => {
+                "does not answer. Start it. If its data is lost, start it with cluster.join = true and run".to_owned()
+            }
+        };
+        Err(wrong_state(0, format!("node {node} is a member already, but {reason} {}", replace_commands(member))))
+    }
+
+    async fn ask_late(
+        &self,
+        endpoint: &str,
+        request: v1::ListLateRequest,
+        call: Call,
+    ) -> Result<Vec<v1::LateTrigger>, Error> {
+        let mut client = ClusterServiceClient::new(self.node.forwarder().channel(endpoint)?)
+            .max_decoding_message_size(node::cluster::forward::ANSWER_BYTES_MAX);
+        match tokio::time::timeout(LATE_WITHIN, client.list_late(call.passed_on(request))).await {
+            Ok(answer) => answer.map(|answer| answer.into_inner().triggers).map_err(node::cluster::forward::failed),
+            Err(_) => Err(Error::OutcomeUnknown { reason: format!("no answer within {LATE_WITHIN:?}") }),
+        }
+    }
+
+    pub(super) fn known(&self, node: u64) -> Result<raft::Member, Error> {
+        let found = self.node.raft().members().into_iter().find(|member| member.node == node);
+        found.ok_or(Error::UnknownNode { node })
+    }
+
+    /// Goes on when the caller hangs up: half a change helps nobody.
+    pub(super) async fn members_changed<F>(&self, change: impl FnOnce(Node) -> F) -> Result<(), Error>
+    where
+        F: Future<Output = Result<(), raft::ChangeError>> + Send + 'static,
+    {
+        let change = tokio::spawn(change(self.node.clone()));
+        match tokio::time::timeout(CHANGE_TIMEOUT, change).await {
+            Ok(Ok(result)) => result.map_err(|error| change_error(0, error)),
+            Ok(Err(panic)) => Err(Error::Internal(panic.to_string())),
+            Err(_) => Err(Error::MembershipBusy { reason: "the change is still under way; look at the status".into() }),
+        }
+    }
+}
+
+/// Of the node that is named, or of all of them.
+impl Anywhere<v1::ListLateRequest> for AdminHandler {
+    async fn anywhere(&self, _: &str, message: v1::ListLateRequest, call: Call) -> Result<v1::ListLateResponse, Error> {
+        let mut v = Violations::new();
+        v.require(message.limit <= LATE_MAX, "limit", || {
+            format!("expected 1 to {LATE_MAX}, or 0 for {LATE_DEFAULT}, got {}", message.limit)
+        });
+        v.finish(())?;
+        let limit = if message.limit == 0 { LATE_DEFAULT } else { message.limit };
+        let me = self.node.raft().id();
+        let asked = match message.node {
+            0 => self.node.raft().members(),
+            node => vec![self.known(node)?],
+        };
+        let others = asked.iter().filter(|member| member.node != me).map(|member| async move {
+            let request = v1::ListLateRequest { node: member.node, limit };
+            (member.node, self.ask_late(&member.endpoint, request, call).await)
+        });
+        let mut answer = v1::ListLateResponse::default();
+        for (node, found) in futures::future::join_all(others).await {
+            match found {
+                Ok(found) => answer.triggers.extend(found),
+                Err(error) => {
+                    tracing::debug!(node, %error, "a node did not say what was late");
+                    answer.missing.push(node);
+                }
+            }
+        }
+        if asked.iter().any(|member| member.node == me) {
+            let own = self.node.late().newest(limit as usize).into_iter();
+            answer.triggers.extend(own.map(|(partition, late)| wire::late_trigger(me, partition, &late)));
+        }
+        let until = |trigger: &v1::LateTrigger| trigger.until.map(|at| (at.seconds, at.nanos));
+        answer.triggers.sort_by_key(|trigger| std::cmp::Reverse(until(trigger)));
+        answer.triggers.truncate(limit as usize);
+        Ok(answer)
+    }
+}
+
+/// Fills in the fields that only the leader knows, if another node leads and has reported them.
+fn add_leader_report(partition: &mut v1::PartitionStatus, survey: &Survey) {
+    let report = survey.get(&partition.leader).and_then(|report| report.as_ref().ok());
+    if let Some(replica) = report.and_then(|report| report.replica(partition.partition))
+        && partition.lag.is_empty()
+        && !replica.lag.is_empty()
+    {
+        partition.lag.clone_from(&replica.lag);
+        partition.clock_hold.clone_from(&replica.clock_hold);
+        partition.unknown.retain(|field| !REPORTED_FIELDS.contains(&field.as_str()));
+    }
+}
+
+fn partition_status(
+    partition: &Partition,
+    dispatching: Option<&Standing>,
+    now: Timestamp,
+) -> Result<v1::PartitionStatus, Error> {
+    let status = partition.group().status();
+    let backlog =
+        dispatching.map(|standing| Backlog::of_partition(partition, &standing.status, now)).unwrap_or_default();
+    let mut counts = None;
+    let mut watermark = Timestamp::MIN;
+    if status.health == raft::Health::Running {
+        let found = partition.read_local(|rows| {
+            let mut sum = read::TopicCounts::default();
+            for topic in read::topics(rows)?.iter().filter(|topic| !canary::is_own(topic)) {
+                let own = read::topic_counts(rows, topic.id)?;
+                sum.scheduled += own.scheduled;
+                sum.fired += own.fired + own.retrying;
+                sum.dead_lettered += own.dead_lettered;
+                sum.completed_total += own.completed_total;
+            }
+            Ok(sum)
+        });
+        // A partition that is not open has no counts to show, and a status shows what it can.
+        counts = found.ok();
+        watermark = partition.feed().watermark();
+    }
+    let of = |voter: bool| status.replicas.iter().filter(move |it| it.voter == voter).map(|it| it.node).collect();
+    let known = [
+        (REPLICA_FIELDS, status.health == raft::Health::Running),
+        (COUNT_FIELDS, counts.is_some()),
+        (DISPATCHER_FIELDS, dispatching.is_some()),
+        (REPORTED_FIELDS, status.leadership.we_lead),
+    ];
+    let unknown = known.into_iter().filter(|(_, is_known)| !is_known).flat_map(|(fields, _)| fields);
+    let counts = counts.unwrap_or_default();
+    Ok(v1::PartitionStatus {
+        partition: status.partition,
+        leader: status.leadership.leader.as_ref().filter(|_| status.led).map_or(0, |leader| leader.node),
+        term: status.leadership.term,
+        last_log_index: status.last_index,
+        committed_index: status.committed_index,
+        applied_index: status.applied_index,
+        snapshot_index: status.checkpoint_index,
+        purged_index: status.purged_index,
+        watermark: Some(wire::moment(watermark)),
+        voters: of(true),
+        learners: of(false),
+        scheduled: counts.scheduled,
+        fired: counts.fired,
+        dead_lettered: counts.dead_lettered,
+        in_flight: backlog.held as u64,
+        lag: report::lag(&status),
+        clock_hold: partition.clock_hold().unwrap_or_default(),
+        canary_age: partition.canary_age().map(|age| wire::delay(Delay::from_millis(age.as_millis() as u64))),
+        canary_overdue: partition.canary_overdue().is_some(),
+        completed_total: counts.completed_total,
+        oldest_overdue: backlog.oldest.map(wire::delay),
+        lateness: dispatching.map(|standing| v1::LatenessCounts {
+            bounds_ms: lateness::BOUNDS_MS.into(),
+            counts: standing.lateness.counts().into(),
+        }),
+        health: health(&status.health).into(),
+        feature_level: partition.feed().progress().borrow().level,
+        pinned_to: 0,
+        unknown: unknown.map(|field| (*field).to_owned()).collect(),
+    })
+}
+
+fn health(health: &raft::Health) -> v1::ReplicaHealth {
+    match health {
+        raft::Health::Vacant => v1::ReplicaHealth::Vacant,
+        raft::Health::Running => v1::ReplicaHealth::Running,
+        raft::Health::Rebuilding => v1::ReplicaHealth::Rebuilding,
+        raft::Health::Halted(_) => v1::ReplicaHealth::Halted,
+        raft::Health::Stopped => v1::ReplicaHealth::Stopped,
+    }
+}
+
+pub(super) fn change_error(partition: u32, error: raft::ChangeError) -> Error {
+    use raft::ChangeError;
+    match error {
+        ChangeError::NotLeader { leader } => {
+            Error::NotLeader { partition, leader: leader.map(|leader| leader.endpoint) }
+        }
+        ChangeError::Busy => Error::MembershipBusy { reason: "another change of members is under way".into() },
+        ChangeError::UnknownNode(node) => Error::UnknownNode { node },
+        ChangeError::Refused(reason) | ChangeError::TimedOut(reason) => Error::MembershipBusy { reason },
+        ChangeError::Unavailable(reason) => Error::NoQuorum { partition, reason },
+    }
+}

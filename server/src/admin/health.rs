@@ -1,0 +1,83 @@
+//! `grpc.health.v1.Health`. The service of tonic-health is not used: it ends the watch of an unknown name, and no watch at a shutdown.
+
+use std::time::Duration;
+
+use node::Node;
+use node::error::Error;
+use node::leadership::canary;
+use node::partition::Partition;
+use rpc::calls::Answers;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status};
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::health_server::Health;
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+
+use super::AdminHandler;
+
+/// How often a watch looks.
+const EVERY: Duration = Duration::from_millis(250);
+
+#[tonic::async_trait]
+impl Health for AdminHandler {
+    type WatchStream = Answers<HealthCheckResponse>;
+
+    async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
+        match status(&self.node, &request.get_ref().service) {
+            ServingStatus::ServiceUnknown => Err(Status::not_found("there is no such service")),
+            status => Ok(Response::new(HealthCheckResponse { status: status.into() })),
+        }
+    }
+
+    async fn watch(&self, request: Request<HealthCheckRequest>) -> Result<Response<Self::WatchStream>, Status> {
+        let (events, stream) = mpsc::channel(4);
+        tokio::spawn(tell_changes(self.node.clone(), request.into_inner().service, events));
+        Ok(Response::new(Box::pin(ReceiverStream::new(stream))))
+    }
+}
+
+async fn tell_changes(
+    node: Node,
+    service: String,
+    events: mpsc::Sender<Result<HealthCheckResponse, Status>>,
+) -> Option<()> {
+    let (mut told, mut is_stopping) = (None, false);
+    while !events.is_closed() {
+        let status = status(&node, &service);
+        if told.replace(status) != Some(status) {
+            events.send(Ok(HealthCheckResponse { status: status.into() })).await.ok()?;
+        }
+        if is_stopping {
+            return events.send(Err(Error::ShuttingDown.into())).await.ok();
+        }
+        is_stopping = tokio::time::timeout(EVERY, node.stopping()).await.is_ok();
+    }
+    None
+}
+
+fn status(node: &Node, service: &str) -> ServingStatus {
+    let serves = match service {
+        // A liveness probe must not restart a drained node, and an operator has to reach it.
+        "" | "bosingak.admin.v1.ClusterService" => Some(true),
+        "bosingak.v1.ExecutorService" => {
+            Some(node.wants_calls() && node.partitions().iter().any(Partition::has_leader))
+        }
+        name if protojson::POOL.get_service_by_name(name).is_some() => Some(node.wants_calls() && node.is_ready()),
+        name => canaries_come_through(node, name),
+    };
+    match serves {
+        None => ServingStatus::ServiceUnknown,
+        Some(true) if !node.is_leaving() => ServingStatus::Serving,
+        Some(_) => ServingStatus::NotServing,
+    }
+}
+
+/// Canaries have names of their own: one that is overdue is a reason to wake somebody, not to restart a process or to send clients elsewhere.
+fn canaries_come_through(node: &Node, name: &str) -> Option<bool> {
+    node.config().canary_interval?;
+    match name.strip_prefix(canary::TOPIC)? {
+        "" => Some(node.overdue_canaries().is_empty()),
+        number => Some(node.partition(number.strip_prefix('.')?.parse().ok()?).ok()?.canary_overdue().is_none()),
+    }
+}

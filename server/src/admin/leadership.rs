@@ -1,0 +1,148 @@
+//! The operator's calls that move leaders: transfer, unpin and drain.
+
+use node::call::Call;
+use node::cluster::wrong_state;
+use node::error::Error;
+use node::health::drain;
+use node::health::report::{self, Missing, Survey};
+use node::partition::Partition;
+use proto::admin::v1;
+use proto::admin::v1::cluster_service_client::ClusterServiceClient;
+use rpc::calls::Anywhere;
+use scheduler::upgrade::LEVEL_CONTROL;
+use tonic::Status;
+
+use super::AdminHandler;
+use super::cluster::change_error;
+
+impl Anywhere<v1::TransferLeaderRequest> for AdminHandler {
+    async fn anywhere(
+        &self,
+        _: &str,
+        message: v1::TransferLeaderRequest,
+        call: Call,
+    ) -> Result<v1::TransferLeaderResponse, Error> {
+        let partition = self.node.partition(message.partition)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let survey = report::survey(&self.node, call, report::QUICK).await;
+        let status = partition.group().status();
+        let target = target(&status, self.node.raft().id(), message.to, &survey)?;
+        // Also when this node is the target: that confirms that it still leads.
+        partition.group().transfer(target).await.map_err(|error| change_error(partition.number(), error))?;
+        let leadership = partition.group().leadership().borrow().clone();
+        let pinned = self.all_keep_pins(partition, &survey);
+        if pinned {
+            self.node.pins().change(self.node.raft(), partition.number(), status.leadership.term, Some(target)).await;
+        }
+        let leader = leadership.leader.map_or(0, |leader| leader.node);
+        Ok(v1::TransferLeaderResponse { leader, term: leadership.term, pinned })
+    }
+}
+
+impl Anywhere<v1::UnpinLeaderRequest> for AdminHandler {
+    async fn anywhere(
+        &self,
+        _: &str,
+        message: v1::UnpinLeaderRequest,
+        call: Call,
+    ) -> Result<v1::UnpinLeaderResponse, Error> {
+        let partition = self.node.partition(message.partition)?;
+        if let Some(answer) = self.node.forward_to_leader(partition, &message, call).await? {
+            return Ok(answer);
+        }
+        let was_pinned_to = self.node.pins().of(partition.number()).unwrap_or(0);
+        self.node
+            .pins()
+            .change(self.node.raft(), partition.number(), partition.group().status().leadership.term, None)
+            .await;
+        Ok(v1::UnpinLeaderResponse { was_pinned_to })
+    }
+}
+
+impl AdminHandler {
+    /// Drains a node or undoes that. The node itself does it, so the call is forwarded there.
+    pub(super) async fn drain(
+        &self,
+        message: v1::DrainNodeRequest,
+        call: Call,
+    ) -> Result<v1::DrainNodeResponse, Status> {
+        let member = self.known(message.node)?;
+        if !message.undo && !message.force {
+            self.check_drain(message.node, call).await?;
+        }
+        if message.node != self.node.raft().id() {
+            let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
+            let Some(endpoint) = call.pass_on_to(&error) else {
+                return Err(Error::UnknownNode { node: message.node }.into());
+            };
+            let mut client = ClusterServiceClient::new(self.node.forwarder().channel(&endpoint)?);
+            return Ok(client.drain_node(call.passed_on(message)).await?.into_inner());
+        }
+        let (dir, drained) = (self.node.config().data.clone(), !message.undo);
+        // The change takes effect even if the disk fails: that is a common reason for a drain.
+        self.node.drained().set(message.node, drained);
+        self.node.raft().set_draining(drained);
+        let marked = tokio::task::spawn_blocking(move || node::cluster::drained::mark(&dir, drained)).await;
+        if drained {
+            self.members_changed(|node| async move { node.raft().drain().await }).await?;
+        }
+        if let Err(error) = marked.unwrap_or_else(|panic| Err(panic.into())) {
+            let node = message.node;
+            let reason =
+                format!("the change lasts only until node {node} restarts: its data directory failed: {error}");
+            return Err(wrong_state(0, reason).into());
+        }
+        Ok(v1::DrainNodeResponse { partitions: self.partitions().await? })
+    }
+
+    async fn check_drain(&self, node: u64, call: Call) -> Result<(), Error> {
+        let survey = report::survey(&self.node, call, report::PATIENT).await;
+        let voters = |group: raft::GroupStatus| {
+            let voters: Vec<u64> = match group.replicas.is_empty() {
+                // The replica here is halted or absent. Outside a change of members, all members vote.
+                true => survey.keys().copied().collect(),
+                false => group.replicas.iter().filter(|it| it.voter).map(|it| it.node).collect(),
+            };
+            (group.partition, voters)
+        };
+        let voters: Vec<_> = self.node.raft().status().into_iter().map(voters).collect();
+        match drain::objection(node, &voters, &survey) {
+            Some(reason) => Err(wrong_state(0, format!("{reason}. Use --force to drain it anyway"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns whether every member respects pins. An older balancer would move the leader back again and again.
+    fn all_keep_pins(&self, partition: &Partition, survey: &Survey) -> bool {
+        let in_force = partition.feed().progress().borrow().level;
+        survey.iter().all(|(node, report)| match report {
+            Ok(report) => !report.older_build,
+            Err(Missing::OlderBuild) => false,
+            Err(_) => self.node.levels().of(*node).unwrap_or(0).max(in_force) >= LEVEL_CONTROL,
+        })
+    }
+}
+
+/// Returns the node that shall lead: `to`, or for 0 the most caught-up other voter, a healthy one if possible.
+fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Result<u64, Error> {
+    let unfit = |node: u64| Some(survey.get(&node)?.as_ref().ok()?.unfit.as_str());
+    let is_fit = |node: u64| unfit(node) == Some("");
+    let voters = || status.replicas.iter().filter(|replica| replica.voter);
+    let target = match to {
+        0 => voters()
+            .filter(|replica| replica.node != me)
+            .max_by_key(|replica| (is_fit(replica.node), replica.matched))
+            .map(|replica| replica.node)
+            .ok_or_else(|| Error::MembershipBusy { reason: "there is no other voter".into() })?,
+        to if status.replicas.iter().any(|replica| replica.node == to) => to,
+        to => return Err(Error::UnknownNode { node: to }),
+    };
+    match unfit(target) {
+        Some(reason) if !reason.is_empty() && voters().any(|voter| is_fit(voter.node)) => {
+            Err(wrong_state(status.partition, format!("node {target} would hand the lead back at once: {reason}")))
+        }
+        _ => Ok(target),
+    }
+}

@@ -1,0 +1,28 @@
+//! SkipEntry: the way past an entry that halts every replica. The members' agreement is in the crate `raft`.
+
+use hex::FromHex;
+use node::call::Call;
+use node::error::Error;
+use proto::admin::v1::{SkipEntryRequest, SkipEntryResponse};
+use raft::ChangeError;
+use rpc::calls::Anywhere;
+
+use super::AdminHandler;
+
+impl Anywhere<SkipEntryRequest> for AdminHandler {
+    async fn anywhere(&self, _: &str, message: SkipEntryRequest, _: Call) -> Result<SkipEntryResponse, Error> {
+        let partition = self.node.partition(message.partition)?.number();
+        let digest = FromHex::from_hex(&input::text::plain(&message.digest)).ok().map(u32::from_be_bytes);
+        let digest =
+            digest.ok_or_else(|| Error::invalid("digest", "expected 8 hexadecimal digits, as in the alarm"))?;
+        let reason = match self.node.raft().skip_entry(partition, message.index, digest, &message.without).await {
+            Ok(nodes) => return Ok(SkipEntryResponse { nodes }),
+            Err(ChangeError::UnknownNode(node)) => return Err(Error::UnknownNode { node }),
+            Err(ChangeError::Unavailable(reason)) => {
+                format!("{reason}: start it, or name it with --without if it is lost for good")
+            }
+            Err(error) => error.to_string(),
+        };
+        Err(Error::Domain { partition, refusal: domain::Refusal::named("WRONG_STATE", reason, []) })
+    }
+}

@@ -1,0 +1,96 @@
+//! The admin port: metrics and health over plain HTTP.
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use metrics_exporter_prometheus::PrometheusHandle;
+use node::Node;
+use node::health::alarms;
+use rpc::listener;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+
+#[derive(Clone)]
+struct Admin {
+    node: Node,
+    metrics: PrometheusHandle,
+}
+
+/// Serves until `closing`.
+///
+/// `/metrics` is for Prometheus. `/healthz` says that the process lives. `/readyz` says that every partition is up here
+/// and has a leader and that the node is not drained, and otherwise with 503 what is wrong. `/canaryz` says that triggers come through in every partition as
+/// far as this node knows, and otherwise with 503 in which they may not: for monitors, not for orchestrators, since
+/// neither a restart nor other nodes are a remedy.
+pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle, closing: CancellationToken) {
+    let upkeep = {
+        let metrics = metrics.clone();
+        async move {
+            loop {
+                tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+                metrics.run_upkeep();
+            }
+        }
+    };
+    let router = Router::new()
+        .route("/metrics", get(metrics_page))
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(ready_page))
+        .route("/canaryz", get(canary_page))
+        .with_state(Admin { node: node.clone(), metrics });
+    tokio::select! {
+        () = listener::serve(node, listener::Role::Admin, router, listener, closing.clone()) => {}
+        () = upkeep => {}
+        () = closing.cancelled() => {}
+    }
+}
+
+/// Returns the pages that the client port also has: metrics, and the health checks of load balancers.
+pub(crate) fn client_router(node: Node, metrics: PrometheusHandle) -> Router {
+    Router::new()
+        .route("/metrics", get(metrics_page))
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(public_ready_page))
+        .with_state(Admin { node, metrics })
+}
+
+/// Gives no reasons, because the caller has no key.
+async fn public_ready_page(State(admin): State<Admin>) -> (StatusCode, &'static str) {
+    if admin.node.wants_calls() && admin.node.is_ready() {
+        return (StatusCode::OK, "ready\n");
+    }
+    (StatusCode::SERVICE_UNAVAILABLE, "not ready\n")
+}
+
+async fn metrics_page(State(admin): State<Admin>) -> Response {
+    let mut page = admin.metrics.render();
+    page.push_str(&crate::scrape::page(&admin.node).await);
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page).into_response()
+}
+
+async fn canary_page(State(admin): State<Admin>) -> Response {
+    if admin.node.config().canary_interval.is_none() {
+        return "off\n".into_response();
+    }
+    let overdue = admin.node.overdue_canaries();
+    if overdue.is_empty() {
+        return "ok\n".into_response();
+    }
+    let text: String =
+        overdue.into_iter().map(|(partition, age)| format!("{}\n", alarms::canary(partition, age))).collect();
+    (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
+}
+
+async fn ready_page(State(admin): State<Admin>) -> Response {
+    if !admin.node.wants_calls() {
+        return (StatusCode::SERVICE_UNAVAILABLE, "this node is drained or shutting down\nnot ready\n").into_response();
+    }
+    if admin.node.is_ready() {
+        return "ready\n".into_response();
+    }
+    let mut text = alarms::of(&admin.node).join("\n");
+    text.push_str("\nnot ready\n");
+    (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
+}

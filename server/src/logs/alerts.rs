@@ -1,0 +1,64 @@
+//! Errors in the log, and panics, as alerts.
+
+use std::fmt::{Debug, Write};
+
+use node::alerts::raise;
+use tracing::field::Field;
+use tracing::{Event, Level, Subscriber};
+use tracing_subscriber::layer::{Context, Layer};
+
+/// Crates whose errors are unexpected. openraft logs an error for every call to a node that is down.
+const OURS: [&str; 3] = ["server", "raft", "bosingakd"];
+
+/// Raises an alert for each error that the server logs. The place in the code is its kind.
+pub struct LoggedErrors;
+
+impl<S: Subscriber> Layer<S> for LoggedErrors {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+        let about = event.metadata();
+        if *about.level() != Level::ERROR || !is_ours(about.target()) {
+            return;
+        }
+        let mut text = String::new();
+        event.record(&mut |field: &Field, value: &dyn Debug| {
+            // Writing to a string does not fail.
+            let _ =
+                if field.name() == "message" { write!(text, "{value:?}") } else { write!(text, " {field}={value:?}") };
+        });
+        raise(about.name(), &text);
+    }
+}
+
+fn is_ours(target: &str) -> bool {
+    OURS.iter().any(|name| target.starts_with(name))
+}
+
+/// Raises an alert for each panic, after it is printed.
+pub fn report_panics() {
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        print(panic);
+        raise(&format!("panic {:?}", panic.location()), &panic.to_string());
+    }));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::any::type_name;
+
+    use super::*;
+
+    /// Fails if a layer gets a library name without the prefix: its errors would silently raise no alert.
+    #[test]
+    fn errors_of_every_layer_raise_alerts() {
+        for path in [
+            type_name::<node::Node>(),
+            type_name::<rpc::gateway::Gateway>(),
+            type_name::<scheduling::Scheduling>(),
+            type_name::<commerce::Commerce>(),
+        ] {
+            assert!(is_ours(path), "{path}");
+        }
+        assert!(!is_ours("openraft::core"));
+    }
+}

@@ -1,0 +1,89 @@
+//! Logs: text for people, one JSON object a line for machines.
+
+pub mod alerts;
+mod released_targets;
+
+use std::io::{self, IsTerminal, Write};
+use std::sync::Arc;
+
+use node::config::Config;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::util::SubscriberInitExt;
+
+use alerts::{LoggedErrors, report_panics};
+
+/// Sends logs to standard error from now on, as the configuration says. As JSON every line begins with `cluster` and
+/// `node`, so that lines of several nodes can be told apart wherever they are collected.
+///
+/// # Errors
+///
+/// `log.filter` is none.
+pub fn start(config: &Config) -> anyhow::Result<()> {
+    let filter = EnvFilter::try_new(released_targets::extend(&config.log_filter))
+        .map_err(|error| anyhow::anyhow!("log.filter = {:?}: {error}", config.log_filter))?;
+    let colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    // Reporting a failed write to standard error would panic.
+    let builder = tracing_subscriber::fmt().with_ansi(colour).log_internal_errors(false).with_env_filter(filter);
+    match config.log_json {
+        true => {
+            let lines = Lines { origin: origin(&config.cluster, config.node) };
+            builder.json().flatten_event(true).with_writer(lines).finish().with(LoggedErrors).init();
+        }
+        false => builder.with_writer(io::stderr).finish().with(LoggedErrors).init(),
+    }
+    report_panics();
+    Ok(())
+}
+
+/// Members of a JSON object that say where a line is from, a comma behind them.
+fn origin(cluster: &str, node: u64) -> Arc<str> {
+    format!("\"cluster\":{},\"node\":{node},", serde_json::Value::from(cluster)).into()
+}
+
+/// Puts members in front of those of every line.
+struct Lines {
+    origin: Arc<str>,
+}
+
+impl<'a> MakeWriter<'a> for Lines {
+    type Writer = Line<io::Stderr>;
+
+    fn make_writer(&'a self) -> Self::Writer {
+        Line { origin: self.origin.clone(), out: io::stderr() }
+    }
+}
+
+struct Line<W> {
+    origin: Arc<str>,
+    out: W,
+}
+
+impl<W: Write> Write for Line<W> {
+    /// Takes whole lines, which is how they are handed over.
+    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        match line.strip_prefix(b"{") {
+            Some(members) => self.out.write_all(&[b"{", self.origin.as_bytes(), members].concat())?,
+            None => self.out.write_all(line)?,
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.out.flush()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_says_where_it_is_from() {
+        let mut line = Line { origin: origin("a \"b\"", 3), out: Vec::new() };
+        line.write_all(b"{\"level\":\"INFO\",\"message\":\"{}\"}\n").expect("memory takes it");
+        let read: serde_json::Value = serde_json::from_slice(&line.out).expect("JSON");
+        assert_eq!(read, serde_json::json!({"cluster": "a \"b\"", "node": 3, "level": "INFO", "message": "{}"}),);
+    }
+}

@@ -1,0 +1,79 @@
+//! Keeps a `log.filter` working that names a module of release 0.2.0, in which the server was one crate.
+
+/// The log targets of that release, and those of the same code today.
+const MOVED: &[(&str, &str)] = &[
+    ("server::accept", "server_rpc::listener"),
+    ("server::canary", "server_node::leadership::canary"),
+    ("server::disk", "server_node::replica::disk"),
+    ("server::dispatch", "server_node::leadership::dispatch"),
+    ("server::feed", "server_node::replica::feed"),
+    ("server::grpc", "server::router"),
+    ("server::http", "server_rpc::http::api"),
+    ("server::http::exchange", "server_rpc::http::exchange"),
+    ("server::http::page", "server_commerce::gift::page"),
+    ("server::internal", "server_node::leadership::internal_executor"),
+    ("server::keys", "server_node::security::api_keys"),
+    ("server::keys::caller", "server_rpc::auth::caller"),
+    ("server::keys::layer", "server_rpc::authenticate"),
+    ("server::leader_clock", "server_node::leadership::leader_clock"),
+    ("server::local_time", "server_node::time::zones"),
+    ("server::machine", "server_node::replica::machine"),
+    ("server::node", "server::start"),
+    ("server::node", "server_node::node"),
+    ("server::partition", "server_node::partition::term"),
+    ("server::recount", "server_node::replica::recount"),
+    ("server::sale::tally", "server_commerce::sale::tally"),
+    ("server::sealing::keyring", "server_node::security::payload_keys::keyring"),
+    ("server::secure::watched", "server_node::security::tls::watched"),
+    ("server::series::timers", "server_scheduling::series::timers"),
+    ("server::services::cluster", "server::admin::cluster"),
+    ("server::settings", "server_node::peers::settings_sync"),
+    ("server::shop::terminal", "server_commerce::gift::terminal"),
+    ("server::users::erasure", "server_commerce::users::erasure"),
+    ("server::users::manage", "server_commerce::users::manage"),
+    ("server::warnings", "server_node::health::warnings"),
+    ("server::zone_moves", "server_scheduling::zone_moves"),
+];
+
+/// Returns the filter with a further directive for each moved target that it selects.
+pub(super) fn extend(filter: &str) -> String {
+    let parts = filter.split(',').map(str::trim).map(|part| part.split_at(part.find(['[', '=']).unwrap_or(part.len())));
+    let mut released: Vec<_> = parts.filter(|(target, _)| target.starts_with("server::")).collect();
+    // Of two directives for one target the later wins, and that must be the more specific one.
+    released.sort_by_key(|(target, _)| target.len());
+    let added = released.into_iter().flat_map(|(target, rest)| {
+        MOVED.iter().filter(move |(old, _)| old.starts_with(target)).map(move |(_, new)| format!(",{new}{rest}"))
+    });
+    added.fold(filter.to_owned(), |filter, directive| filter + &directive)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use tracing::{Level, enabled};
+    use tracing_subscriber::EnvFilter;
+    use tracing_subscriber::layer::SubscriberExt;
+
+    use super::*;
+
+    #[test]
+    fn a_released_target_selects_the_code_that_moved() {
+        let filter = EnvFilter::new(extend("warn,server::keys::layer=debug,server::keys=off"));
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
+            assert!(enabled!(target: "server_rpc::authenticate", Level::DEBUG));
+            assert!(!enabled!(target: "server_node::security::api_keys", Level::WARN));
+            assert!(enabled!(target: "server_node::partition::term", Level::WARN));
+        });
+    }
+
+    #[test]
+    fn every_new_target_is_a_module() {
+        for (_, target) in MOVED {
+            let (library, module) = target.split_once("::").expect("a module");
+            let folder = library.strip_prefix("server_").unwrap_or_default();
+            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join("src").join(module.replace("::", "/"));
+            assert!(path.is_dir() || path.with_extension("rs").is_file(), "{target}");
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The client port: every gRPC service, health and reflection, and HTTP/JSON beside them.
+
+use axum::Router;
+use commerce::Commerce;
+use metrics_exporter_prometheus::PrometheusHandle;
+use node::Node;
+use proto::admin::v1::cluster_service_server::ClusterServiceServer;
+use proto::admin::v1::recovery_service_server::RecoveryServiceServer;
+use rpc::calls::Handler;
+use rpc::gateway::Gateway;
+use rpc::{grpc, gzip, http, listener, with_gzip};
+use scheduling::Scheduling;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tonic::service::RoutesBuilder;
+use tonic_health::pb::health_server::HealthServer;
+use utoipa::openapi::OpenApi;
+
+use crate::admin::AdminHandler;
+use crate::{admin_port, reflection};
+
+/// Returns all routes of the client port, behind authentication. `sockets` tracks the open WebSockets.
+pub(crate) fn router(
+    node: &Node,
+    scheduling: &Scheduling,
+    commerce: &Commerce,
+    metrics: PrometheusHandle,
+    sockets: TaskTracker,
+) -> Router {
+    let admin = AdminHandler { node: node.clone(), fences: commerce.fences() };
+    let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
+    let gateway = Gateway::new(node.clone(), commerce.customers(), calls);
+
+    // Callers without a key can reach the services that get the small limit. Their requests hold only ids.
+    let (size, small) = (node.config().message_bytes_max, gzip::SMALL_BYTES_MAX);
+    let mut routes = RoutesBuilder::default();
+    scheduling.add_grpc(&mut routes);
+    commerce.add_grpc(&mut routes);
+    routes
+        .add_service(with_gzip!(HealthServer::new(admin.clone()), small))
+        .add_service(with_gzip!(RecoveryServiceServer::new(admin.clone()), size))
+        .add_service(with_gzip!(ClusterServiceServer::new(admin), size));
+    // Many tools know only the older version.
+    match (reflection::builder().build_v1(), reflection::builder().build_v1alpha()) {
+        (Ok(v1), Ok(v1alpha)) => {
+            routes.add_service(with_gzip!(v1, small)).add_service(with_gzip!(v1alpha, small));
+        }
+        (Err(error), _) | (_, Err(error)) => tracing::error!(%error, "reflection is off"),
+    }
+
+    let api = http::Api::new(gateway.clone(), sockets);
+    let by_hand = scheduling.http(&api).merge(commerce.http(&api));
+    let merged = routes
+        .routes()
+        .into_axum_router()
+        .merge(grpc::router(&gateway))
+        .merge(http::router(api, by_hand, document(), commerce.pages()))
+        .merge(admin_port::client_router(node.clone(), metrics))
+        .fallback(http::fallback);
+    // CORS is outermost: a browser sends its preflight request without a key, and must be able to read a rejection.
+    http::allow_origins(rpc::authenticate::authenticate(merged, gateway), &node.config().allowed_origins)
+}
+
+pub(crate) fn document() -> OpenApi {
+    http::document([Scheduling::document(), Commerce::document()])
+}
+
+/// Serves clients until `closing`, then finishes the calls in flight.
+pub async fn serve(
+    node: Node,
+    router: Router,
+    listener: TcpListener,
+    sockets: TaskTracker,
+    closing: CancellationToken,
+) {
+    tokio::select! {
+        () = listener::serve(node.clone(), listener::Role::Client, router, listener, closing) => {}
+        () = node.keys().keep_reading() => {}
+    }
+    // A WebSocket outlives its HTTP connection, and still has to send its close frame.
+    sockets.close();
+    sockets.wait().await;
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::Method;
+    use proto::calls::CALLS;
+    use rpc::auth::http_routes::{ROUTES, is_open, method_of};
+
+    /// Fails if an HTTP route is added without the gRPC method whose roles apply to it.
+    #[test]
+    fn every_documented_route_has_a_method_or_is_open() {
+        let document = serde_json::to_value(super::document()).expect("JSON");
+        let mut calls = 0;
+        for (path, item) in document["paths"].as_object().expect("paths") {
+            for verb in item.as_object().expect("an item").keys().map(|verb| verb.to_uppercase()) {
+                let verb = Method::from_bytes(verb.as_bytes()).expect("a verb");
+                assert!(is_open(path) || method_of(&verb, path).is_some(), "{verb} {path}");
+                calls += 1;
+            }
+        }
+        let declared = CALLS.iter().filter(|call| !call.verb.is_empty()).count();
+        assert_eq!(calls, ROUTES.len() + declared + 2, "one that is not there is listed");
+        let pool = protojson::describe("bosingak.v1.Trigger").expect("described").parent_pool().clone();
+        for (_, _, path) in ROUTES {
+            let (service, name) = path[1..].split_once('/').expect("a method");
+            assert!(pool.get_service_by_name(service).expect(path).methods().any(|method| method.name() == name));
+        }
+    }
+}
