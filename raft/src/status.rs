@@ -88,14 +88,18 @@ impl GroupInner {
     }
 
     pub(crate) fn status(&self) -> GroupStatus {
+        // A `borrow()` is a read lock until the end of its statement. Inside the struct expression it would still be
+        // held when `is_led` takes it again, and a writer that arrives in between would deadlock the node.
+        let leadership = self.leadership.borrow().clone();
+        let applied_index = *self.applied.borrow();
         let mut status = GroupStatus {
             partition: self.partition,
             health: self.health(),
-            leadership: self.leadership.borrow().clone(),
+            leadership,
             led: self.is_led(),
             last_index: 0,
             committed_index: 0,
-            applied_index: *self.applied.borrow(),
+            applied_index,
             checkpoint_index: 0,
             checkpoint_age: None,
             purged_index: 0,

@@ -235,6 +235,29 @@ mod tests {
         node.shutdown().await;
     }
 
+    /// Fails if `status` locks the leadership twice: a writer that arrives in between blocks both threads forever.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_status_during_a_change_of_leader_does_not_deadlock() {
+        let dir = tempfile::tempdir().unwrap();
+        let (node, _) = node(dir.path()).await;
+        let (reader, writer) = (node.group(0).unwrap().clone(), node.group(0).unwrap().clone());
+        let (done, finished) = std::sync::mpsc::channel();
+        let reading = std::thread::spawn(move || {
+            let begun = Instant::now();
+            while begun.elapsed() < Duration::from_secs(1) {
+                reader.status();
+            }
+        });
+        std::thread::spawn(move || {
+            while !reading.is_finished() {
+                writer.inner.leadership.send_if_modified(|_| false);
+            }
+            done.send(())
+        });
+        finished.recv_timeout(Duration::from_secs(20)).expect("no deadlock");
+        node.shutdown().await;
+    }
+
     /// A state machine whose apply blocks while the first flag is set. The second flag is set during an apply.
     struct Slow(Arc<AtomicBool>, Arc<AtomicBool>);
 
