@@ -185,14 +185,71 @@ async fn preferred(
     let mut nodes: Vec<u64> =
         membership.voter_ids().filter_map(|id| membership.get_node(&id).map(|m| m.node)).collect();
     nodes.sort_unstable();
-    let pinned = node.pinned[group.partition as usize].load(Ordering::Relaxed);
-    let wanted = match nodes.contains(&pinned) {
-        true => pinned,
-        false => *nodes.get(group.partition as usize % nodes.len().max(1))?,
-    };
+    let pins: Vec<u64> = node.pinned.iter().map(|pin| pin.load(Ordering::Relaxed)).collect();
+    let wanted = *placement(&nodes, &pins).get(group.partition as usize)?;
     if wanted == node.me() {
         return None;
     }
     let (_, member) = ready(group, raft_metrics).into_iter().find(|(lacks, m)| m.node == wanted && *lacks == 0)?;
     may_lead(node, group, &member).await.then_some(member)
+}
+
+/// Returns the preferred leader of each partition, given the sorted voters and the pin of each partition (0 for none).
+///
+/// Partition p goes to its pin, or else to the (p mod n)-th voter. Unpinned partitions then move until the load is as
+/// even as the pins allow. Every leader must get the same result, so it does not depend on who leads now.
+fn placement(voters: &[u64], pins: &[u64]) -> Vec<u64> {
+    if voters.is_empty() {
+        return Vec::new();
+    }
+    let pinned = |partition: usize| voters.iter().position(|voter| *voter == pins[partition]);
+    let mut leaders: Vec<usize> = (0..pins.len()).map(|p| pinned(p).unwrap_or(p % voters.len())).collect();
+    let mut loads = vec![0; voters.len()];
+    for leader in &leaders {
+        loads[*leader] += 1;
+    }
+    for partition in (0..pins.len()).rev().filter(|partition| pinned(*partition).is_none()) {
+        let from = leaders[partition];
+        let to = (0..voters.len()).min_by_key(|voter| loads[*voter]).unwrap_or(from);
+        if loads[from] > loads[to] + 1 {
+            loads[from] -= 1;
+            loads[to] += 1;
+            leaders[partition] = to;
+        }
+    }
+    leaders.into_iter().map(|leader| voters[leader]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unpinned_partitions_make_room_for_pinned_ones() {
+        for (pins, expected) in [
+            // Older releases choose the same, so a mixed cluster agrees.
+            ([0, 0, 0, 0], [1, 2, 3, 1]),
+            ([3, 0, 0, 0], [3, 2, 3, 1]),
+            ([0, 3, 0, 0], [1, 3, 3, 2]),
+            ([0, 1, 1, 0], [3, 1, 1, 2]),
+            ([1, 1, 1, 1], [1, 1, 1, 1]),
+            // A pin to a node that was removed is ignored.
+            ([0, 9, 0, 0], [1, 2, 3, 1]),
+        ] {
+            assert_eq!(placement(&[1, 2, 3], &pins), expected, "{pins:?}");
+        }
+    }
+
+    #[test]
+    fn no_unpinned_partition_could_move_to_even_out_the_load() {
+        for combination in 0..4_u64.pow(7) {
+            let pins: Vec<u64> = (0..7).map(|partition| combination / 4_u64.pow(partition) % 4).collect();
+            let leaders = placement(&[1, 2, 3], &pins);
+            let load = |node: u64| leaders.iter().filter(|leader| **leader == node).count();
+            let least = load(1).min(load(2)).min(load(3));
+            for (pin, leader) in pins.iter().zip(&leaders) {
+                assert!(if *pin == 0 { load(*leader) <= least + 1 } else { pin == leader }, "{pins:?}: {leaders:?}");
+            }
+        }
+    }
 }
