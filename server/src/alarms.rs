@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cluster::report::{Missing, Report, Survey};
+use crate::cluster::report::{Missing, Report, Survey, unreachable};
 use crate::cluster::{add_command, partition_list, replace_commands};
 use crate::node::Node;
 
@@ -23,7 +23,7 @@ pub fn of(node: &Node) -> Vec<String> {
 pub(crate) fn of_cluster(node: &Node, survey: &Survey) -> Vec<String> {
     let mut alarms: Vec<String> =
         node.overdue_canaries().into_iter().map(|(partition, age)| canary(partition, age)).collect();
-    let (groups, members, unreachable) = (node.raft().status(), node.raft().members(), node.unreachable());
+    let (groups, members, unreachable) = (node.raft().status(), node.raft().members(), unreachable(node, survey));
     alarms.extend(groups.iter().filter_map(|status| without_leader(status, &unreachable)));
     alarms.extend(vacant(&groups));
     alarms.extend(unreachable.iter().map(|node| format!("node {node} is unreachable")));

@@ -1,6 +1,6 @@
 //! The health of one node as it reports it to another, and the survey that collects the reports of all members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,13 +10,14 @@ use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 
 use crate::alarms;
 use crate::node::Node;
-use crate::peers::{ASK_HEALTH, UNKNOWN_QUESTION};
+use crate::peers::{ASK_HEALTH, ASK_LEVEL, UNKNOWN_QUESTION};
 use crate::services::Call;
 
 /// How long a survey for a status waits for a node.
 pub(crate) const QUICK: Duration = Duration::from_millis(500);
 /// How long a survey waits for a node before a change is accepted or rejected.
 pub(crate) const PATIENT: Duration = Duration::from_secs(2);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// Reports share a connection with heartbeats, so they must stay small.
 const ALARMS_MAX: usize = 64;
 
@@ -26,9 +27,9 @@ pub(crate) type Survey = BTreeMap<u64, Result<Report, Missing>>;
 /// The reason why a member has no report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Missing {
-    /// It has been silent for a while, and was not asked.
+    /// It did not answer in time, or has been silent for so long that it was not asked.
     Unreachable,
-    /// It was asked in vain.
+    /// It answered, but not with a report.
     NoAnswer(String),
     /// It answers its peers, but its build has no reports, and its client port gave no status.
     OlderBuild,
@@ -171,8 +172,26 @@ async fn ask(node: &Node, member: &raft::Member, call: Call, within: Duration) -
             let status = tokio::time::timeout_at(deadline, Box::pin(older_status(node, member, call))).await;
             status.ok().flatten().map(Report::of_older_build).ok_or(Missing::OlderBuild)
         }
+        Err(raft::CallError::Unreachable(_)) => Err(Missing::Unreachable),
         Err(error) => Err(Missing::NoAnswer(error.to_string())),
     }
+}
+
+/// Returns the members that have been silent for a while, or did not answer this survey.
+pub(crate) fn unreachable(node: &Node, survey: &Survey) -> Vec<u64> {
+    let missed = survey.iter().filter(|(_, report)| matches!(report, Err(Missing::Unreachable))).map(|(id, _)| *id);
+    missed.chain(node.unreachable()).collect::<BTreeSet<u64>>().into_iter().collect()
+}
+
+/// Returns whether a member answers within [`PATIENT`]. Unlike a survey, it also finds a node that has just restarted.
+pub(crate) async fn answers(node: &Node, member: u64) -> bool {
+    let ask = || node.raft().call(member, Bytes::from_static(&[ASK_LEVEL]), PATIENT);
+    let answered = async {
+        while let Err(raft::CallError::Unreachable(_)) = ask().await {
+            tokio::time::sleep(ASK_AGAIN_AFTER).await;
+        }
+    };
+    tokio::time::timeout(PATIENT, answered).await.is_ok()
 }
 
 async fn older_status(node: &Node, member: &raft::Member, call: Call) -> Option<v1::StatusResponse> {

@@ -141,7 +141,7 @@ impl Anywhere<v1::StatusRequest> for Services {
             add_leader_report(partition, &survey);
         }
         let me = self.node.raft().id();
-        let unreachable = self.node.unreachable();
+        let unreachable = report::unreachable(&self.node, &survey);
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
             node: member.node,
             endpoint: member.endpoint,

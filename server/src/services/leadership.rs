@@ -27,6 +27,10 @@ impl Anywhere<v1::TransferLeaderRequest> for Services {
         let survey = report::survey(&self.node, call, report::QUICK).await;
         let status = partition.group().status();
         let target = target(&status, self.node.raft().id(), message.to, &survey)?;
+        // A leader that has offered its place to a dead node takes no writes until the next election.
+        if matches!(survey.get(&target), Some(Err(Missing::Unreachable))) {
+            self.check_reachable(partition.number(), target, "lead").await?;
+        }
         // Also when this node is the target: that confirms that it still leads.
         partition.group().transfer(target).await.map_err(|error| change_error(partition.number(), error))?;
         let leadership = partition.group().leadership().borrow().clone();
@@ -64,6 +68,7 @@ impl Services {
         call: Call,
     ) -> Result<v1::DrainNodeResponse, Status> {
         let member = self.known(message.node)?;
+        self.check_reachable(0, message.node, if message.undo { "be undrained" } else { "be drained" }).await?;
         if !message.undo && !message.force {
             self.check_drain(message.node, call).await?;
         }
@@ -73,7 +78,16 @@ impl Services {
                 return Err(Error::UnknownNode { node: message.node }.into());
             };
             let mut client = ClusterServiceClient::new(self.node.forwarder().channel(&endpoint)?);
-            return Ok(client.drain_node(call.passed_on(message)).await?.into_inner());
+            return match client.drain_node(call.passed_on(message)).await {
+                Ok(answer) => Ok(answer.into_inner()),
+                Err(status) => Err(match crate::forward::failed(status) {
+                    Error::OutcomeUnknown { .. } => {
+                        Error::OutcomeUnknown { reason: format!("node {} did not answer at {endpoint}", message.node) }
+                    }
+                    error => error,
+                }
+                .into()),
+            };
         }
         let (dir, drained) = (self.node.config().data.clone(), !message.undo);
         // The change takes effect even if the disk fails: that is a common reason for a drain.
@@ -90,6 +104,15 @@ impl Services {
             return Err(wrong_state(0, reason).into());
         }
         Ok(v1::DrainNodeResponse { partitions: self.partitions().await? })
+    }
+
+    /// Rejects a request about a node that does not answer. Clients do not retry this error.
+    async fn check_reachable(&self, partition: u32, node: u64, action: &str) -> Result<(), Error> {
+        if report::answers(&self.node, node).await {
+            return Ok(());
+        }
+        let reason = format!("node {node} is unreachable, so it cannot {action}. Try again when it is up");
+        Err(wrong_state(partition, reason))
     }
 
     async fn check_drain(&self, node: u64, call: Call) -> Result<(), Error> {
@@ -130,7 +153,7 @@ fn target(status: &raft::GroupStatus, me: u64, to: u64, survey: &Survey) -> Resu
             .filter(|replica| replica.node != me)
             .max_by_key(|replica| (is_fit(replica.node), replica.matched))
             .map(|replica| replica.node)
-            .ok_or_else(|| Error::MembershipBusy { reason: "there is no other voter".into() })?,
+            .ok_or_else(|| wrong_state(status.partition, "there is no other voter".into()))?,
         to if status.replicas.iter().any(|replica| replica.node == to) => to,
         to => return Err(Error::UnknownNode { node: to }),
     };
