@@ -364,6 +364,8 @@ fn canary(partition: &PartitionStatus) -> String {
     let age = partition.canary_age.as_ref().map(|age| format!("{}s", age.seconds));
     match (age, partition.canary_overdue) {
         (Some(age), true) => format!("OVERDUE:{age}"),
+        // Nothing fires without a leader, so a small age would mislead.
+        (Some(_), false) if partition.leader == 0 => "?".to_owned(),
         (age, _) => age.unwrap_or_default(),
     }
 }
@@ -389,5 +391,14 @@ mod tests {
         assert_eq!(of(1, [1, 2], [true, true]), "1 alarms");
         assert_eq!(of(0, [0, 0], [true, true]), "2 partitions without leader");
         assert_eq!(of(2, [1, 0], [false, true]), "2 alarms, 1 partitions without leader, 1 nodes unreachable");
+    }
+
+    #[test]
+    fn a_partition_without_a_leader_shows_no_fresh_canary() {
+        let canary_age = Some(prost_types::Duration { seconds: 4, nanos: 0 });
+        let of = |leader, canary_overdue| {
+            canary(&PartitionStatus { leader, canary_age, canary_overdue, ..Default::default() })
+        };
+        assert_eq!([of(1, false), of(0, false), of(0, true)], ["4s", "?", "OVERDUE:4s"]);
     }
 }

@@ -168,10 +168,12 @@ fn finish(context: &mut Context, summary: Summary, print: bool) -> Result<u8, Fa
 pub fn table(status: &StatusResponse) -> Table {
     let mut table = Table::new(&["EXECUTOR", "PARTITION", "TOPICS", "IN FLIGHT", "CREDIT"]);
     for executor in &status.executors {
+        // `topics` lacks the topics that have had no trigger in this partition. Older nodes send nothing else.
+        let topics = if executor.subscribed.is_empty() { &executor.topics } else { &executor.subscribed };
         table.row([
             executor.executor.clone(),
             executor.partition.to_string(),
-            executor.topics.join(","),
+            topics.join(","),
             executor.in_flight.to_string(),
             // An executor that polls has no credit between its polls.
             if executor.polls { "polls".to_owned() } else { executor.credit.to_string() },
