@@ -160,7 +160,11 @@ impl fmt::Display for Reason {
 
 impl fmt::Display for Refusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)?;
+        f.write_str(match (self.message.as_str(), self.code) {
+            // Older releases send no text for a method that they do not know.
+            ("", Code::Unimplemented) => "the server does not support this call",
+            (message, _) => message,
+        })?;
         let fields = self.fields.iter().map(|one| format!("{}: {}", one.field, one.description));
         // Most messages about fields name them.
         for field in fields.filter(|field| !self.message.contains(field)) {
@@ -392,6 +396,12 @@ mod tests {
         details.add_bad_request_violation("due", "expected a moment");
         let status = Status::with_error_details(Code::InvalidArgument, "due: expected a moment", details);
         assert_eq!(error(&status).to_string(), "due: expected a moment (InvalidArgument)");
+    }
+
+    #[test]
+    fn a_call_that_an_older_server_lacks_has_a_message() {
+        let text = error(&Status::unimplemented("")).to_string();
+        assert_eq!(text, "the server does not support this call (Unimplemented)");
     }
 
     #[test]
