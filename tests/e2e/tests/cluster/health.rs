@@ -92,6 +92,60 @@ async fn a_hanging_node_blocks_a_drain_but_not_the_status() {
 }
 
 #[tokio::test]
+async fn commands_about_a_frozen_or_dead_node_say_that_it_is_unreachable() {
+    let mut scene = Scene::three().await.unwrap();
+    until_leaders(&scene, |leaders| leaders[&0] == 1).await;
+    scene.cluster.pause(3).unwrap();
+    // The command line must not start with the frozen node.
+    let (binary, address) = (harness::binary::find("bosingak").unwrap(), scene.cluster.node(1).endpoint());
+    let is_rejected = async |line: &str| {
+        let mut command = tokio::process::Command::new(&binary);
+        command.args(["--address", &address, "--timeout", "20s", "cluster"]).args(line.split(' '));
+        let output = command.output().await.unwrap();
+        let text = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(4) && text.contains("node 3 is unreachable"), "{line}: {text}");
+    };
+    is_rejected("transfer-leader 0 --to 3").await;
+    is_rejected("drain 3").await;
+    scene.cluster.kill(3).unwrap();
+    is_rejected("drain 3 --force").await;
+    is_rejected("undrain 3").await;
+}
+
+#[tokio::test]
+async fn the_first_status_after_the_loss_of_the_majority_shows_the_dead_nodes() {
+    let mut scene = Scene::three().await.unwrap();
+    scene.cluster.kill(2).unwrap();
+    scene.cluster.kill(3).unwrap();
+    let status = scene.cluster.status(1).await.unwrap();
+    assert_eq!(status.nodes.iter().map(|node| node.reachable).collect::<Vec<_>>(), [true, false, false]);
+    assert!(status.alarms.contains(&"node 2 is unreachable".to_owned()), "{:?}", status.alarms);
+}
+
+#[tokio::test]
+async fn a_pin_leaves_no_node_without_leaders() {
+    let scene = Scene::three().await.unwrap();
+    until_succeeds(&scene, "cluster transfer-leader 1 --to 3").await;
+    until_leaders(&scene, |leaders| leaders.values().eq(&[1, 3, 3, 2])).await;
+}
+
+#[tokio::test]
+async fn an_executor_is_listed_with_a_topic_that_has_no_triggers_yet() {
+    let scene = Scene::three().await.unwrap();
+    let _executor = tokio::process::Command::new(harness::binary::find("bosingak").unwrap())
+        .args(["--address", &scene.cluster.endpoints().join(",")])
+        .args(["executor", "run", "--topic", "unused", "--exec", "true"])
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let is_listed = || async {
+        let list = cli::bosingak(&scene, &["executor", "list"]).await.out;
+        if list.contains("unused") { Ok(()) } else { Err(list) }
+    };
+    wait::until("the topic in the list of executors", PATIENCE, is_listed).await.unwrap();
+}
+
+#[tokio::test]
 async fn drains_and_pins_survive_a_restart_of_all_nodes() {
     let mut scene = Scene::three().await.unwrap();
     // The balancer alone would choose node 1 for partitions 0 and 3, node 2 for 1, and node 3 for 2.
