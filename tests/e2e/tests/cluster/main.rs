@@ -26,4 +26,5 @@ mod series;
 mod setup;
 mod stop;
 mod top;
+mod tutorial;
 mod upgrade;

@@ -1,4 +1,4 @@
-//! Runs the commands that README and the pages on sales, upgrades and API keys show, against one cluster.
+//! Runs the commands of the README, the examples, and the pages on sales, upgrades and API keys against one cluster.
 
 use std::path::Path;
 use std::process::{Output, Stdio};
@@ -8,15 +8,35 @@ use harness::wait;
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
-/// The lines of the first block of code of a page that has this in it.
-fn block(page: &str, has: &str) -> Vec<String> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let text = std::fs::read_to_string(root.join(page)).unwrap();
-    let block = text.split("```").skip(1).step_by(2).find(|block| block.contains(has));
-    block.unwrap_or_else(|| panic!("{page} has no block with {has}")).lines().skip(1).map(str::to_owned).collect()
+const EXAMPLES: &str = "docs/getting-started/examples.md";
+
+/// A fenced block of a Markdown page.
+#[derive(Debug, PartialEq)]
+pub struct CodeBlock {
+    pub language: String,
+    pub text: String,
 }
 
-/// A terminal in an empty directory, with our programs in reach and the cluster as the one that is meant.
+/// Returns the code blocks of a page, whose path starts at the root of the repository.
+pub fn code_blocks(page: &str) -> Vec<CodeBlock> {
+    let text = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(page)).unwrap();
+    let blocks = text.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap());
+    blocks.map(|(language, text)| CodeBlock { language: language.to_owned(), text: text.to_owned() }).collect()
+}
+
+/// Returns the lines of the page's first code block that contains `has`.
+fn block(page: &str, has: &str) -> Vec<String> {
+    let block = code_blocks(page).into_iter().find(|block| block.text.contains(has));
+    block.unwrap_or_else(|| panic!("{page} has no block with {has}")).text.lines().map(str::to_owned).collect()
+}
+
+/// Returns a value for `PATH` that starts with the programs under test.
+pub fn path_with_programs() -> String {
+    let cli = harness::binary::find("bosingak").unwrap();
+    format!("{}:{}", cli.parent().unwrap().display(), std::env::var("PATH").unwrap())
+}
+
+/// A shell in an empty directory, in which the CLI calls the test's cluster.
 struct Terminal {
     directory: tempfile::TempDir,
     addresses: String,
@@ -24,12 +44,10 @@ struct Terminal {
 
 impl Terminal {
     fn start(&self, line: &str) -> Child {
-        let programs = harness::binary::find("bosingak").unwrap();
-        let path = format!("{}:{}", programs.parent().unwrap().display(), std::env::var("PATH").unwrap());
         Command::new("bash")
             .args(["-c", &format!("exec {line}")])
             .current_dir(self.directory.path())
-            .env("PATH", path)
+            .env("PATH", path_with_programs())
             .env("BOSINGAK_ADDRESS", &self.addresses)
             .env("CI", "true")
             .stdin(Stdio::null())
@@ -45,12 +63,12 @@ impl Terminal {
         ended.unwrap_or_else(|_| panic!("{line}: hangs")).unwrap()
     }
 
-    /// Runs a line that is to succeed; what it prints.
+    /// Runs a line that must succeed, and returns its standard output.
     async fn run(&self, line: &str) -> String {
         let output = self.output(line).await;
-        let said = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text).into_owned());
-        assert!(output.status.success(), "{line}: {}: {}{}", output.status, said[0], said[1]);
-        said[0].clone()
+        let [stdout, stderr] = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text).into_owned());
+        assert!(output.status.success(), "{line}: {}: {stdout}{stderr}", output.status);
+        stdout
     }
 
     async fn json(&self, line: &str) -> Value {
@@ -66,13 +84,14 @@ impl Terminal {
     }
 }
 
-/// Red when a command of the manual has another name or other options than the program, or does not end as the words beside it say.
+/// Fails if the CLI rejects a command of the manual, or if the result differs from what the page states.
 #[tokio::test]
 async fn the_manual_works_as_written() {
     let directory = tempfile::tempdir().unwrap();
     let mut scene = Scene::three_with_key(directory.path()).await.unwrap();
     let addresses = scene.cluster.endpoints().join(",");
     let terminal = Terminal { directory, addresses };
+    readme(&terminal).await;
     first_trigger(&terminal).await;
     recipes(&terminal).await;
     coupons(&terminal).await;
@@ -84,9 +103,16 @@ async fn the_manual_works_as_written() {
     api_keys(&terminal, &mut scene).await;
 }
 
-/// The live view wants a terminal, and has tests of its own.
+async fn readme(terminal: &Terminal) {
+    for line in block("README.md", "--id welcome-42").iter().filter(|line| line.starts_with("bosingak ")) {
+        terminal.run(line).await;
+    }
+    assert_eq!(terminal.json("bosingak trigger get welcome-42").await["topic"], "mail");
+}
+
+/// Skips `bosingak top`, which needs a real terminal and has its own tests.
 async fn first_trigger(terminal: &Terminal) {
-    let lines = block("README.md", "--id hello-1");
+    let lines = block(EXAMPLES, "--id hello-1");
     let lines: Vec<&String> =
         lines.iter().filter(|line| line.starts_with("bosingak ") && !line.contains(" top ")).collect();
     assert!(lines.len() >= 6, "{lines:?}");
@@ -105,14 +131,14 @@ async fn first_trigger(terminal: &Terminal) {
 }
 
 async fn recipes(terminal: &Terminal) {
-    // The sample, with dates that stay in the future.
+    // Copy the sample, and move its dates to next year.
     let sample = Path::new("docs/samples/campaign.csv");
     let rows = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(sample)).unwrap();
     let copy = terminal.directory.path().join(sample);
     std::fs::create_dir_all(copy.parent().unwrap()).unwrap();
     let next_year = jiff::Timestamp::now().in_tz("Asia/Seoul").unwrap().year() + 1;
     std::fs::write(copy, rows.replace("2030", &next_year.to_string())).unwrap();
-    for line in block("README.md", "A nightly job").iter().filter(|line| !line.starts_with('#')) {
+    for line in block(EXAMPLES, "A nightly job").iter().filter(|line| !line.starts_with('#')) {
         terminal.run(line).await;
     }
 
@@ -132,6 +158,11 @@ async fn recipes(terminal: &Terminal) {
 }
 
 async fn coupons(terminal: &Terminal) {
+    for line in joined_block(EXAMPLES, "sale put lunch").lines() {
+        terminal.run(line).await;
+    }
+    assert_eq!(terminal.json("bosingak sale get lunch").await["items"][0]["sold"], 1);
+
     sale_example(terminal, "docs/guides/sales.md", "noon").await;
     let sale = terminal.json("bosingak sale get noon").await;
     assert_eq!([&sale["items"][0]["stock"], &sale["items"][0]["sold"]], [5, 1], "{sale}");
@@ -173,13 +204,17 @@ async fn with_code(terminal: &Terminal, sale: &str, line: &str) -> String {
     format!("echo '{}' | {command}", order["vouchers"][0]["code"].as_str().unwrap())
 }
 
-/// Returns the commands of an example, with dates that stay in the future.
-fn commands(page: &str, has: &str) -> Vec<String> {
-    let text = block(page, has).join("\n").replace("\\\n", "").replace("2030-", "2090-");
-    text.lines().filter_map(|line| line.strip_prefix("$ ")).map(str::to_owned).collect()
+/// Returns a code block with its continued lines joined, and with dates that stay in the future.
+fn joined_block(page: &str, has: &str) -> String {
+    block(page, has).join("\n").replace("\\\n", "").replace("2030-", "2090-")
 }
 
-/// Node after node is drained, exchanged and taken back; each comes back under another name, as behind another address.
+/// Returns the commands of an example that marks them with a prompt.
+fn commands(page: &str, has: &str) -> Vec<String> {
+    joined_block(page, has).lines().filter_map(|line| line.strip_prefix("$ ")).map(str::to_owned).collect()
+}
+
+/// Drains, restarts and undrains each node in turn. Each node comes back with a new advertised address.
 async fn upgrade(terminal: &Terminal, scene: &mut Scene) {
     let lines = block("docs/operations/upgrade.md", "cluster drain 2");
     for node in 1..=3 {
@@ -204,8 +239,8 @@ async fn upgrade(terminal: &Terminal, scene: &mut Scene) {
     let moved = || async {
         let status = terminal.json("bosingak cluster status").await;
         let nodes = status["nodes"].as_array().unwrap();
-        let is_told = |node: &Value| node["endpoint"].as_str().is_some_and(|at| at.starts_with("localhost:"));
-        if nodes.len() == 3 && nodes.iter().all(is_told) { Ok(()) } else { Err(status["nodes"].to_string()) }
+        let has_moved = |node: &Value| node["endpoint"].as_str().is_some_and(|at| at.starts_with("localhost:"));
+        if nodes.len() == 3 && nodes.iter().all(has_moved) { Ok(()) } else { Err(status["nodes"].to_string()) }
     };
     wait::until("the new addresses", PATIENCE, moved).await.unwrap();
 }
@@ -215,8 +250,8 @@ async fn api_keys(terminal: &Terminal, scene: &mut Scene) {
     let typed: Vec<&str> = lines.iter().filter_map(|line| line.strip_prefix("$ ")).collect();
     let [node_secret, new, serve, get, _curl] = typed[..] else { panic!("{typed:?}") };
     terminal.run(node_secret).await;
-    let said = terminal.run(new).await;
-    let (key, row) = said.split_at(said.find("[[keys]]").unwrap());
+    let printed = terminal.run(new).await;
+    let (key, row) = printed.split_at(printed.find("[[keys]]").unwrap());
     let key = key.lines().find(|line| line.starts_with("orders.")).unwrap();
     let place = terminal.directory.path();
     std::fs::write(place.join("orders.key"), key).unwrap();
@@ -234,11 +269,11 @@ async fn api_keys(terminal: &Terminal, scene: &mut Scene) {
     let schedule = "bosingak trigger schedule --id order-1 --topic orders --in 1h";
     terminal.until_succeeds(&format!("{schedule} --api-key-file orders.key")).await;
     terminal.run(get).await;
-    let refused = terminal.output("bosingak trigger get order-1").await;
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("--api-key-file"), "{said}");
+    let rejected = terminal.output("bosingak trigger get order-1").await;
+    let stderr = String::from_utf8_lossy(&rejected.stderr);
+    assert!(!rejected.status.success() && stderr.contains("--api-key-file"), "{stderr}");
     let url = format!("{}/v1/cluster", scene.cluster.node(1).endpoint());
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let answer = reqwest::Client::new().get(url).bearer_auth(key).send().await.unwrap();
-    assert_eq!(answer.status(), 200);
+    let response = reqwest::Client::new().get(url).bearer_auth(key).send().await.unwrap();
+    assert_eq!(response.status(), 200);
 }
