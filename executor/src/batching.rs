@@ -11,9 +11,9 @@ use tokio::time::{Instant, sleep_until};
 use crate::pace::Pace;
 
 /// The minimum time between two calls.
-const APART: Duration = Duration::from_millis(20);
+const INTERVAL: Duration = Duration::from_millis(20);
 /// The default limit of items in one call. If a call gets no response, each of its items has to be looked up.
-const TOGETHER_MAX: usize = 100;
+const BATCH_MAX: usize = 100;
 
 /// A queued item, with the channel for its result. If it is dropped without a result, the outcome is unknown.
 #[derive(Debug)]
@@ -24,10 +24,10 @@ pub(crate) struct Waiting<I, A> {
 
 /// A queue of items that wait for the next call. Clones share the queue.
 #[derive(Debug)]
-pub(crate) struct Gathered<I, A> {
+pub(crate) struct Batcher<I, A> {
     state: Arc<Mutex<State<I, A>>>,
     pace: Pace,
-    together_max: usize,
+    batch_max: usize,
 }
 
 #[derive(Debug)]
@@ -39,27 +39,27 @@ struct State<I, A> {
     is_served: bool,
 }
 
-impl<I, A> Default for Gathered<I, A> {
+impl<I, A> Default for Batcher<I, A> {
     fn default() -> Self {
-        Gathered::paced(Pace::default(), TOGETHER_MAX)
+        Batcher::paced(Pace::default(), BATCH_MAX)
     }
 }
 
-impl<I, A> Gathered<I, A> {
+impl<I, A> Batcher<I, A> {
     /// Creates a queue whose calls also wait for `pace`. A batch keeps growing during that wait.
-    pub(crate) fn paced(pace: Pace, together_max: usize) -> Self {
+    pub(crate) fn paced(pace: Pace, batch_max: usize) -> Self {
         let state = State { waiting: Vec::new(), next_call: None, is_served: false };
-        Gathered { state: Arc::new(Mutex::new(state)), pace, together_max }
+        Batcher { state: Arc::new(Mutex::new(state)), pace, batch_max }
     }
 }
 
-impl<I, A> Clone for Gathered<I, A> {
+impl<I, A> Clone for Batcher<I, A> {
     fn clone(&self) -> Self {
-        Gathered { state: self.state.clone(), pace: self.pace.clone(), together_max: self.together_max }
+        Batcher { state: self.state.clone(), pace: self.pace.clone(), batch_max: self.batch_max }
     }
 }
 
-impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
+impl<I: Send + 'static, A: Send + 'static> Batcher<I, A> {
     fn state(&self) -> MutexGuard<'_, State<I, A>> {
         // No code under this lock can leave the state inconsistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
@@ -67,12 +67,12 @@ impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
 
     /// Adds an item to the next batch. `call` must answer the items of a batch and end by itself. Returns `None` if it
     /// gave this item no answer.
-    pub(crate) async fn ask<C, F>(&self, item: I, call: C) -> Option<A>
+    pub(crate) async fn submit<C, F>(&self, item: I, call: C) -> Option<A>
     where
         C: Fn(Vec<Waiting<I, A>>) -> F + Send + 'static,
         F: Future<Output = ()> + Send + 'static,
     {
-        let (answer, told) = oneshot::channel();
+        let (answer, result) = oneshot::channel();
         let is_served = {
             let mut state = self.state();
             state.waiting.push(Waiting { item, answer });
@@ -81,7 +81,7 @@ impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
         if !is_served {
             tokio::spawn(self.clone().serve(call));
         }
-        told.await.ok()
+        result.await.ok()
     }
 
     /// Makes calls until the queue is empty.
@@ -99,16 +99,16 @@ impl<I: Send + 'static, A: Send + 'static> Gathered<I, A> {
                 return;
             }
             self.pace.turn().await;
-            let together: Vec<Waiting<I, A>> = {
+            let batch: Vec<Waiting<I, A>> = {
                 let mut state = self.state();
                 // Skip items whose caller has gone: it may have reported another outcome since.
                 state.waiting.retain(|waiting| !waiting.answer.is_closed());
-                state.next_call = Some(Instant::now() + APART);
-                let together = state.waiting.len().min(self.together_max);
-                state.waiting.drain(..together).collect()
+                state.next_call = Some(Instant::now() + INTERVAL);
+                let batch = state.waiting.len().min(self.batch_max);
+                state.waiting.drain(..batch).collect()
             };
-            if !together.is_empty() {
-                tokio::spawn(call(together));
+            if !batch.is_empty() {
+                tokio::spawn(call(batch));
             }
         }
     }
@@ -128,9 +128,9 @@ mod tests {
     use super::*;
 
     /// Responds to each number with the size of its batch, but not to multiples of ten.
-    async fn count(together: Vec<Waiting<usize, usize>>) {
-        let number = together.len();
-        for one in together.into_iter().filter(|one| one.item % 10 != 0) {
+    async fn count(batch: Vec<Waiting<usize, usize>>) {
+        let number = batch.len();
+        for one in batch.into_iter().filter(|one| one.item % 10 != 0) {
             one.answer.send(number).expect("somebody waits");
         }
     }
@@ -138,25 +138,25 @@ mod tests {
     /// Fails if the first item waits for others, if the others go one by one, or if an item gets the wrong result.
     #[tokio::test(start_paused = true)]
     async fn the_first_goes_alone_and_the_rest_together() {
-        let queue = Gathered::default();
+        let queue = Batcher::default();
         let began = Instant::now();
-        assert_eq!(queue.ask(1, count).await, Some(1));
+        assert_eq!(queue.submit(1, count).await, Some(1));
         assert_eq!(began.elapsed(), Duration::ZERO);
-        let answers = join_all((1..=150).map(|number| queue.ask(number, count))).await;
+        let answers = join_all((1..=150).map(|number| queue.submit(number, count))).await;
         for (number, answer) in (1..).zip(answers) {
             let expected = if number <= 100 { 100 } else { 50 };
             assert_eq!(answer, (number % 10 != 0).then_some(expected), "{number}");
         }
-        assert_eq!(began.elapsed(), 2 * APART);
+        assert_eq!(began.elapsed(), 2 * INTERVAL);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_batch_grows_while_it_waits_for_the_pace() {
-        let (queue, began) = (Gathered::paced(Pace::new(Some(1)), 500), Instant::now());
-        assert_eq!(queue.ask(1, count).await, Some(1));
+        let (queue, began) = (Batcher::paced(Pace::new(Some(1)), 500), Instant::now());
+        assert_eq!(queue.submit(1, count).await, Some(1));
         let spread = (1..=200).map(async |number| {
             tokio::time::sleep(Duration::from_millis(4 * number)).await;
-            queue.ask(1, count).await
+            queue.submit(1, count).await
         });
         assert_eq!(join_all(spread).await, [Some(200); 200]);
         assert_eq!(began.elapsed(), Duration::from_secs(1));

@@ -1,5 +1,5 @@
-//! The executor runtime of Bosingak: it asks partition leaders for fired triggers, runs a handler for each, and reports
-//! what became of it until the report is known to be durable.
+//! The executor (worker) runtime of Bosingak. An executor receives fired triggers from the partition leaders, runs a
+//! handler for each, and reports the outcome until the cluster has stored it.
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -18,11 +18,37 @@
 //! # }
 //! ```
 //!
-//! Delivery is at least once: a handler may see a (id, generation) again after a lease that ran out or a leader that
-//! was lost, and hands [`Delivery::idempotency_key`] or [`Delivery::fencing_token`] to whatever must not happen twice.
+//! **Delivery is at least once.** A handler can get the same work again after a lease has expired or a leader has
+//! failed. Pass [`Delivery::idempotency_key`] or [`Delivery::fencing_token`] to any system in which the work must not
+//! take effect twice.
 //!
-//! Every decision (credit, leases, what is held, what must be reported again, where to connect) is made by
-//! [`engine::Engine`], a calculation without clock and I/O; the rest carries it out.
+//! # Invariants
+//!
+//! - The crate uses only the public protocol. It depends on neither the server, Raft nor RocksDB.
+//! - [`engine::Engine`] makes every decision about streams, credit, leases and reports. It has no clock, I/O or task,
+//!   so the simulation runs the same code.
+//! - A handler is dropped before its lease ends, or when the server revokes the lease. One executor never runs two
+//!   handlers for the same id and generation.
+//! - A report is kept, and resent on every new stream, until the server has returned a final result for it.
+//! - Within a shard, work never overtakes earlier work that the executor has released.
+//! - A provider adapter distinguishes a call that certainly had no effect from one whose outcome is unknown.
+//! - Secrets and the addresses of recipients never appear in logs or errors.
+//!
+//! # Modules, in reading order
+//!
+//! | module | subject |
+//! |---|---|
+//! | `handler`, `delivery`, `outcome` | the [`Handler`] trait, its input and its result |
+//! | `builder` | the settings of an executor |
+//! | [`engine`] | the decisions, as a state machine |
+//! | `runtime` | [`Executor`], which drives the engine with real streams, tasks and time |
+//! | `monitor`, `shutdown` | when to log connection problems, and how long a shutdown may take |
+//! | `rejected_outcomes` | compatibility with the stream errors of release 0.1.0 |
+//! | [`handlers`] | the built-in handlers that run a command or post to a URL |
+//! | [`providers`] | adapters for payment and message providers |
+//! | [`business`] | the built-in handlers of gifts, payments and notifications, which use those adapters |
+//! | `outbound`, `batching`, `pace` | HTTP clients, request batching and rate limits for calls to other systems |
+//! | [`options`], `reload`, [`metrics`] | the flags, SIGHUP handling and metrics of `bosingak-executor` |
 
 #![warn(missing_docs)]
 

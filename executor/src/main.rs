@@ -51,7 +51,7 @@ async fn main() -> anyhow::Result<ExitCode> {
     let args = Args::parse();
     if args.run.exec.is_none() && args.run.http.is_none() && args.run.gift.is_none() {
         let kind = clap::error::ErrorKind::MissingRequiredArgument;
-        Args::command().error(kind, "say what to do: --exec COMMAND, --http URL or --gift FILE").exit();
+        Args::command().error(kind, "one of --exec COMMAND, --http URL and --gift FILE is required").exit();
     }
     let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     tracing_subscriber::fmt()

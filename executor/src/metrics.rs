@@ -3,10 +3,10 @@
 //! | metric | meaning |
 //! |---|---|
 //! | `bosingak_gift_sends_total{channel, result}` | messages `begun`, and those `accepted` by the provider |
-//! | `bosingak_payment_confirms_total{provider, result}` | captures `begun`, and those `decided` (captured or declined) |
+//! | `bosingak_payment_confirms_total{provider, result}` | captures `begun`, and those `decided` either way |
 //!
-//! The difference between `begun` and the other result counts the calls that were rejected or postponed, or whose
-//! outcome is unknown.
+//! A capture is `decided` when the provider has completed or declined it. The difference between `begun` and the other
+//! result counts the calls that were rejected or postponed, or whose outcome is unknown.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ const SENDS: &str = "bosingak_gift_sends_total";
 const CONFIRMS: &str = "bosingak_payment_confirms_total";
 
 /// Exports the counters of a channel as 0. Prometheus would not count their first value as an increase.
-pub(crate) fn channel_is_there(channel: &'static str) {
+pub(crate) fn register_channel(channel: &'static str) {
     counter!(SENDS, "channel" => channel, "result" => "begun").increment(0);
     counter!(SENDS, "channel" => channel, "result" => "accepted").increment(0);
 }
@@ -36,7 +36,7 @@ pub(crate) fn send_accepted(channel: &'static str) {
 }
 
 /// Exports the counters of a payment provider as 0, like [`register_channel`].
-pub(crate) fn provider_is_there(provider: &'static str) {
+pub(crate) fn register_provider(provider: &'static str) {
     counter!(CONFIRMS, "provider" => provider, "result" => "begun").increment(0);
     counter!(CONFIRMS, "provider" => provider, "result" => "decided").increment(0);
 }
@@ -58,8 +58,11 @@ pub fn serve(address: SocketAddr) -> io::Result<()> {
     listener.set_nonblocking(true)?;
     let listener = TcpListener::from_std(listener)?;
     let metrics = PrometheusBuilder::new().install_recorder().map_err(io::Error::other)?;
-    metrics::describe_counter!(SENDS, "Messages begun, and accepted by the provider.");
-    metrics::describe_counter!(CONFIRMS, "Payments to be captured: begun, and captured or declined by the provider.");
+    metrics::describe_counter!(SENDS, "Messages that were begun, and those that the provider accepted.");
+    metrics::describe_counter!(
+        CONFIRMS,
+        "Captures that were begun, and those that the provider completed or declined."
+    );
     let page = move || {
         let page = ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], metrics.render());
         async move { page }

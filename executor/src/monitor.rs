@@ -6,11 +6,11 @@ use std::time::Duration;
 use client::Error;
 
 /// The interval between two reports of a problem that lasts.
-const AGAIN: Duration = Duration::from_secs(60);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
 /// A transient problem is reported only after this time, which is longer than an election.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The maximum number of partitions that a message lists.
-const NAMED_MAX: usize = 8;
+const LISTED_MAX: usize = 8;
 
 /// A problem that keeps an executor from getting work. See [`crate::Builder::observe_trouble`].
 #[derive(Clone, Debug)]
@@ -23,32 +23,32 @@ pub struct Trouble {
 
 /// The current failures, and the last report about them.
 #[derive(Debug, Default)]
-pub(crate) struct Watch {
+pub(crate) struct Monitor {
     /// The error of the last request for leaders.
     asking: Option<Error>,
     /// For each partition, the error with which its last stream ended or failed to open.
     streams: BTreeMap<u32, Error>,
     since: Option<Duration>,
-    said: Option<Said>,
+    reported: Option<Reported>,
 }
 
 #[derive(Debug)]
-struct Said {
+struct Reported {
     at: Duration,
     /// The kind of the reported error, if it is permanent.
-    lasting: Option<String>,
+    permanent: Option<String>,
 }
 
 /// A change that must be logged and passed to the observer.
 #[derive(Debug)]
-pub(crate) enum Word {
+pub(crate) enum Notice {
     /// A problem has begun or continues.
     Trouble(Trouble),
     /// The problem is over.
     Over,
 }
 
-impl Watch {
+impl Monitor {
     /// Records the end of a request for leaders, with its error if it failed.
     pub(crate) fn asked(&mut self, error: Option<Error>) {
         self.asking = error;
@@ -67,32 +67,34 @@ impl Watch {
     ///
     /// A permanent error is reported at once, and so is an executor that cannot reach any node at its start. Other
     /// problems are reported after [`PATIENCE`]. A report is then repeated once a minute.
-    pub(crate) fn look(&mut self, now: Duration, missing: Option<&[u32]>) -> Option<Word> {
+    pub(crate) fn poll(&mut self, now: Duration, missing: Option<&[u32]>) -> Option<Notice> {
         if missing.is_some_and(<[u32]>::is_empty) {
             self.asking = None;
             self.streams.clear();
             self.since = None;
-            return self.said.take().map(|_| Word::Over);
+            return self.reported.take().map(|_| Notice::Over);
         }
         let since = *self.since.get_or_insert(now);
         let error = self.cause(missing);
-        let lasting = error.filter(|error| !error.is_retryable()).map(kind);
-        let is_time = match &self.said {
-            Some(said) => now >= said.at + AGAIN || lasting.is_some() && said.lasting != lasting,
-            None => lasting.is_some() || missing.is_none() && error.is_some() || now >= since + PATIENCE,
+        let permanent = error.filter(|error| !error.is_retryable()).map(kind);
+        let is_time = match &self.reported {
+            Some(reported) => {
+                now >= reported.at + REPEAT_INTERVAL || permanent.is_some() && reported.permanent != permanent
+            }
+            None => permanent.is_some() || missing.is_none() && error.is_some() || now >= since + PATIENCE,
         };
         if !is_time {
             return None;
         }
         let trouble = Trouble { message: message(missing, error), error: error.cloned() };
-        self.said = Some(Said { at: now, lasting });
-        Some(Word::Trouble(trouble))
+        self.reported = Some(Reported { at: now, permanent });
+        Some(Notice::Trouble(trouble))
     }
 
     /// Returns the time at which to call [`Monitor::poll`] if no event occurs.
     pub(crate) fn wake_at(&self) -> Option<Duration> {
         let since = self.since?;
-        Some(self.said.as_ref().map_or(since + PATIENCE, |said| said.at + AGAIN))
+        Some(self.reported.as_ref().map_or(since + PATIENCE, |reported| reported.at + REPEAT_INTERVAL))
     }
 
     /// Returns the error to report. A permanent error is preferred to a transient one.
@@ -113,12 +115,12 @@ fn message(missing: Option<&[u32]>, error: Option<&Error>) -> String {
         None => String::new(),
         Some([one]) => format!(" from partition {one}"),
         Some(all) => {
-            let named: Vec<String> = all.iter().take(NAMED_MAX).map(u32::to_string).collect();
-            let more = if all.len() > NAMED_MAX { ", …" } else { "" };
+            let named: Vec<String> = all.iter().take(LISTED_MAX).map(u32::to_string).collect();
+            let more = if all.len() > LISTED_MAX { ", …" } else { "" };
             format!(" from {} partitions ({}{more})", all.len(), named.join(", "))
         }
     };
-    let why = error.map_or_else(|| "nobody leads there, or does not answer".to_owned(), Error::to_string);
+    let why = error.map_or_else(|| "there is no leader, or it does not respond".to_owned(), Error::to_string);
     format!("no work{place}: {why}")
 }
 
@@ -137,46 +139,46 @@ mod tests {
     }
 
     /// Polls once a second, and returns each report with its time.
-    fn watched(watch: &mut Watch, seconds: std::ops::Range<u32>, missing: Option<&[u32]>) -> Vec<String> {
-        let words = seconds.filter_map(|second| Some((second, watch.look(second * S, missing)?)));
-        words
-            .map(|(second, word)| match word {
-                Word::Trouble(trouble) => format!("{second} {}", trouble.message),
-                Word::Over => format!("{second} over"),
+    fn polled(monitor: &mut Monitor, seconds: std::ops::Range<u32>, missing: Option<&[u32]>) -> Vec<String> {
+        let notices = seconds.filter_map(|second| Some((second, monitor.poll(second * S, missing)?)));
+        notices
+            .map(|(second, notice)| match notice {
+                Notice::Trouble(trouble) => format!("{second} {}", trouble.message),
+                Notice::Over => format!("{second} over"),
             })
             .collect()
     }
 
     #[test]
-    fn nobody_there_is_said_at_once_and_every_minute_until_it_is_over() {
-        let mut watch = Watch::default();
-        assert_eq!(watched(&mut watch, 0..2, None), [""; 0]);
-        watch.asked(Some(gone()));
-        let said = "no work: no connection to http://a:1: refused";
+    fn an_unreachable_cluster_is_reported_at_once_and_then_every_minute() {
+        let mut monitor = Monitor::default();
+        assert_eq!(polled(&mut monitor, 0..2, None), [""; 0]);
+        monitor.asked(Some(gone()));
+        let reported = "no work: no connection to http://a:1: refused";
         assert_eq!(
-            watched(&mut watch, 2..130, None),
-            [format!("2 {said}"), format!("62 {said}"), format!("122 {said}")]
+            polled(&mut monitor, 2..130, None),
+            [format!("2 {reported}"), format!("62 {reported}"), format!("122 {reported}")]
         );
-        assert_eq!(watched(&mut watch, 130..140, Some(&[])), ["130 over"]);
+        assert_eq!(polled(&mut monitor, 130..140, Some(&[])), ["130 over"]);
     }
 
     #[test]
-    fn what_passes_is_not_worth_a_word_and_what_does_not_is_at_once() {
-        let mut watch = Watch::default();
-        watch.ended(1, Some(gone()));
-        assert_eq!(watched(&mut watch, 0..4, Some(&[1])), [""; 0]);
-        assert_eq!(watched(&mut watch, 4..5, Some(&[])), [""; 0]);
-        let nobody = "nobody leads there, or does not answer";
+    fn transient_errors_are_reported_late_and_permanent_ones_at_once() {
+        let mut monitor = Monitor::default();
+        monitor.ended(1, Some(gone()));
+        assert_eq!(polled(&mut monitor, 0..4, Some(&[1])), [""; 0]);
+        assert_eq!(polled(&mut monitor, 4..5, Some(&[])), [""; 0]);
+        let nobody = "there is no leader, or it does not respond";
         assert_eq!(
-            watched(&mut watch, 10..20, Some(&[0, 2])),
+            polled(&mut monitor, 10..20, Some(&[0, 2])),
             [format!("15 no work from 2 partitions (0, 2): {nobody}")]
         );
-        watch.ended(2, Some(denied()));
-        watch.ended(0, Some(gone()));
+        monitor.ended(2, Some(denied()));
+        monitor.ended(0, Some(gone()));
         let denied = "no work from 2 partitions (0, 2): api_key: not yours";
-        assert_eq!(watched(&mut watch, 20..90, Some(&[0, 2])), [format!("20 {denied}"), format!("80 {denied}")]);
-        watch.ended(2, None);
+        assert_eq!(polled(&mut monitor, 20..90, Some(&[0, 2])), [format!("20 {denied}"), format!("80 {denied}")]);
+        monitor.ended(2, None);
         let gone = "no work from partition 0: no connection to http://a:1: refused";
-        assert_eq!(watched(&mut watch, 90..150, Some(&[0])), [format!("140 {gone}")]);
+        assert_eq!(polled(&mut monitor, 90..150, Some(&[0])), [format!("140 {gone}")]);
     }
 }

@@ -18,7 +18,7 @@ use crate::outcome::RETRY_AFTER_MAX;
 #[derive(Clone, Debug)]
 pub(crate) enum Roots {
     /// None. This is for `http://`, which must work on a system without root certificates.
-    Nobody,
+    Empty,
     /// The system's root certificates.
     System,
     /// Only the certificates in this PEM file.
@@ -34,7 +34,7 @@ pub(crate) fn client(roots: Roots, url: &Url) -> Result<ClientBuilder, String> {
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?;
     let config = match roots {
-        Roots::Nobody => config.with_root_certificates(RootCertStore::empty()),
+        Roots::Empty => config.with_root_certificates(RootCertStore::empty()),
         Roots::System => config.with_platform_verifier().map_err(|error| error.to_string())?,
         Roots::File(path) => {
             let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn clients_need_nothing_installed() {
         let client = |roots| client(roots, &"https://example.com".parse().expect("a URL"));
-        for roots in [Roots::Nobody, Roots::System] {
+        for roots in [Roots::Empty, Roots::System] {
             client(roots).expect("a configuration").build().expect("a client");
         }
         let error = client(Roots::File("/no/such/file.pem".into())).expect_err("no file");

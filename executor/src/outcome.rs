@@ -45,7 +45,7 @@ impl Outcome {
     }
 
     /// Returns the requested retry delay if it is longer than the server accepts.
-    pub(crate) fn too_long_a_wait(&self) -> Option<Duration> {
+    pub(crate) fn excessive_delay(&self) -> Option<Duration> {
         match self {
             Outcome::Retry { after, .. } => after.filter(|after| *after > RETRY_AFTER_MAX),
             Outcome::Success | Outcome::Result(_) | Outcome::Fail { .. } => None,
@@ -115,7 +115,7 @@ mod tests {
             .chain([(Some(u64::MAX), Some(day))])
         {
             let outcome = Outcome::Retry { error: "later".into(), after: asked.map(Duration::from_secs) };
-            assert_eq!(outcome.too_long_a_wait().is_some(), asked != expected);
+            assert_eq!(outcome.excessive_delay().is_some(), asked != expected);
             let delivery_outcome::Outcome::Retry(failure) = outcome.into_proto() else { panic!("a retry") };
             assert_eq!(failure.retry_after.map(|after| after.seconds as u64), expected);
         }

@@ -12,7 +12,7 @@ pub(crate) struct Pace(Option<Arc<Spread>>);
 
 #[derive(Debug)]
 struct Spread {
-    apart: Duration,
+    interval: Duration,
     slots: Mutex<Slots>,
 }
 
@@ -31,7 +31,7 @@ impl Pace {
 
     /// Allows one call per interval.
     pub(crate) fn every(interval: Duration) -> Self {
-        Pace(Some(Arc::new(Spread { apart: interval, slots: Mutex::default() })))
+        Pace(Some(Arc::new(Spread { interval, slots: Mutex::default() })))
     }
 
     /// Waits until the next call is allowed.
@@ -42,7 +42,7 @@ impl Pace {
             let at = {
                 let mut slots = spread.slots();
                 let at = slots.next.unwrap_or(now).max(now);
-                slots.next = Some(at + spread.apart);
+                slots.next = Some(at + spread.interval);
                 at
             };
             if at > now {

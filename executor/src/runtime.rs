@@ -22,25 +22,25 @@ use crate::builder::{Builder, Observers};
 use crate::delivery::Delivery;
 use crate::engine::{Action, Engine, Event, Settings, Settled, StreamId, WorkId};
 use crate::handler::Handler;
-use crate::monitor::{Watch, Word};
+use crate::monitor::{Monitor, Notice};
 use crate::outcome::{Outcome, RETRY_AFTER_MAX};
-use crate::rejected_outcomes::refused_outcomes;
+use crate::rejected_outcomes::verdicts_from_error;
 use crate::shutdown::Deadline;
 
 /// The number of messages that are read ahead of the engine. Beyond it, the flow control of the streams applies.
 const EVENTS_MAX: usize = 1_024;
 /// The number of events that are handled together, so that the resulting reports and credit share messages.
-const GATHER: usize = 256;
+const EVENT_BATCH: usize = 256;
 
 /// The pause after a node has rejected the executor's credentials, so that it is not asked many times a second. It is
 /// below the 4 s that a stream waits for its welcome.
-const UNWANTED_PAUSE: Duration = Duration::from_secs(3);
+const DENIED_PAUSE: Duration = Duration::from_secs(3);
 
 /// The shortest interval between two warnings about a rejected cluster epoch.
 const EPOCH_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The retry policy for looking up leaders. If a node does not respond quickly, the next one is tried.
-const ASKING: Policy = Policy {
+const LEADERS_POLICY: Policy = Policy {
     total: Duration::from_secs(3),
     attempt: Duration::from_millis(700),
     attempts_max: 8,
@@ -126,7 +126,7 @@ impl Executor {
             client: self.client,
             handlers: self.handlers,
             observers: self.observers,
-            trouble: Watch::default(),
+            trouble: Monitor::default(),
             reached: BTreeSet::new(),
             events,
             finished,
@@ -141,7 +141,7 @@ impl Executor {
         };
         tokio::pin!(shutdown);
         let mut deadline: Option<Deadline> = None;
-        let (mut gathered, mut ended) = (Vec::new(), Vec::new());
+        let (mut received, mut ended) = (Vec::new(), Vec::new());
         loop {
             driver.advance();
             let give_up = deadline.as_mut().and_then(|deadline| deadline.at(Instant::now(), !driver.works.is_empty()));
@@ -151,7 +151,7 @@ impl Executor {
                 cleaned_up.recv().await;
                 return summary;
             }
-            driver.look();
+            driver.report_problems();
             let wake = [driver.engine.wake_at(), driver.trouble.wake_at()].into_iter().flatten().min();
             let wake = [wake.map(|at| driver.started + at), give_up].into_iter().flatten().min();
             tokio::select! {
@@ -161,17 +161,17 @@ impl Executor {
                     deadline = Some(Deadline::new(Instant::now(), self.drain_timeout));
                     driver.handle(Event::Drain);
                 }
-                _ = inbox.recv_many(&mut gathered, GATHER) => {}
-                _ = finishes.recv_many(&mut ended, GATHER) => {}
+                _ = inbox.recv_many(&mut received, EVENT_BATCH) => {}
+                _ = finishes.recv_many(&mut ended, EVENT_BATCH) => {}
                 () = sleep_until(wake) => {}
             }
             // A busy inbox must not delay the outcomes.
-            ended.extend(std::iter::from_fn(|| finishes.try_recv().ok()).take(GATHER));
+            ended.extend(std::iter::from_fn(|| finishes.try_recv().ok()).take(EVENT_BATCH));
             for finished in ended.drain(..) {
                 driver.finished(finished);
             }
-            for news in gathered.drain(..) {
-                driver.hear(news);
+            for task_event in received.drain(..) {
+                driver.on_task_event(task_event);
             }
             while driver.tasks.try_join_next().is_some() {}
         }
@@ -186,7 +186,7 @@ async fn sleep_until(at: Option<Instant>) {
 }
 
 /// A message to the driver from a task that talks to a node.
-enum News {
+enum TaskEvent {
     /// An event for the engine.
     Event(Event),
     /// The response to a request for leaders.
@@ -210,10 +210,10 @@ struct Driver {
     client: Client,
     handlers: HashMap<String, Arc<dyn Handler>>,
     observers: Observers,
-    trouble: Watch,
+    trouble: Monitor,
     /// The partitions whose leader has sent a welcome.
     reached: BTreeSet<u32>,
-    events: mpsc::Sender<News>,
+    events: mpsc::Sender<TaskEvent>,
     finished: mpsc::UnboundedSender<Finished>,
     /// See [`Delivery::cleanup_guard`].
     cleanup: mpsc::Sender<()>,
@@ -235,12 +235,12 @@ struct OpenStream {
 }
 
 impl Driver {
-    fn hear(&mut self, news: News) {
-        match news {
-            News::Event(event) => self.handle(event),
-            News::Leaders(response) => self.leaders(response),
-            News::Asked(error) => self.trouble.asked(error),
-            News::Ended(partition, error) => self.trouble.ended(partition, error),
+    fn on_task_event(&mut self, task_event: TaskEvent) {
+        match task_event {
+            TaskEvent::Event(event) => self.handle(event),
+            TaskEvent::Leaders(response) => self.leaders(response),
+            TaskEvent::Asked(error) => self.trouble.asked(error),
+            TaskEvent::Ended(partition, error) => self.trouble.ended(partition, error),
         }
     }
 
@@ -254,7 +254,7 @@ impl Driver {
     }
 
     /// Logs connection problems and notifies the observer, if that is due.
-    fn look(&mut self) {
+    fn report_problems(&mut self) {
         if let Some((rejected, current)) = self.engine.take_rejected_epoch()
             && self.epoch_warned_at.is_none_or(|at| at.elapsed() >= EPOCH_WARNING_INTERVAL)
         {
@@ -265,13 +265,13 @@ impl Driver {
             );
         }
         let missing = self.engine.without_stream();
-        let trouble = match self.trouble.look(self.started.elapsed(), missing.as_deref()) {
+        let trouble = match self.trouble.poll(self.started.elapsed(), missing.as_deref()) {
             None => return,
-            Some(Word::Trouble(trouble)) => {
+            Some(Notice::Trouble(trouble)) => {
                 tracing::warn!("{}", trouble.message);
                 Some(trouble)
             }
-            Some(Word::Over) => {
+            Some(Notice::Over) => {
                 tracing::info!("connected to every partition");
                 None
             }
@@ -343,22 +343,22 @@ impl Driver {
     }
 
     fn ask_leaders(&mut self) {
-        let (client, events) = (self.client.with_policy(ASKING), self.events.clone());
+        let (client, events) = (self.client.with_policy(LEADERS_POLICY), self.events.clone());
         self.tasks.spawn(async move {
             let answer = client.leaders().await;
             // Sending cannot fail: dropping the receiver also ends this task.
-            let _ = events.send(News::Asked(answer.as_ref().err().cloned())).await;
-            let news = match answer {
-                Ok(answer) => News::Leaders(answer),
+            let _ = events.send(TaskEvent::Asked(answer.as_ref().err().cloned())).await;
+            let task_event = match answer {
+                Ok(answer) => TaskEvent::Leaders(answer),
                 Err(error) => {
-                    tracing::debug!(%error, "nobody says who leads");
-                    if is_unwanted(&error) {
-                        tokio::time::sleep(UNWANTED_PAUSE).await;
+                    tracing::debug!(%error, "could not look up the leaders");
+                    if is_denied(&error) {
+                        tokio::time::sleep(DENIED_PAUSE).await;
                     }
-                    News::Event(Event::LeadersFailed)
+                    TaskEvent::Event(Event::LeadersFailed)
                 }
             };
-            let _ = events.send(news).await;
+            let _ = events.send(task_event).await;
         });
     }
 
@@ -377,16 +377,16 @@ impl Driver {
             if let Some(error) = &error {
                 tracing::debug!(endpoint, %error, "work stream lost");
             }
-            match error.as_ref().and_then(refused_outcomes) {
+            match error.as_ref().and_then(verdicts_from_error) {
                 // This is no connection problem: the next stream will work.
-                Some(message) => drop(events.send(News::Event(Event::Message { stream, message })).await),
-                None => drop(events.send(News::Ended(partition, error.clone())).await),
+                Some(message) => drop(events.send(TaskEvent::Event(Event::Message { stream, message })).await),
+                None => drop(events.send(TaskEvent::Ended(partition, error.clone())).await),
             }
-            if error.as_ref().is_some_and(is_unwanted) {
-                tokio::time::sleep(UNWANTED_PAUSE).await;
+            if error.as_ref().is_some_and(is_denied) {
+                tokio::time::sleep(DENIED_PAUSE).await;
             }
             let leader = error.as_ref().and_then(client::Error::leader_endpoint).map(str::to_owned);
-            let _ = events.send(News::Event(Event::Closed { stream, leader })).await;
+            let _ = events.send(TaskEvent::Event(Event::Closed { stream, leader })).await;
         });
         self.streams.insert(stream, OpenStream { partition, requests, reader });
     }
@@ -400,9 +400,9 @@ impl Driver {
                 Some(handler) => guarded(handler, delivery.clone()).await,
                 None => Outcome::retry(format!("no handler for topic {}", delivery.topic())),
             };
-            if let Some(after) = outcome.too_long_a_wait() {
+            if let Some(after) = outcome.excessive_delay() {
                 let id = delivery.id();
-                tracing::warn!(%id, ?after, longest = ?RETRY_AFTER_MAX, "a handler's delay is cut to the longest");
+                tracing::warn!(%id, ?after, longest = ?RETRY_AFTER_MAX, "a handler's retry delay was cut to the maximum");
             }
             let _ = finished.send(Finished { work, outcome, snoozed: delivery.is_snoozed() });
         });
@@ -427,7 +427,7 @@ impl Driver {
                     generation = delivery.generation,
                     verdict = settled.verdict.as_str_name(),
                     error = error.map(tracing::field::display),
-                    "report refused for good"
+                    "the server rejected a report permanently"
                 );
             }
         }
@@ -449,11 +449,11 @@ async fn read(
     stream: StreamId,
     endpoint: &str,
     outbound: mpsc::UnboundedReceiver<WorkRequest>,
-    events: &mpsc::Sender<News>,
+    events: &mpsc::Sender<TaskEvent>,
 ) -> Result<(), client::Error> {
     let mut answers = client.work(endpoint, UnboundedReceiverStream::new(outbound)).await?;
     while let Some(message) = answers.message().await? {
-        if events.send(News::Event(Event::Message { stream, message })).await.is_err() {
+        if events.send(TaskEvent::Event(Event::Message { stream, message })).await.is_err() {
             break;
         }
     }
@@ -461,7 +461,7 @@ async fn read(
 }
 
 /// Returns whether a node rejected the executor's credentials or permissions.
-fn is_unwanted(error: &client::Error) -> bool {
+fn is_denied(error: &client::Error) -> bool {
     matches!(error.reason(), Some(Reason::Unauthenticated | Reason::PermissionDenied))
 }
 

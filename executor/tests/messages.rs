@@ -16,9 +16,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 /// A timeout that never expires if the provider responds.
-const PATIENT: Duration = Duration::from_secs(60);
+const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 /// A short timeout, for a provider that does not respond.
-const HASTY: Duration = Duration::from_secs(1);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The fake providers, and the files that the adapters read.
 struct Outside {
@@ -220,7 +220,7 @@ async fn post(outside: &Outside, path: &str, body: &str) {
 #[tokio::test]
 async fn what_is_accepted_arrives_once_and_is_found() {
     let outside = Outside::start().await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         let (name, since) = (case.adapter.name(), SystemTime::now());
         assert_eq!(case.adapter.idempotency(), Idempotency::None, "{name}");
         let message = case.message("accepted");
@@ -243,7 +243,7 @@ async fn everything_a_person_has_to_see_arrives() {
     let template =
         r##"{"templateId":"GIFT01","title":"선물 도착","content":"#{name}님이 선물을 보냈어요 & 기다려요"}"##;
     post(&outside, "/fake/solapi/templates", template).await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         let name = case.adapter.name();
         let message = case.message("content");
         let outcome = case.adapter.send(&message).await;
@@ -262,9 +262,9 @@ async fn everything_a_person_has_to_see_arrives() {
 }
 
 #[tokio::test]
-async fn what_is_refused_for_good_says_why() {
+async fn a_permanent_rejection_has_its_code() {
     let outside = Outside::start().await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         let (failure, code) = case.never.clone();
         let failure = Failure { message: "no: 010-1234-5678 kim@example.com dQw4:APA91b-_x".into(), ..failure };
         outside.switch(&case, Mode::Fail(failure), Reach::Next(1)).await;
@@ -285,9 +285,9 @@ async fn what_is_refused_for_good_says_why() {
 }
 
 #[tokio::test]
-async fn what_is_refused_for_now_says_for_how_long() {
+async fn a_temporary_rejection_has_its_delay() {
     let outside = Outside::start().await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         let (failure, wait) = case.not_now.clone();
         outside.switch(&case, Mode::Fail(failure), Reach::Next(1)).await;
         let message = case.message("later");
@@ -303,9 +303,9 @@ async fn what_is_refused_for_now_says_for_how_long() {
 }
 
 #[tokio::test]
-async fn addresses_that_are_gone_are_told_as_such() {
+async fn addresses_that_are_gone_are_unregistered() {
     let outside = Outside::start().await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         let Some(failure) = case.gone.clone() else { continue };
         outside.switch(&case, Mode::Fail(failure), Reach::Next(1)).await;
         let outcome = case.adapter.send(&case.message("gone")).await;
@@ -314,16 +314,16 @@ async fn addresses_that_are_gone_are_told_as_such() {
     // The same, with addresses that the fakes have unregistered.
     post(&outside, "/fake/fcm/unregister", r#"{"token":"dQw4:APA91b-_x"}"#).await;
     post(&outside, "/fake/smtp/unregister", r#"{"address":"Kim@Example.com"}"#).await;
-    for case in outside.cases(PATIENT).iter().filter(|case| case.gone.is_some()) {
+    for case in outside.cases(LONG_TIMEOUT).iter().filter(|case| case.gone.is_some()) {
         let outcome = case.adapter.send(&case.message("gone")).await;
         assert_eq!(outcome, SendOutcome::Unregistered, "{}", case.adapter.name());
     }
 }
 
 #[tokio::test]
-async fn too_slow_is_unknown_and_asking_tells() {
+async fn a_timeout_is_unknown_until_a_query() {
     let outside = Outside::start().await;
-    for case in outside.cases(HASTY) {
+    for case in outside.cases(SHORT_TIMEOUT) {
         let since = SystemTime::now();
         let accepted = case.message("slow");
         outside.switch(&case, Mode::Slow { ms: 3_600_000 }, Reach::Next(1)).await;
@@ -343,15 +343,15 @@ async fn too_slow_is_unknown_and_asking_tells() {
 impl Case {
     /// Like `check_query`, with an adapter that has a long timeout.
     async fn check_patiently(&self, outside: &Outside, message: &Message, since: SystemTime, accepted: bool) {
-        let patient = outside.cases(PATIENT).into_iter().find(|case| case.adapter.name() == self.adapter.name());
+        let patient = outside.cases(LONG_TIMEOUT).into_iter().find(|case| case.adapter.name() == self.adapter.name());
         patient.expect("the same table").check_query(message, since, accepted).await;
     }
 }
 
 #[tokio::test]
-async fn reset_after_it_was_accepted_is_unknown_and_asking_tells() {
+async fn a_reset_after_acceptance_is_unknown_until_a_query() {
     let outside = Outside::start().await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         let (message, since) = (case.message("reset"), SystemTime::now());
         outside.switch(&case, Mode::ResetAfterAccept, Reach::Next(1)).await;
         let outcome = case.adapter.send(&message).await;
@@ -362,9 +362,9 @@ async fn reset_after_it_was_accepted_is_unknown_and_asking_tells() {
 }
 
 #[tokio::test]
-async fn nobody_there_is_certainly_not_sent() {
+async fn an_unreachable_provider_has_certainly_not_sent() {
     let outside = Outside::start().await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         outside.switch(&case, Mode::Refuse, Reach::All).await;
         let message = case.message("refused");
         let outcome = case.adapter.send(&message).await;
@@ -380,7 +380,7 @@ async fn nobody_there_is_certainly_not_sent() {
 #[tokio::test]
 async fn many_at_a_time_all_arrive() {
     let outside = Outside::start().await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         let before = outside.fakes.inbox().at(&case.inbox).len();
         let messages: Vec<_> = (0..60).map(|number| case.message(&format!("many-{number}"))).collect();
         let outcomes = futures::future::join_all(messages.iter().map(|message| case.adapter.send(message))).await;
@@ -396,7 +396,7 @@ async fn many_at_a_time_all_arrive() {
 #[tokio::test]
 async fn messages_of_one_moment_go_in_one_call() {
     let outside = Outside::start().await;
-    let sms = &outside.cases(PATIENT)[1];
+    let sms = &outside.cases(LONG_TIMEOUT)[1];
     outside.switch(sms, Mode::Ok, Reach::All).await;
     let calls = || {
         let all = outside.fakes.switches().list();
@@ -427,11 +427,11 @@ async fn messages_of_one_moment_go_in_one_call() {
 #[tokio::test]
 async fn a_message_whose_deadline_has_passed_is_not_sent() {
     let outside = Outside::start().await;
-    for case in outside.cases(PATIENT) {
+    for case in outside.cases(LONG_TIMEOUT) {
         let (late, timely, now) = (case.message("late"), case.message("timely"), tokio::time::Instant::now());
         let outcomes = tokio::join!(
-            case.adapter.send_before(&late, now - HASTY),
-            case.adapter.send_before(&timely, now + PATIENT)
+            case.adapter.send_before(&late, now - SHORT_TIMEOUT),
+            case.adapter.send_before(&timely, now + LONG_TIMEOUT)
         );
         assert!(matches!(outcomes, (None, Some(SendOutcome::Accepted { .. }))), "{outcomes:?}");
         let arrived = outside.fakes.inbox().at(&case.inbox);
@@ -442,7 +442,7 @@ async fn a_message_whose_deadline_has_passed_is_not_sent() {
 #[tokio::test]
 async fn one_invalid_message_does_not_fail_its_batch() {
     let outside = Outside::start().await;
-    let sms = &outside.cases(PATIENT)[1];
+    let sms = &outside.cases(LONG_TIMEOUT)[1];
     // The batch, its first half, its first quarter, and its first message.
     outside.switch(sms, Mode::Fail(Failure::new(400, "ValidationError")), Reach::Next(4)).await;
     let messages: Vec<_> = (0..8).map(|number| sms.message(&format!("of-{number}"))).collect();
@@ -456,8 +456,9 @@ async fn the_default_pace_stays_within_the_limits_of_solapi() {
     let outside = Outside::start().await;
     let limits = fakes::solapi::Limits { send_calls: Some(100), read_calls: Some(20), ..Default::default() };
     outside.fakes.solapi().limit(limits);
-    let sms = solapi::Solapi::new(outside.solapi_config(PATIENT, fakes::solapi::API_SECRET)).expect("an account").sms();
-    let message = outside.cases(PATIENT)[1].message("paced");
+    let sms =
+        solapi::Solapi::new(outside.solapi_config(LONG_TIMEOUT, fakes::solapi::API_SECRET)).expect("an account").sms();
+    let message = outside.cases(LONG_TIMEOUT)[1].message("paced");
     let sends = async {
         for _ in 0..102 {
             assert!(matches!(sms.send(&message).await, SendOutcome::Accepted { .. }));
@@ -477,7 +478,7 @@ async fn the_default_pace_stays_within_the_limits_of_solapi() {
 async fn calls_over_the_limit_of_solapi_are_repeated_after_the_wait() {
     let outside = Outside::start().await;
     post(&outside, "/fake/solapi/limits", r#"{"sendCalls":1,"readCalls":1}"#).await;
-    let sms = &outside.cases(PATIENT)[1];
+    let sms = &outside.cases(LONG_TIMEOUT)[1];
     let (first, second, since) = (sms.message("first"), sms.message("second"), SystemTime::now());
     sms.adapter.send(&first).await;
     sms.check_query(&first, since, true).await;
@@ -489,7 +490,7 @@ async fn calls_over_the_limit_of_solapi_are_repeated_after_the_wait() {
 #[tokio::test]
 async fn a_relay_can_reject_the_account_at_any_stage() {
     let outside = Outside::start().await;
-    let mail = &outside.cases(PATIENT)[4];
+    let mail = &outside.cases(LONG_TIMEOUT)[4];
     for stage in ["recipient", "data", "content"] {
         post(&outside, "/fake/smtp/suspend", &format!(r#"{{"stage":"{stage}"}}"#)).await;
         let outcome = mail.adapter.send(&mail.message(stage)).await;
@@ -502,7 +503,7 @@ async fn a_relay_can_reject_the_account_at_any_stage() {
 #[tokio::test]
 async fn addresses_of_another_kind_are_refused_without_a_call() {
     let outside = Outside::start().await;
-    let cases = outside.cases(PATIENT);
+    let cases = outside.cases(LONG_TIMEOUT);
     for case in &cases {
         for other in cases.iter().filter(|other| other.to != case.to) {
             let message = Message { to: other.to.clone(), ..case.message("kind") };
@@ -520,7 +521,7 @@ async fn addresses_of_another_kind_are_refused_without_a_call() {
 #[tokio::test]
 async fn a_kakao_message_that_fails_later_is_replaced_by_a_text() {
     let outside = Outside::start().await;
-    let kakao = &outside.cases(PATIENT)[0];
+    let kakao = &outside.cases(LONG_TIMEOUT)[0];
     let end = |kind: &str, code: &str| outside.fakes.solapi().end_with("010-1234-5678", kind, code, false);
     // 3104: not a KakaoTalk user.
     end("ATA", "3104").expect("a result");
@@ -547,20 +548,20 @@ async fn a_kakao_message_that_fails_later_is_replaced_by_a_text() {
 #[tokio::test]
 async fn a_relay_has_ten_minutes_for_the_content() {
     let outside = Outside::start().await;
-    let case = &outside.cases(PATIENT)[4];
+    let case = &outside.cases(LONG_TIMEOUT)[4];
     outside.switch(case, Mode::Slow { ms: 1_200 }, Reach::Next(1)).await;
-    let relay = smtp::Smtp::new(outside.smtp_config(HASTY, None)).expect("a relay");
+    let relay = smtp::Smtp::new(outside.smtp_config(SHORT_TIMEOUT, None)).expect("a relay");
     let outcome = relay.send(&case.message("slow")).await;
     assert!(matches!(outcome, SendOutcome::Accepted { .. }), "{outcome:?}");
 }
 
 /// Fails if an unsupported character makes SOLAPI reject a text: an emoji in a name would get the gift refunded.
 #[tokio::test]
-async fn letters_that_texts_do_not_carry_are_written_otherwise() {
+async fn unsupported_characters_are_transliterated() {
     let outside = Outside::start().await;
     // 3104: not a KakaoTalk user.
     outside.fakes.solapi().end_with("010-1234-5678", "ATA", "3104", false).expect("a result");
-    for case in &outside.cases(PATIENT)[..2] {
+    for case in &outside.cases(LONG_TIMEOUT)[..2] {
         let body = "[보신각] 민지💕님의 선물 Häagen-Dazs.";
         let long = format!("{body} {}", "가".repeat(60));
         for (key, body, title) in [("short", body, "🎁"), ("long", &long, "🎁 선물"), ("untitled", &long, "🎁")]
@@ -579,7 +580,7 @@ async fn letters_that_texts_do_not_carry_are_written_otherwise() {
 #[tokio::test]
 async fn text_messages_leave_the_country_and_kakao_messages_do_not() {
     let outside = Outside::start().await;
-    let cases = outside.cases(PATIENT);
+    let cases = outside.cases(LONG_TIMEOUT);
     let to = Address::phone("+1 415 555 0100").expect("a number");
     let abroad = |case: &Case| Message { to: to.clone(), ..case.message("abroad") };
     let since = SystemTime::now();
@@ -594,7 +595,7 @@ async fn text_messages_leave_the_country_and_kakao_messages_do_not() {
 #[tokio::test]
 async fn a_message_is_found_behind_many_others() {
     let outside = Outside::start().await;
-    let sms = &outside.cases(PATIENT)[1];
+    let sms = &outside.cases(LONG_TIMEOUT)[1];
     let since = SystemTime::now();
     let wanted = sms.message("wanted");
     assert!(matches!(sms.adapter.send(&wanted).await, SendOutcome::Accepted { .. }));
@@ -616,7 +617,7 @@ async fn reports_come_more_than_once_and_say_the_same() {
     let url = format!("http://{}/reports", listener.local_addr().expect("an address"));
     let server = tokio::spawn(async move { axum::serve(listener, app).await.unwrap_or(()) });
     post(&outside, "/fake/solapi/reports", &format!(r#"{{"url":"{url}","copies":2}}"#)).await;
-    let sms = &outside.cases(PATIENT)[1];
+    let sms = &outside.cases(LONG_TIMEOUT)[1];
     let message = sms.message("reported");
     let SendOutcome::Accepted { provider_id } = sms.adapter.send(&message).await else { panic!("accepted") };
     let mut reports = BTreeMap::new();
@@ -633,9 +634,9 @@ async fn reports_come_more_than_once_and_say_the_same() {
 }
 
 #[tokio::test]
-async fn wrong_credentials_are_for_people_to_mend() {
+async fn wrong_credentials_are_rejections_of_the_account() {
     let outside = Outside::start().await;
-    let cases = outside.cases(PATIENT);
+    let cases = outside.cases(LONG_TIMEOUT);
     let rejected = |outcome: SendOutcome| match outcome {
         SendOutcome::Rejected { code, message } => {
             assert!(!message.contains("wrong-secret"), "{message}");
@@ -643,9 +644,9 @@ async fn wrong_credentials_are_for_people_to_mend() {
         }
         other => panic!("{other:?}"),
     };
-    let sms = outside.solapi(PATIENT, "wrong-secret").sms();
+    let sms = outside.solapi(LONG_TIMEOUT, "wrong-secret").sms();
     assert_eq!(rejected(sms.send(&cases[1].message("key")).await), "SignatureDoesNotMatch");
-    let smtp = outside.smtp(PATIENT, Some("wrong-secret"));
+    let smtp = outside.smtp(LONG_TIMEOUT, Some("wrong-secret"));
     assert_eq!(rejected(smtp.send(&cases[4].message("key")).await), "not_admitted");
     assert!(sms.is_about_account("SignatureDoesNotMatch") && smtp.is_about_account("not_admitted"));
     let switch = Switch::new(fakes::fcm::NAME, Mode::Fail(Failure::new(400, "invalid_grant"))).call("token");
@@ -656,7 +657,7 @@ async fn wrong_credentials_are_for_people_to_mend() {
 #[tokio::test]
 async fn a_token_is_fetched_once_and_again_when_it_is_refused() {
     let outside = Outside::start().await;
-    let fcm = &outside.cases(PATIENT)[2];
+    let fcm = &outside.cases(LONG_TIMEOUT)[2];
     let count_tokens = || async {
         let switch = Switch::new(fakes::fcm::NAME, Mode::Ok).call("token");
         outside.fakes.switches().set(switch).await.expect("a switch");

@@ -61,7 +61,7 @@ async fn a_payment_is_captured_found_and_captured_once() {
 }
 
 #[tokio::test]
-async fn a_refusal_is_told_with_its_code() {
+async fn a_declined_payment_has_its_code() {
     let shop = Shop::open().await;
     let new = NewPayment { decline: Some("REJECT_CARD_PAYMENT".into()), ..NewPayment::new("order-1", WON) };
     let confirm = shop.order_of(new);
@@ -115,7 +115,7 @@ async fn what_is_too_slow_is_unknown_and_then_found() {
     let shop = Shop::open().await;
     let confirm = shop.order("order-1");
     shop.switch(Switch::new(NAME, Mode::Slow { ms: 600_000 }).call("confirm").reach(Reach::Next(1))).await;
-    assert_eq!(unknown(shop.confirm(&confirm).await), "no answer within 2s");
+    assert_eq!(unknown(shop.confirm(&confirm).await), "no response within 2s");
     shop.until_captured(WON).await;
     // The first request is still in flight, so its key has no stored response.
     assert!(unknown(shop.confirm(&confirm).await).contains("IDEMPOTENT_REQUEST_PROCESSING"));
@@ -129,7 +129,7 @@ async fn what_is_never_answered_is_unknown_and_then_open() {
     let shop = Shop::open().await;
     let confirm = shop.order("order-1");
     shop.switch(Switch::new(NAME, Mode::Timeout).reach(Reach::Next(1))).await;
-    assert_eq!(unknown(shop.confirm(&confirm).await), "no answer within 2s");
+    assert_eq!(unknown(shop.confirm(&confirm).await), "no response within 2s");
     assert_eq!(open(shop.query(&confirm).await), "IN_PROGRESS");
     done(shop.confirm(&Confirm { idempotency_key: "order-1/2".into(), ..confirm }).await);
     assert_eq!(shop.captured(), (1, WON));
@@ -196,7 +196,7 @@ async fn errors_on_the_way_are_unknown_and_the_busy_say_when() {
 }
 
 #[tokio::test]
-async fn money_is_given_back_once() {
+async fn a_payment_is_refunded_once() {
     let shop = Shop::open().await;
     let confirm = shop.order("order-1");
     let early = shop.refund(&confirm, WON, "refund/0");
@@ -217,7 +217,7 @@ async fn money_is_given_back_once() {
 }
 
 #[tokio::test]
-async fn parts_are_given_back_until_nothing_is_left() {
+async fn parts_are_refunded_until_nothing_is_left() {
     let shop = Shop::open().await;
     let confirm = shop.order("order-1");
     done(shop.confirm(&confirm).await);
@@ -275,7 +275,7 @@ async fn a_refund_is_refused_only_when_the_money_is_still_there() {
 /// Fails if the rejection of a retry hides an earlier capture: the customer would pay for a gift that is never
 /// reserved.
 #[tokio::test]
-async fn a_payment_is_declined_only_when_it_says_so_itself() {
+async fn a_payment_is_declined_only_when_a_query_confirms_it() {
     let shop = Shop::open().await;
     let codes = [
         (400, "DUPLICATED_REQUEST"),
@@ -308,7 +308,7 @@ async fn a_whole_refund_names_no_amount() {
 }
 
 #[tokio::test]
-async fn a_wrong_key_is_a_setting_and_is_told_to_nobody() {
+async fn a_wrong_secret_key_is_retried_and_never_shown() {
     let shop = Shop::open().await;
     let confirm = shop.order("order-1");
     let (_file, config) = shop.config("test_sk_of_somebody_else");
@@ -328,7 +328,7 @@ async fn a_wrong_key_is_a_setting_and_is_told_to_nobody() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_asked_is_not_sent() {
+async fn an_invalid_request_is_not_sent() {
     let shop = Shop::open().await;
     let confirm = Confirm { payment_key: "../orders".into(), ..shop.order("order-1") };
     assert_eq!(declined(shop.confirm(&confirm).await), INVALID_ARGUMENT);

@@ -47,7 +47,7 @@ async fn succeed(_: Delivery) -> Outcome {
 
 /// Fails if `Driver::start` awaits a handler instead of spawning it.
 #[tokio::test(start_paused = true)]
-async fn handlers_that_panic_hang_or_are_late_delay_nobody() {
+async fn handlers_that_panic_hang_or_are_late_delay_no_others() {
     let mut net = Net::with(&["a:1"]);
     net.lead(0, "a:1", 1);
     let handler = |delivery: Delivery| async move {
@@ -137,7 +137,7 @@ async fn one_address_is_enough_when_its_node_dies() {
 /// Fails if an executor that gets no work does not report it, or if it retries many times a second at a node that
 /// rejects it.
 #[tokio::test(start_paused = true)]
-async fn what_keeps_it_from_its_work_is_said() {
+async fn connection_problems_are_reported_to_the_observer() {
     let mut net = Net::with(&[]);
     let (told, mut heard) = tokio::sync::mpsc::unbounded_channel();
     let begin = |net: &Net| {
@@ -193,7 +193,7 @@ async fn a_leader_that_is_stopped_but_connected_is_left() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_server_that_never_greets_is_tried_again() {
+async fn a_server_that_sends_no_welcome_is_tried_again() {
     let mut net = Net::with(&["a:1"]);
     net.lead(0, "a:1", 1);
     let running = run(Executor::builder(net.client(&["a:1"])).handler("t", succeed));
@@ -207,7 +207,7 @@ async fn a_server_that_never_greets_is_tried_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn nobody_there_at_first_is_waited_for() {
+async fn an_executor_waits_for_the_first_leaders() {
     let mut net = Net::with(&["a:1"]);
     let running = run(Executor::builder(net.client(&["a:1"])).handler("t", succeed));
     tokio::time::sleep(Duration::from_secs(30)).await;
@@ -227,7 +227,7 @@ async fn nobody_there_at_first_is_waited_for() {
 
 /// Fails if the shutdown does not drain: the report would be lost with the process.
 #[tokio::test(start_paused = true)]
-async fn a_shutdown_finishes_what_is_in_hand() {
+async fn a_shutdown_finishes_running_work() {
     let mut net = Net::with(&["a:1"]);
     net.lead(0, "a:1", 1);
     let handler = |_: Delivery| async {
@@ -385,7 +385,7 @@ async fn an_outcome_that_ends_its_stream_is_not_sent_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn settings_that_cannot_be_are_refused_with_the_numbers() {
+async fn invalid_settings_are_rejected_with_their_limits() {
     let net = Net::with(&["a:1"]);
     let builder = || Executor::builder(net.client(&["a:1"])).handler("t", succeed);
     let error = builder().concurrency(0).build().err().expect("refused").to_string();

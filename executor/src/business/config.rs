@@ -222,7 +222,7 @@ impl Config {
         };
         if let Some(ms) = self.settle_ms {
             if ms > SETTLE_MS_MAX {
-                return Err(Error::new("settle_ms", format!("{ms}; at most {SETTLE_MS_MAX} expected")));
+                return Err(Error::new("settle_ms", format!("expected at most {SETTLE_MS_MAX}, not {ms}")));
             }
             services.settle = Duration::from_millis(ms);
         }
@@ -365,7 +365,7 @@ impl Config {
             }
         }
         match topics.is_empty() {
-            true => Err(Error::new("topics", "at least one expected; leave the line out for all")),
+            true => Err(Error::new("topics", "at least one expected; remove the key to select all")),
             false => Ok(topics.clone()),
         }
     }
@@ -394,7 +394,7 @@ impl Config {
 fn rate(section: &str, per_s: Option<u32>) -> Result<Option<u32>, Error> {
     match per_s {
         Some(rate) if !(1..=RATE_MAX).contains(&rate) => {
-            Err(Error::new(format!("{section}.rate_per_s"), format!("{rate}; 1..={RATE_MAX} expected")))
+            Err(Error::new(format!("{section}.rate_per_s"), format!("expected 1 to {RATE_MAX}, not {rate}")))
         }
         rate => Ok(rate),
     }

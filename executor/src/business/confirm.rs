@@ -46,11 +46,11 @@ impl ConfirmPayment {
             idempotency_key: payments::attempt_key(&work.idempotency_key, &delivery),
         };
         metrics::confirm_begun(provider.name());
-        let said = provider.confirm(request).await;
-        if matches!(said, ConfirmOutcome::Done(_) | ConfirmOutcome::Mismatch(_) | ConfirmOutcome::Declined { .. }) {
+        let response = provider.confirm(request).await;
+        if matches!(response, ConfirmOutcome::Done(_) | ConfirmOutcome::Mismatch(_) | ConfirmOutcome::Declined { .. }) {
             metrics::confirm_decided(provider.name());
         }
-        Ok(judge(&*provider, work.payment, delivery.is_first(), said))
+        Ok(judge(&*provider, work.payment, delivery.is_first(), response))
     }
 }
 
@@ -61,14 +61,14 @@ impl Handler for ConfirmPayment {
     }
 }
 
-fn judge(provider: &dyn PaymentProvider, payment: String, is_first: bool, said: ConfirmOutcome) -> Outcome {
-    let (kind, error) = match said {
+fn judge(provider: &dyn PaymentProvider, payment: String, is_first: bool, response: ConfirmOutcome) -> Outcome {
+    let (kind, error) = match response {
         ConfirmOutcome::Done(captured) => return self::captured(provider, payment, captured),
         ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours() => {
             return self::captured(provider, payment, mismatch.captured);
         }
         ConfirmOutcome::Mismatch(mismatch) => {
-            tracing::error!(payment, "the provider captured for another order than was asked");
+            tracing::error!(payment, "the provider captured the payment for a different order");
             let order = mismatch.captured.order_id;
             (Kind::Unknown, format!("{} won were captured for the order {order:?}", mismatch.captured.amount_won))
         }

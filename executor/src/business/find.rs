@@ -45,25 +45,27 @@ impl FindGift {
     }
 
     async fn result(&self, delivery: &Delivery, work: &SendWork) -> Outcome {
-        let said = match self.messengers.on(work.channel()) {
+        let response = match self.messengers.on(work.channel()) {
             Some(provider) => provider.result(&work.provider_id).await,
-            None => FindOutcome::CannotTell { reason: format!("no provider for {:?} here", work.channel()) },
+            None => {
+                FindOutcome::CannotTell { reason: format!("this executor has no provider for {:?}", work.channel()) }
+            }
         };
-        let open = match said {
-            FindOutcome::Found { delivered: None, .. } => Some("it is on its way".to_owned()),
+        let open = match response {
+            FindOutcome::Found { delivered: None, .. } => Some("the delivery is still pending".to_owned()),
             FindOutcome::CannotTell { ref reason } => Some(reason.clone()),
             _ => None,
         };
         if let Some(error) = open.filter(|_| delivery.attempt() < RESULT_ATTEMPTS_MAX) {
             return Outcome::retry(error);
         }
-        let kind = match said {
+        let kind = match response {
             FindOutcome::Found { delivered: Some(false), .. } => Kind::NotSent,
             FindOutcome::Found { delivered: Some(true), .. } => Kind::Sent,
             _ => Kind::Unspecified,
         };
         // This provider never reports results. Without the message's id, the report starts no manual review.
-        let provider_id = if said == FindOutcome::NotFound { String::new() } else { work.provider_id.clone() };
+        let provider_id = if response == FindOutcome::NotFound { String::new() } else { work.provider_id.clone() };
         SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id }.report()
     }
 
@@ -85,7 +87,7 @@ impl FindGift {
         let recipient = about.recipient.clone().unwrap_or_default();
         let provider = self.messengers.on(about.channel());
         let (Some(provider), Some(to)) = (provider, recipient::address(&recipient, about.channel())) else {
-            let error = format!("no provider or no address for {:?} here", about.channel());
+            let error = format!("this executor has no provider or no address for {:?}", about.channel());
             return give_up_or(delivery.attempt(), error, || found(Kind::Unspecified, String::new()));
         };
         let begun = about.begun.and_then(|at| at.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH);
@@ -94,7 +96,9 @@ impl FindGift {
             FindOutcome::Found { delivered: Some(false), provider_id } => Ok(found(Kind::NotSent, provider_id)),
             FindOutcome::Found { provider_id, .. } => Ok(found(Kind::Sent, provider_id)),
             FindOutcome::NotFound => Ok(found(Kind::NotSent, String::new())),
-            FindOutcome::CannotTell { .. } if !provider.can_be_asked() => Ok(found(Kind::Unspecified, String::new())),
+            FindOutcome::CannotTell { .. } if !provider.supports_lookup() => {
+                Ok(found(Kind::Unspecified, String::new()))
+            }
             FindOutcome::CannotTell { reason } => {
                 give_up_or(delivery.attempt(), reason, || found(Kind::Unspecified, String::new()))
             }

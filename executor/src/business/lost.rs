@@ -22,7 +22,7 @@ pub(super) async fn find(
     tokio::time::sleep(settle.saturating_sub(time(lost.restored_at).elapsed().unwrap_or_default())).await;
     for keys in &lost.keys {
         let channel = keys.channel();
-        let provider = messengers.on(channel).filter(|provider| provider.can_be_asked());
+        let provider = messengers.on(channel).filter(|provider| provider.supports_lookup());
         let to = turn.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
         let (Some(provider), Some(to)) = (provider, to) else { continue };
         let keys: Vec<String> = (1..=lost.last_round).map(|round| format!("{}{round}", keys.prefix)).collect();

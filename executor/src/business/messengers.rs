@@ -45,7 +45,7 @@ impl Messengers {
             message::Channel::Push => Channel::Push,
             message::Channel::Operator => Channel::Operator,
         };
-        metrics::channel_is_there(provider.channel().as_str());
+        metrics::register_channel(provider.channel().as_str());
         let pace = Pace::new(rate_per_s);
         Arc::make_mut(&mut self.0)
             .insert(channel, Messenger { provider: Arc::new(provider), pace, worked: Arc::default() });
@@ -157,7 +157,7 @@ impl Messenger {
     }
 
     /// Returns whether the provider supports lookups. If it does, a failed lookup is temporary.
-    pub(super) fn can_be_asked(&self) -> bool {
+    pub(super) fn supports_lookup(&self) -> bool {
         // SOLAPI lists accepted messages. SMTP, FCM and Slack have no such call.
         matches!(self.provider.channel(), message::Channel::Kakao | message::Channel::Sms)
     }
@@ -166,7 +166,7 @@ impl Messenger {
     ///
     /// A provider with an HTTP API rejects temporarily only when it is down or overloaded. A mail relay also does so
     /// for a single mailbox that is full or uses greylisting, while it keeps accepting other messages.
-    pub(super) fn is_out_for_everybody(&self) -> bool {
+    pub(super) fn is_outage(&self) -> bool {
         let worked = *self.worked.lock().unwrap_or_else(PoisonError::into_inner);
         let works = worked.is_some_and(|at| at.elapsed() < WORKED_WITHIN);
         self.provider.channel() != message::Channel::Email || !works

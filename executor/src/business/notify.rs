@@ -50,12 +50,12 @@ pub struct Notify {
 /// The result of trying one channel.
 enum Step {
     /// The provider accepted the message, or may have. The text is its id for the message, or empty.
-    Told(String),
+    Sent(String),
     End(Outcome),
     /// The channel rejected the message, for this reason.
     Next(String),
     /// Like `Next`, but because of the provider account. The channel may accept the message once the account is fixed.
-    Mend(String),
+    AccountRejected(String),
 }
 
 impl Notify {
@@ -75,7 +75,10 @@ impl Notify {
         let notice: Notice = report::work(&delivery)?;
         let Some(subject) = Subject::of(notice.news()) else {
             // An executor of a newer version may know this kind of notification.
-            return Err(Outcome::retry(format!("news: one of those there are expected, not {}", notice.news)));
+            return Err(Outcome::retry(format!(
+                "news: expected a kind of notification that this executor knows, not {}",
+                notice.news
+            )));
         };
         let link = if subject.has_link() { self.link(&delivery, &notice).await? } else { String::new() };
         if subject.has_link() && link.is_empty() {
@@ -86,20 +89,20 @@ impl Notify {
         for channel in notice.channels() {
             match self.on_channel(&delivery, &notice, subject, channel, &link).await {
                 // A notification about a locked terminal has no gift on which to record it.
-                Step::Told(_) if notice.gift.is_empty() => return Ok(Outcome::Success),
-                Step::Told(provider_id) => {
+                Step::Sent(_) if notice.gift.is_empty() => return Ok(Outcome::Success),
+                Step::Sent(provider_id) => {
                     let gift = notice.gift;
                     return Ok(Told { gift, channel: channel.into(), provider_id, moot: false }.report());
                 }
                 Step::End(outcome) => return Ok(outcome),
                 Step::Next(why) => refused.push(format!("{}: {why}", channel.as_str_name())),
-                Step::Mend(why) => {
+                Step::AccountRejected(why) => {
                     refused.push(format!("{}: {why}", channel.as_str_name()));
                     waits = true;
                 }
             }
         }
-        let error = format!("no channel takes it: {}", refused.join(", "));
+        let error = format!("all channels rejected it: {}", refused.join(", "));
         Err(if waits { Outcome::retry(error) } else { Outcome::fail(error) })
     }
 
@@ -141,22 +144,22 @@ impl Notify {
             idempotency_key: format!("{}/{}", delivery.idempotency_key(), channel.as_str_name()),
             language,
         };
-        self.tell(delivery, provider, channel, &message).await
+        self.send(delivery, provider, channel, &message).await
     }
 
-    async fn tell(&self, delivery: &Delivery, provider: &Messenger, channel: Channel, message: &Message) -> Step {
+    async fn send(&self, delivery: &Delivery, provider: &Messenger, channel: Channel, message: &Message) -> Step {
         let since = delivery.due();
         // A new leader repeats a delivery with the same attempt number.
         if !delivery.is_first() && !provider.remembers(delivery.fired()) {
             let found = provider.query(&message.idempotency_key, &message.to, since).await;
-            if let Some(step) = told(provider, found) {
+            if let Some(step) = step_for(provider, found) {
                 return step;
             }
         }
         match provider.send(message).await {
-            SendOutcome::Accepted { provider_id } => Step::Told(provider_id),
+            SendOutcome::Accepted { provider_id } => Step::Sent(provider_id),
             SendOutcome::Rejected { code, message } if provider.is_about_account(&code) => {
-                Step::Mend(format!("{code} {message}"))
+                Step::AccountRejected(format!("{code} {message}"))
             }
             SendOutcome::Rejected { code, message } => Step::Next(format!("{code} {message}")),
             SendOutcome::Unregistered => Step::Next("UNREGISTERED".to_owned()),
@@ -182,12 +185,18 @@ impl Notify {
         match provider.query(key, to, delivery.due()).await {
             // The message may not be listed yet. The next attempt queries again before it sends.
             FindOutcome::NotFound => Step::End(Outcome::Retry { error, after: Some(self.settle) }),
-            FindOutcome::CannotTell { reason } if !provider.can_be_asked() => {
+            FindOutcome::CannotTell { reason } if !provider.supports_lookup() => {
                 let (id, name) = (delivery.id(), provider.name());
-                tracing::warn!(id, provider = name, error, reason, "news that may not have been told counts as told");
-                Step::Told(String::new())
+                tracing::warn!(
+                    id,
+                    provider = name,
+                    error,
+                    reason,
+                    "a notification has an unknown outcome and counts as sent"
+                );
+                Step::Sent(String::new())
             }
-            found => told(provider, found).unwrap_or(Step::Told(String::new())),
+            found => step_for(provider, found).unwrap_or(Step::Sent(String::new())),
         }
     }
 }
@@ -200,11 +209,11 @@ impl Handler for Notify {
 }
 
 /// Returns the next step for the result of a lookup, or `None` if the message must be sent.
-fn told(provider: &Messenger, found: FindOutcome) -> Option<Step> {
+fn step_for(provider: &Messenger, found: FindOutcome) -> Option<Step> {
     match found {
         FindOutcome::Found { delivered: Some(false), .. } => Some(Step::Next("NOT_DELIVERED".to_owned())),
-        FindOutcome::Found { provider_id, .. } => Some(Step::Told(provider_id)),
-        FindOutcome::CannotTell { reason } if provider.can_be_asked() => Some(Step::End(Outcome::retry(reason))),
+        FindOutcome::Found { provider_id, .. } => Some(Step::Sent(provider_id)),
+        FindOutcome::CannotTell { reason } if provider.supports_lookup() => Some(Step::End(Outcome::retry(reason))),
         FindOutcome::NotFound | FindOutcome::CannotTell { .. } => None,
     }
 }

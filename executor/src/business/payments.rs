@@ -32,7 +32,7 @@ impl Payments {
     /// Adds a provider, and replaces any other with the same name. `rate_per_s` limits how many deliveries per second
     /// this process passes to it; `None` means no limit.
     pub fn with(mut self, provider: impl PaymentProvider, rate_per_s: Option<u32>) -> Self {
-        metrics::provider_is_there(provider.name());
+        metrics::register_provider(provider.name());
         let entry = Entry { provider: Arc::new(provider), pace: Pace::new(rate_per_s) };
         self.0.insert(entry.provider.name(), entry);
         self

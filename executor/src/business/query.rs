@@ -53,15 +53,15 @@ impl QueryPayment {
         let work: PayWork = report::work(&delivery)?;
         let provider = self.payments.named(&work.provider).await?;
         let payment = PaymentRef::Key(work.payment_key.clone());
-        let said = provider.query(payment.clone()).await;
-        if !matches!(&said, QueryOutcome::Open { status } if provider.waits_for_deposit(status)) {
-            return Ok(judge(&*provider, &work, delivery.attempt(), said));
+        let response = provider.query(payment.clone()).await;
+        if !matches!(&response, QueryOutcome::Open { status } if provider.waits_for_deposit(status)) {
+            return Ok(judge(&*provider, &work, delivery.attempt(), response));
         }
         // The response is ignored, because the next query shows the result.
         provider.cancel(close(&work, &delivery)).await;
         Ok(match provider.query(payment).await {
             QueryOutcome::Ended { .. } => declined(&work, NO_ACCOUNTS.to_owned()),
-            said => judge(&*provider, &work, delivery.attempt(), said),
+            response => judge(&*provider, &work, delivery.attempt(), response),
         })
     }
 }
@@ -88,25 +88,25 @@ fn declined(work: &PayWork, error: String) -> Outcome {
     PaymentOutcome { payment, kind: Kind::Declined.into(), error, ..Default::default() }.report()
 }
 
-fn judge(provider: &dyn PaymentProvider, work: &PayWork, attempt: u32, said: QueryOutcome) -> Outcome {
+fn judge(provider: &dyn PaymentProvider, work: &PayWork, attempt: u32, response: QueryOutcome) -> Outcome {
     let payment = work.payment.clone();
-    let (kind, error) = match said {
+    let (kind, error) = match response {
         QueryOutcome::Done(found) if found.order_id == work.order_id => return captured(provider, payment, found),
         QueryOutcome::Cancelled { captured: found, remaining_won, .. } if found.order_id == work.order_id => {
             if remaining_won > 0 {
                 return captured(provider, payment, Captured { amount_won: remaining_won, ..found });
             }
-            (Kind::Declined, format!("{} won were captured and given back already", found.amount_won))
+            (Kind::Declined, format!("{} won were captured and have already been refunded", found.amount_won))
         }
         QueryOutcome::Done(found) | QueryOutcome::Cancelled { captured: found, .. } => {
-            (Kind::Unknown, format!("the payment is that of the order {:?}", found.order_id))
+            (Kind::Unknown, format!("the payment belongs to the order {:?}", found.order_id))
         }
         QueryOutcome::Open { status } => (Kind::Unknown, status),
         QueryOutcome::Ended { status } => (Kind::Declined, status),
         QueryOutcome::NotFound if attempt < NOT_FOUND_ATTEMPTS => {
-            return payments::later(Some(NOT_FOUND_PAUSE), "the provider knows no such payment yet".to_owned());
+            return payments::later(Some(NOT_FOUND_PAUSE), "the provider has not found the payment yet".to_owned());
         }
-        QueryOutcome::NotFound => (Kind::Declined, "the provider knows no such payment".to_owned()),
+        QueryOutcome::NotFound => (Kind::Declined, "the provider does not know the payment".to_owned()),
         QueryOutcome::Unknown { error } => (Kind::Unknown, error),
     };
     PaymentOutcome { payment, kind: kind.into(), error: payments::cut(error), ..Default::default() }.report()

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everybody_is_where_they_can_be_reached() {
+    fn each_channel_uses_its_own_address() {
         let party = Party {
             phone: "+821012345678".into(),
             email: "kim@example.com".into(),

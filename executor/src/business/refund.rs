@@ -53,7 +53,7 @@ impl RefundPayment {
             CancelOutcome::Done { .. } | CancelOutcome::AlreadyDone => Err(done(&work)),
             CancelOutcome::Refused { code, message } => Err(refuse(&work, payments::words(&code, &message))),
             CancelOutcome::Later { after, error } => Err(payments::later(after, error)),
-            CancelOutcome::Unknown { error } => Ok(look(&work, provider, error).await),
+            CancelOutcome::Unknown { error } => Ok(check_refunded(&work, provider, error).await),
         }
     }
 }
@@ -66,7 +66,7 @@ impl Handler for RefundPayment {
 }
 
 /// Checks whether a refund whose response was lost has been made.
-async fn look(work: &RefundWork, provider: Arc<dyn PaymentProvider>, error: String) -> Outcome {
+async fn check_refunded(work: &RefundWork, provider: Arc<dyn PaymentProvider>, error: String) -> Outcome {
     match balance(work, provider.query(PaymentRef::Key(work.payment_key.clone())).await) {
         Ok(_) => payments::later(None, error),
         Err(outcome) => outcome,
@@ -74,13 +74,13 @@ async fn look(work: &RefundWork, provider: Arc<dyn PaymentProvider>, error: Stri
 }
 
 /// Returns the captured amount and the remaining balance in won, or the outcome to report if no refund can be made now.
-pub(super) fn held(work: &RefundWork, said: QueryOutcome) -> Result<(u64, u64), Outcome> {
-    Ok(match said {
+pub(super) fn held(work: &RefundWork, response: QueryOutcome) -> Result<(u64, u64), Outcome> {
+    Ok(match response {
         QueryOutcome::Done(captured) => (captured.amount_won, captured.amount_won),
         QueryOutcome::Cancelled { captured, remaining_won, .. } => (captured.amount_won, remaining_won),
         // The ledger has a capture, but the provider has none.
         QueryOutcome::Open { status } | QueryOutcome::Ended { status } => {
-            return Err(refuse(work, format!("the provider says {status}: nothing was captured")));
+            return Err(refuse(work, format!("the provider reports {status}: nothing was captured")));
         }
         QueryOutcome::NotFound => {
             return Err(payments::later(None, "the provider does not find the payment".to_owned()));
@@ -90,20 +90,20 @@ pub(super) fn held(work: &RefundWork, said: QueryOutcome) -> Result<(u64, u64), 
 }
 
 /// Returns the amount to refund in won, or the outcome to report if no refund is to be made now.
-fn balance(work: &RefundWork, said: QueryOutcome) -> Result<u64, Outcome> {
-    let (captured, left) = held(work, said)?;
+fn balance(work: &RefundWork, response: QueryOutcome) -> Result<u64, Outcome> {
+    let (captured, left) = held(work, response)?;
     match left {
         0 => Err(done(work)),
         left if left > work.amount_won => {
             let books = work.amount_won;
-            Err(refuse(work, format!("{left} of {captured} won are left at the provider, {books} in the books")))
+            Err(refuse(work, format!("{left} of {captured} won are left at the provider, {books} in the ledger")))
         }
         left => {
             if left < work.amount_won {
                 tracing::warn!(
                     payment = work.payment,
                     left,
-                    "a part was given back by somebody else; the rest follows"
+                    "a part was already refunded elsewhere; refunding the rest"
                 );
             }
             Ok(left)

@@ -102,7 +102,7 @@ fn still_owed(work: &RefundWork, found: QueryOutcome, last_error: &str) -> Resul
         Some(back) if back == work.amount_won => Err(done(work)),
         _ => {
             let (books, separator) = (work.balance_won, if last_error.is_empty() { "" } else { "; " });
-            let error = format!("{left} won are left at the provider, {books} in the books{separator}{last_error}");
+            let error = format!("{left} won are left at the provider, {books} in the ledger{separator}{last_error}");
             Err(refuse(work, error))
         }
     }

@@ -42,7 +42,7 @@ pub(super) fn work<M: Message + Default>(delivery: &Delivery) -> Result<M, Outco
     origin::check(delivery)?;
     M::decode(delivery.payload().clone()).map_err(|error| {
         let name = std::any::type_name::<M>().rsplit("::").next().unwrap_or("message");
-        Outcome::fail(format!("payload: the bytes of a {name} expected: {error}"))
+        Outcome::fail(format!("payload: expected an encoded {name}: {error}"))
     })
 }
 
@@ -89,9 +89,9 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_fails_for_good() {
+    fn an_unreadable_payload_fails_permanently() {
         let Err(Outcome::Fail { error }) = work::<SendWork>(&delivery(b"\xff")) else { panic!("a failure") };
-        assert!(error.starts_with("payload: the bytes of a SendWork expected"), "{error}");
+        assert!(error.starts_with("payload: expected an encoded SendWork"), "{error}");
         assert_eq!(
             work::<SendWork>(&delivery(b"\x0a\x01g\x10\x02")),
             Ok(SendWork { gift: "g".into(), round: 2, ..SendWork::default() })

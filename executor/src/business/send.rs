@@ -144,7 +144,7 @@ impl SendGift {
             if facts.later {
                 let error = rejected.iter().rev().find(|one| one.account).map(|one| one.error.clone());
                 let (gift, round, turn) = (work.gift, work.round, facts.turn);
-                let error = cut(format!("an account has to be mended: {}", error.unwrap_or_default()));
+                let error = cut(format!("a provider account must be fixed: {}", error.unwrap_or_default()));
                 let after_ms = self.account_retry_after(&rejected).as_millis().try_into().unwrap_or(u64::MAX);
                 return Ok(SendLater { gift, round, error, outage: true, after_ms, turn }.report());
             }
@@ -165,7 +165,7 @@ impl SendGift {
                     }
                 }
                 // Only a provider that cannot be queried may still have a message that the cluster has forgotten.
-                facts.resumed = lost.resumed || provider.is_some_and(|provider| !provider.can_be_asked());
+                facts.resumed = lost.resumed || provider.is_some_and(|provider| !provider.supports_lookup());
             }
             let grant = Grant { deadline: requested + turns::validity(self.settle), is_renewal };
             match self.on_channel(&work, &facts, grant).await {
@@ -175,7 +175,7 @@ impl SendGift {
                 Step::Expired if expiries == EXPIRIES_MAX => {
                     let (gift, round) = (work.gift, work.round);
                     let error = "its turns expired before the provider could be called".to_owned();
-                    tracing::warn!(gift, round, turn, error, "not sent, later");
+                    tracing::warn!(gift, round, turn, error, "not sent; will retry in the next round");
                     return Ok(SendLater { gift, round, error, outage: true, after_ms: 0, turn }.report());
                 }
                 Step::Expired => {
@@ -185,7 +185,7 @@ impl SendGift {
                 }
             }
         }
-        Err(Outcome::retry("the cluster asks for channels that were refused"))
+        Err(Outcome::retry("the cluster keeps granting turns for channels that rejected the gift"))
     }
 
     /// Returns the shortest wait of the providers that rejected the account.
@@ -203,7 +203,9 @@ impl SendGift {
         let Some(provider) = self.messengers.on(channel) else {
             if facts.resumed {
                 // An executor with other settings may have sent it there.
-                return Step::End(Outcome::retry(format!("no provider for {channel:?} here, and it was begun there")));
+                return Step::End(Outcome::retry(format!(
+                    "sending began on {channel:?}, for which this executor has no provider"
+                )));
             }
             return Step::Next(rejection(channel, "NOT_CONFIGURED"));
         };
@@ -213,7 +215,7 @@ impl SendGift {
         let begun = facts.begun.and_then(|at| at.try_into().ok()).unwrap_or(SystemTime::UNIX_EPOCH);
         let turn = Turn { work, facts, provider, to: &to, begun, settle: self.settle };
         let must_search = facts.resumed && !grant.is_renewal && !provider.remembers(begun);
-        if must_search && let Err(step) = turn.make_sure().await {
+        if must_search && let Err(step) = turn.verify_not_sent().await {
             return step;
         }
         let Some(message) = self.message(work, facts, &to) else {
@@ -223,7 +225,7 @@ impl SendGift {
             provider.wait_for_rate_limit().await;
         }
         // Only a search lets another executor send again, and only a numbered turn can be renewed.
-        if facts.turn == 0 || !provider.can_be_asked() {
+        if facts.turn == 0 || !provider.supports_lookup() {
             return turn.judge(provider.send_now(&message).await).await;
         }
         if must_search {
@@ -271,13 +273,13 @@ impl Turn<'_> {
     ///
     /// The previous turn may have been granted a moment ago, however old the first one is, so the pause counts from
     /// now.
-    async fn make_sure(&self) -> Result<(), Step> {
+    async fn verify_not_sent(&self) -> Result<(), Step> {
         let (key, pause) = (&self.facts.idempotency_key, turns::listed_within(self.settle));
         self.unless_found(self.provider.query_twice(key, self.to, self.begun, pause).await)
     }
 
     /// Succeeds if the provider does not list the message now.
-    async fn look(&self) -> Result<(), Step> {
+    async fn search_once(&self) -> Result<(), Step> {
         self.unless_found(self.provider.query(&self.facts.idempotency_key, self.to, self.begun).await)
     }
 
@@ -287,7 +289,7 @@ impl Turn<'_> {
             FindOutcome::Found { delivered: Some(false), .. } => Err(self.next("NOT_DELIVERED")),
             FindOutcome::Found { provider_id, .. } => Err(self.sent(provider_id)),
             // The provider is down. The gift waits for it, and goes to manual review when its attempts are used up.
-            FindOutcome::CannotTell { reason } if self.provider.can_be_asked() => {
+            FindOutcome::CannotTell { reason } if self.provider.supports_lookup() => {
                 Err(Step::End(Outcome::retry(reason)))
             }
             FindOutcome::CannotTell { reason } => Err(self.unknown(&reason)),
@@ -307,7 +309,7 @@ impl Turn<'_> {
             SendOutcome::Unknown { error } if self.provider.remembers(self.begun) => {
                 Step::End(Outcome::Retry { error, after: Some(REPEAT_AFTER) })
             }
-            SendOutcome::Unknown { error } => match self.look().await {
+            SendOutcome::Unknown { error } => match self.search_once().await {
                 Err(step) => step,
                 // The message may not be listed yet. The next turn is resumed, and searches before it sends. It uses
                 // the trigger's growing backoff, so that the attempts outlast a provider that responds only to queries.
@@ -319,7 +321,7 @@ impl Turn<'_> {
     /// Handles the rejection of this call. An earlier call may still have been accepted, because an account without
     /// balance is rejected before its keys are checked. So a repeated call needs a search first.
     async fn rejected(&self, code: &str, repeated: bool) -> Step {
-        if repeated && let Err(step) = self.make_sure().await {
+        if repeated && let Err(step) = self.verify_not_sent().await {
             return step;
         }
         self.next(code)
@@ -329,9 +331,9 @@ impl Turn<'_> {
         let (gift, provider) = (&self.work.gift, self.provider.name());
         let account = self.provider.is_about_account(code);
         if account {
-            tracing::warn!(gift, provider, code, "the provider refuses everybody: our account has to be mended");
+            tracing::warn!(gift, provider, code, "the provider rejects the account: check its key, balance and sender");
         } else {
-            tracing::info!(gift, provider, code, "refused; the next channel");
+            tracing::info!(gift, provider, code, "rejected; trying the next channel");
         }
         Step::Next(Rejection { account, ..rejection(self.facts.channel(), code) })
     }
@@ -343,16 +345,29 @@ impl Turn<'_> {
     fn later(&self, after: Option<Duration>, error: String) -> Outcome {
         let SendWork { gift, round, .. } = self.work.clone();
         // A provider that gives a delay, as for greylisting, is expected to accept the message after it.
-        let outage = after.is_some() || self.provider.is_out_for_everybody();
+        let outage = after.is_some() || self.provider.is_outage();
         let after_ms = after.map_or(0, |after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
-        tracing::info!(gift, round, provider = self.provider.name(), outage, error, "not sent, later");
+        tracing::info!(
+            gift,
+            round,
+            provider = self.provider.name(),
+            outage,
+            error,
+            "not sent; will retry in the next round"
+        );
         SendLater { gift, round, error: cut(error), outage, after_ms, turn: self.facts.turn }.report()
     }
 
     fn unknown(&self, reason: &str) -> Step {
         let SendWork { gift, round, .. } = self.work.clone();
         let name = self.provider.name();
-        tracing::warn!(gift, round, provider = name, reason, "it may have been sent, and nobody can tell");
+        tracing::warn!(
+            gift,
+            round,
+            provider = name,
+            reason,
+            "the gift may have been sent, and the provider cannot confirm it"
+        );
         let error = cut(format!("{name}: {reason}"));
         Step::End(SendUnknown { gift, round, error, turn: self.facts.turn }.report())
     }

@@ -8,7 +8,7 @@ use client::{Client, Error};
 use proto::gift::v1::{BeginSendRequest, BeginSendResponse};
 use tokio::time::Instant;
 
-use crate::batching::{Gathered, Waiting};
+use crate::batching::{Batcher, Waiting};
 
 type Answer = Result<BeginSendResponse, Error>;
 
@@ -27,7 +27,7 @@ pub(super) fn listed_within(settle: Duration) -> Duration {
 pub(super) struct Turns {
     client: Client,
     /// One queue for each node.
-    queues: Arc<Mutex<HashMap<String, Gathered<BeginSendRequest, Answer>>>>,
+    queues: Arc<Mutex<HashMap<String, Batcher<BeginSendRequest, Answer>>>>,
 }
 
 impl Turns {
@@ -43,7 +43,7 @@ impl Turns {
             queues.entry(endpoint).or_default().clone()
         };
         let (client, requested) = (self.client.clone(), Instant::now());
-        match queue.ask(request.clone(), move |together| ask(client.clone(), together)).await {
+        match queue.submit(request.clone(), move |batch| send_batch(client.clone(), batch)).await {
             // Wait first, so that an overloaded node does not get all items of the batch again at once.
             Some(Err(error)) if error.is_retryable() => {
                 tokio::time::sleep(error.retry_after().unwrap_or_default()).await;
@@ -58,18 +58,18 @@ impl Turns {
 
 /// Sends a batch. An item that gets no result is then requested separately, with the client's usual retries, so that a
 /// problem with one gift does not delay the others.
-async fn ask(client: Client, mut together: Vec<Waiting<BeginSendRequest, Answer>>) {
-    if together.len() < 2 {
+async fn send_batch(client: Client, mut batch: Vec<Waiting<BeginSendRequest, Answer>>) {
+    if batch.len() < 2 {
         return;
     }
-    let items = together.iter_mut().map(|one| std::mem::take(&mut one.item)).collect();
+    let items = batch.iter_mut().map(|one| std::mem::take(&mut one.item)).collect();
     match client.batch_begin_send(items).await {
         Ok(turns) => {
-            for (one, turn) in together.into_iter().zip(turns) {
+            for (one, turn) in batch.into_iter().zip(turns) {
                 // If the caller is gone, its turn has still begun, and the next one will be resumed.
                 let _ = one.answer.send(turn);
             }
         }
-        Err(error) => tracing::debug!(%error, "turns that were asked for together are asked for one by one"),
+        Err(error) => tracing::debug!(%error, "a batch of turns failed; requesting them one by one"),
     }
 }

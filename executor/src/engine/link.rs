@@ -10,7 +10,7 @@ use super::StreamId;
 const BACKOFF: Backoff =
     Backoff { initial: Duration::from_millis(20), max: Duration::from_millis(400), multiplier_percent: 200 };
 /// A stream that has received no welcome after this time is closed.
-const GREETING_MAX: Duration = Duration::from_secs(4);
+const WELCOME_WAIT_MAX: Duration = Duration::from_secs(4);
 /// The failed tries after which an advertised address that used to work counts as unreachable. They outlast an
 /// election.
 const FAILURES_BEFORE_FALLBACK: u32 = 9;
@@ -103,11 +103,11 @@ impl Link {
         }
         self.leader = Some(Leader { endpoint: endpoint.to_owned(), term });
         let failed = self.failed.as_ref();
-        let is_news = failed.is_some_and(|failed| failed.endpoint != endpoint || failed.term < term);
+        let is_new_leader = failed.is_some_and(|failed| failed.endpoint != endpoint || failed.term < term);
         match &mut self.state {
             // The backoff was for the leader that failed. A new leader is tried at once.
             State::Down { until } => {
-                if is_news {
+                if is_new_leader {
                     *until = Duration::ZERO;
                 }
                 false
@@ -147,7 +147,7 @@ impl Link {
         }
         let leader = self.leader.clone()?;
         let endpoint = self.route.choose(&leader.endpoint, fallback).to_owned();
-        self.state = State::Dialing { stream, leader, until: now.saturating_add(GREETING_MAX) };
+        self.state = State::Dialing { stream, leader, until: now.saturating_add(WELCOME_WAIT_MAX) };
         Some(endpoint)
     }
 
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_does_not_greet_is_given_up() {
+    fn a_stream_without_a_welcome_times_out() {
         let mut link = Link::default();
         link.learned("a", 3);
         link.dial(MS, 1, &[]);
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_leading_is_not_news() {
+    fn an_empty_leader_is_ignored() {
         let mut link = Link::default();
         assert!(!link.learned("", 9));
         assert!(link.wants_leader());

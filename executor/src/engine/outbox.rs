@@ -22,7 +22,7 @@ pub(super) struct Outbox {
     by_key: HashMap<(String, u64), u64>,
     unsent: BTreeSet<u64>,
     /// The reports that got a transient error, by the end of their backoff.
-    resting: BTreeSet<(Duration, u64)>,
+    backing_off: BTreeSet<(Duration, u64)>,
     /// The reports that are releases.
     releases: BTreeMap<Position, u64>,
 }
@@ -36,7 +36,7 @@ pub(super) struct Report {
     pub delivery: Arc<Delivery>,
     pub outcome: delivery_outcome::Outcome,
     failures: u32,
-    resting_until: Option<Duration>,
+    retry_at: Option<Duration>,
 }
 
 impl Outbox {
@@ -47,7 +47,7 @@ impl Outbox {
         if matches!(outcome, delivery_outcome::Outcome::Release(_)) {
             self.releases.insert(position(&delivery), self.next_sequence);
         }
-        let report = Report { delivery, outcome, failures: 0, resting_until: None };
+        let report = Report { delivery, outcome, failures: 0, retry_at: None };
         self.reports.insert(self.next_sequence, report);
         self.unsent.insert(self.next_sequence);
         self.next_sequence
@@ -59,21 +59,21 @@ impl Outbox {
 
     /// Marks all reports as unsent, because the stream that carried them has ended.
     pub fn disconnected(&mut self) {
-        self.resting.clear();
+        self.backing_off.clear();
         for (sequence, report) in &mut self.reports {
-            report.resting_until = None;
+            report.retry_at = None;
             self.unsent.insert(*sequence);
         }
     }
 
     /// Returns the unsent reports that fit in one message, oldest first, and marks them as sent.
     pub fn take_unsent(&mut self, now: Duration, accepts_snooze: bool) -> Vec<DeliveryOutcome> {
-        while let Some(&(until, sequence)) = self.resting.first()
+        while let Some(&(until, sequence)) = self.backing_off.first()
             && until <= now
         {
-            self.resting.pop_first();
+            self.backing_off.pop_first();
             if let Some(report) = self.reports.get_mut(&sequence) {
-                report.resting_until = None;
+                report.retry_at = None;
                 self.unsent.insert(sequence);
             }
         }
@@ -100,8 +100,8 @@ impl Outbox {
         if matches!(report.outcome, delivery_outcome::Outcome::Release(_)) {
             self.releases.remove(&position(&report.delivery));
         }
-        if let Some(until) = report.resting_until {
-            self.resting.remove(&(until, sequence));
+        if let Some(until) = report.retry_at {
+            self.backing_off.remove(&(until, sequence));
         }
         Some(report)
     }
@@ -130,18 +130,18 @@ impl Outbox {
         let Some(report) = self.reports.get_mut(&sequence) else {
             return;
         };
-        if report.resting_until.is_some() || self.unsent.contains(&sequence) {
+        if report.retry_at.is_some() || self.unsent.contains(&sequence) {
             return;
         }
         report.failures += 1;
         let until = now.saturating_add(backoff.delay(report.failures, random));
-        report.resting_until = Some(until);
-        self.resting.insert((until, sequence));
+        report.retry_at = Some(until);
+        self.backing_off.insert((until, sequence));
     }
 
     /// Returns the time at which the next backoff ends.
     pub fn wake_at(&self) -> Option<Duration> {
-        self.resting.first().map(|(until, _)| *until)
+        self.backing_off.first().map(|(until, _)| *until)
     }
 
     /// Returns the leases of the reports that have no result yet.
@@ -163,8 +163,8 @@ impl Outbox {
     pub fn report_again(&mut self, sequence: u64, delivery: Arc<Delivery>) {
         if let Some(report) = self.reports.get_mut(&sequence) {
             report.delivery = delivery;
-            if let Some(until) = report.resting_until.take() {
-                self.resting.remove(&(until, sequence));
+            if let Some(until) = report.retry_at.take() {
+                self.backing_off.remove(&(until, sequence));
             }
             self.unsent.insert(sequence);
         }

@@ -17,7 +17,7 @@ struct Script {
     engine: Engine,
     now: Duration,
     /// The actions since the last check.
-    said: Vec<String>,
+    logged: Vec<String>,
     last_work: WorkId,
     counter: u64,
 }
@@ -25,7 +25,7 @@ struct Script {
 impl Script {
     fn new(settings: Settings) -> Self {
         let engine = Engine::new(settings);
-        Script { engine, now: Duration::ZERO, said: Vec::new(), last_work: 0, counter: 0 }
+        Script { engine, now: Duration::ZERO, logged: Vec::new(), last_work: 0, counter: 0 }
     }
 
     /// Returns an engine whose stream 1 is connected to partition 0 at node `a`. The server accepts no releases.
@@ -43,7 +43,7 @@ impl Script {
         script.advance(Duration::ZERO);
         script.event(Event::Leaders(vec![(0, "a".into(), 1)]));
         script.message(1, work_response::Message::Welcome(welcome));
-        script.said.clear();
+        script.logged.clear();
         script
     }
 
@@ -113,8 +113,8 @@ impl Script {
         self.message(stream, work_response::Message::Results(results));
     }
 
-    fn said(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.said)
+    fn logged(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.logged)
     }
 
     fn note(&mut self, actions: Vec<Action>) {
@@ -145,7 +145,7 @@ impl Script {
                 }
                 Action::Drained => "drained".to_owned(),
             };
-            self.said.push(line);
+            self.logged.push(line);
         }
     }
 }
@@ -183,14 +183,14 @@ fn from_nothing_to_done() {
     let mut script = Script::new(Settings::default());
     script.advance(Duration::ZERO);
     script.event(Event::Leaders(vec![(0, "a".into(), 1)]));
-    assert_eq!(script.said(), ["dial 1 a held []"]);
+    assert_eq!(script.logged(), ["dial 1 a held []"]);
     script.message(1, work_response::Message::Welcome(Welcome::default()));
     script.deliver(1, "x", 1, 1);
-    assert_eq!(script.said(), ["start x attempt 1"]);
+    assert_eq!(script.logged(), ["start x attempt 1"]);
     script.finish(script.last_work, Outcome::Success);
-    assert_eq!(script.said(), ["send 1 outcomes 1:x success token 1", "send 1 credit 1"]);
+    assert_eq!(script.logged(), ["send 1 outcomes 1:x success token 1", "send 1 credit 1"]);
     script.result(1, 1, OutcomeVerdict::Accepted);
-    assert_eq!(script.said(), ["settled x OUTCOME_VERDICT_ACCEPTED"]);
+    assert_eq!(script.logged(), ["settled x OUTCOME_VERDICT_ACCEPTED"]);
     assert_eq!(script.engine.counts(), (0, 0, 0));
 }
 
@@ -200,36 +200,36 @@ fn a_report_is_sent_on_every_new_stream_until_it_is_answered() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
-    script.said();
+    script.logged();
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
     // The lease is still held, so that the new leader does not dispatch the trigger before the report arrives.
-    assert_eq!(script.said(), ["dial 2 b held [x]"]);
+    assert_eq!(script.logged(), ["dial 2 b held [x]"]);
     let held = HeldLease { id: "x".into(), generation: 1, ..HeldLease::default() };
     let welcome = Welcome { adopted: vec![held], ..Welcome::default() };
     script.message(2, work_response::Message::Welcome(welcome));
-    assert_eq!(script.said(), ["send 2 outcomes 1:x success token 1", "send 2 credit 1"]);
+    assert_eq!(script.logged(), ["send 2 outcomes 1:x success token 1", "send 2 credit 1"]);
     script.event(Event::Closed { stream: 2, leader: Some("c".into()) });
     script.advance(S);
-    assert_eq!(script.said(), ["dial 3 c held [x]"]);
+    assert_eq!(script.logged(), ["dial 3 c held [x]"]);
     // The lease is not adopted, so another executor may have the trigger. A success still counts.
     script.message(3, work_response::Message::Welcome(Welcome::default()));
-    assert_eq!(script.said(), ["send 3 outcomes 1:x success token 1"]);
+    assert_eq!(script.logged(), ["send 3 outcomes 1:x success token 1"]);
     script.result(3, 1, OutcomeVerdict::AlreadyDecided);
-    assert_eq!(script.said(), ["settled x OUTCOME_VERDICT_ALREADY_DECIDED"]);
+    assert_eq!(script.logged(), ["settled x OUTCOME_VERDICT_ALREADY_DECIDED"]);
 }
 
 #[test]
-fn what_was_done_is_not_done_again_when_it_is_delivered_again() {
+fn a_redelivery_of_finished_work_repeats_only_the_report() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
-    script.said();
+    script.logged();
     script.deliver(1, "x", 1, 2);
-    assert_eq!(script.said(), ["send 1 outcomes 1:x success token 2", "send 1 credit 1"]);
+    assert_eq!(script.logged(), ["send 1 outcomes 1:x success token 2", "send 1 credit 1"]);
     script.result(1, 1, OutcomeVerdict::Accepted);
     // A new generation is new work.
     script.deliver(1, "x", 2, 1);
-    assert!(script.said().contains(&"start x attempt 1".to_owned()));
+    assert!(script.logged().contains(&"start x attempt 1".to_owned()));
 }
 
 #[test]
@@ -237,11 +237,11 @@ fn a_failure_that_was_counted_otherwise_gives_way_to_the_next_attempt() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::retry("no"));
-    script.said();
+    script.logged();
     script.deliver(1, "x", 1, 2);
-    assert_eq!(script.said(), ["start x attempt 2"]);
+    assert_eq!(script.logged(), ["start x attempt 2"]);
     script.finish(script.last_work, Outcome::Success);
-    assert_eq!(script.said(), ["send 1 outcomes 2:x success token 2", "send 1 credit 1"]);
+    assert_eq!(script.logged(), ["send 1 outcomes 2:x success token 2", "send 1 credit 1"]);
 }
 
 #[test]
@@ -249,12 +249,12 @@ fn a_newer_delivery_replaces_the_handler_at_work() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
     let older = script.last_work;
-    script.said();
+    script.logged();
     script.deliver(1, "x", 1, 2);
-    assert_eq!(script.said(), ["abort", "start x attempt 2", "send 1 credit 1"]);
+    assert_eq!(script.logged(), ["abort", "start x attempt 2", "send 1 credit 1"]);
     // The outcome of the older handler is ignored.
     script.finish(older, Outcome::Success);
-    assert_eq!(script.said(), Vec::<String>::new());
+    assert_eq!(script.logged(), Vec::<String>::new());
 }
 
 #[test]
@@ -263,15 +263,15 @@ fn leases_that_were_not_adopted_stop_and_the_others_go_on() {
     script.deliver(1, "x", 1, 1);
     script.deliver(1, "y", 2, 1);
     let y = script.last_work;
-    script.said();
+    script.logged();
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
-    assert_eq!(script.said(), ["dial 2 b held [x y]"]);
+    assert_eq!(script.logged(), ["dial 2 b held [x y]"]);
     let held = HeldLease { id: "y".into(), generation: 2, ..HeldLease::default() };
     let welcome = Welcome { adopted: vec![held], ..Welcome::default() };
     script.message(2, work_response::Message::Welcome(welcome));
-    assert_eq!(script.said(), ["abort"]);
+    assert_eq!(script.logged(), ["abort"]);
     script.finish(y, Outcome::Success);
-    assert_eq!(script.said(), ["send 2 outcomes 1:y success token 2", "send 2 credit 1"]);
+    assert_eq!(script.logged(), ["send 2 outcomes 1:y success token 2", "send 2 credit 1"]);
 }
 
 /// Fails if `Lease::expires_at` ignores the margin: the report would arrive after the end of the lease.
@@ -279,12 +279,12 @@ fn leases_that_were_not_adopted_stop_and_the_others_go_on() {
 fn a_handler_that_hangs_is_dropped_before_its_lease_ends() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
-    script.said();
+    script.logged();
     script.advance(9_499 * MS);
-    assert_eq!(script.said(), Vec::<String>::new());
+    assert_eq!(script.logged(), Vec::<String>::new());
     script.advance(MS);
     assert_eq!(
-        script.said(),
+        script.logged(),
         ["abort", "send 1 outcomes 1:x retry(not done within its lease of 10 s) token 1", "send 1 credit 1"]
     );
 }
@@ -294,19 +294,19 @@ fn waiting_work_is_extended_if_the_server_accepts_no_release() {
     let mut script = Script::connected(Settings { concurrency: 1, ..Settings::default() });
     script.deliver(1, "x", 1, 1);
     let token = script.deliver(1, "y", 2, 1);
-    script.said();
+    script.logged();
     script.advance(5 * S);
-    assert_eq!(script.said(), ["send 1 extend y not started"]);
+    assert_eq!(script.logged(), ["send 1 extend y not started"]);
     let lease = HeldLease { id: "y".into(), generation: 2, token: Some(token), ..HeldLease::default() };
     let extended = ExtendResults { extended: vec![lease.clone()], lost: vec![] };
     script.message(1, work_response::Message::Extended(extended));
     script.advance(4_500 * MS);
-    assert!(script.said().contains(&"start y attempt 1".to_owned()));
+    assert!(script.logged().contains(&"start y attempt 1".to_owned()));
     script.advance(500 * MS);
-    assert_eq!(script.said(), ["send 1 extend y"]);
+    assert_eq!(script.logged(), ["send 1 extend y"]);
     // Without a response, the handler has only the lease that was granted at 5 s.
     script.advance(4_500 * MS);
-    assert!(script.said()[1].contains("y retry(its lease of 10 s could not be extended in time"));
+    assert!(script.logged()[1].contains("y retry(its lease of 10 s could not be extended in time"));
 }
 
 #[test]
@@ -314,19 +314,19 @@ fn leases_of_running_handlers_are_extended_up_to_a_limit() {
     let settings = Settings { extend_up_to: Some(25 * S), ..Settings::default() };
     let mut script = Script::connected(settings);
     let token = script.deliver(1, "x", 1, 1);
-    script.said();
+    script.logged();
     let lease = HeldLease { id: "x".into(), generation: 1, token: Some(token), ..HeldLease::default() };
     for _ in 0..3 {
         script.advance(5 * S);
-        assert_eq!(script.said(), ["send 1 extend x"], "at {:?}", script.now);
+        assert_eq!(script.logged(), ["send 1 extend x"], "at {:?}", script.now);
         let extended = ExtendResults { extended: vec![lease.clone()], lost: vec![] };
         script.message(1, work_response::Message::Extended(extended));
     }
     // 15 s have passed, and the lease now ends at 25 s, which is the limit.
     script.advance(9_499 * MS);
-    assert_eq!(script.said(), Vec::<String>::new());
+    assert_eq!(script.logged(), Vec::<String>::new());
     script.advance(MS);
-    assert_eq!(script.said()[0], "abort");
+    assert_eq!(script.logged()[0], "abort");
 }
 
 #[test]
@@ -335,12 +335,12 @@ fn a_lease_that_is_lost_stops_its_handler_but_not_its_successor() {
     let mut script = Script::connected(settings);
     let first = script.deliver(1, "x", 1, 1);
     let second = script.deliver(1, "x", 1, 2);
-    script.said();
+    script.logged();
     let mut lost = |token| {
         let lease = HeldLease { id: "x".into(), generation: 1, token: Some(token), ..Default::default() };
         let results = ExtendResults { extended: vec![], lost: vec![lease] };
         script.message(1, work_response::Message::Extended(results));
-        script.said()
+        script.logged()
     };
     assert_eq!(lost(first), Vec::<String>::new());
     assert_eq!(lost(second), ["abort", "send 1 credit 1"]);
@@ -351,18 +351,18 @@ fn a_report_that_cannot_be_taken_now_is_repeated_later() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
-    script.said();
+    script.logged();
     // An error without details is treated as transient.
     script.result(1, 1, OutcomeVerdict::Error);
-    assert_eq!(script.said(), Vec::<String>::new());
+    assert_eq!(script.logged(), Vec::<String>::new());
     script.advance(60 * MS);
-    assert_eq!(script.said(), ["send 1 outcomes 1:x success token 1"]);
+    assert_eq!(script.logged(), ["send 1 outcomes 1:x success token 1"]);
     let error = proto::RpcStatus { code: 3, message: "bad".into(), details: vec![] };
     let result =
         OutcomeResult { sequence: 1, verdict: OutcomeVerdict::Error.into(), receipt: None, error: Some(error) };
     let results = OutcomeResults { results: vec![result] };
     script.message(1, work_response::Message::Results(results));
-    assert_eq!(script.said(), ["settled x OUTCOME_VERDICT_ERROR"]);
+    assert_eq!(script.logged(), ["settled x OUTCOME_VERDICT_ERROR"]);
 }
 
 #[test]
@@ -370,9 +370,9 @@ fn go_away_is_followed_and_old_streams_are_not_listened_to() {
     let mut script = Script::connected(Settings::default());
     let go_away = GoAway { reason: "not leader".into(), leader: "b".into() };
     script.message(1, work_response::Message::GoAway(go_away));
-    assert_eq!(script.said(), ["hang up 1", "dial 2 b held []"]);
+    assert_eq!(script.logged(), ["hang up 1", "dial 2 b held []"]);
     script.deliver(1, "x", 1, 1);
-    assert_eq!(script.said(), Vec::<String>::new());
+    assert_eq!(script.logged(), Vec::<String>::new());
     assert_eq!(script.engine.counts(), (0, 0, 0));
 }
 
@@ -380,9 +380,9 @@ fn go_away_is_followed_and_old_streams_are_not_listened_to() {
 fn a_leader_of_a_newer_term_is_moved_to_though_the_old_one_keeps_its_stream() {
     let mut script = Script::connected(Settings::default());
     script.event(Event::Leaders(vec![(0, "a".into(), 1)]));
-    assert_eq!(script.said(), Vec::<String>::new());
+    assert_eq!(script.logged(), Vec::<String>::new());
     script.event(Event::Leaders(vec![(0, "b".into(), 2)]));
-    assert_eq!(script.said(), ["hang up 1", "dial 2 b held []"]);
+    assert_eq!(script.logged(), ["hang up 1", "dial 2 b held []"]);
 }
 
 #[test]
@@ -391,10 +391,10 @@ fn no_more_than_the_concurrency_runs() {
     for generation in 1..=3 {
         script.deliver(1, "x", generation, 1);
     }
-    assert_eq!(script.said(), ["start x attempt 1", "start x attempt 1"]);
+    assert_eq!(script.logged(), ["start x attempt 1", "start x attempt 1"]);
     assert_eq!(script.engine.counts(), (2, 1, 0));
     script.finish(script.last_work, Outcome::Success);
-    assert_eq!(script.said()[0], "start x attempt 1");
+    assert_eq!(script.logged()[0], "start x attempt 1");
 }
 
 #[test]
@@ -404,33 +404,33 @@ fn partitions_share_what_may_be_held() {
     let leaders = (0..4).map(|partition| (partition, "a".to_owned(), 1)).collect();
     script.event(Event::Leaders(leaders));
     assert_eq!(script.engine.share(), 3);
-    assert_eq!(script.said().len(), 4);
+    assert_eq!(script.logged().len(), 4);
 }
 
 #[test]
-fn draining_finishes_what_is_in_hand_and_then_says_so() {
+fn a_drain_ends_when_all_work_is_finished_and_reported() {
     let mut script = Script::connected(Settings::default());
     script.deliver(1, "x", 1, 1);
-    script.said();
+    script.logged();
     script.event(Event::Drain);
-    assert_eq!(script.said(), ["send 1 drain"]);
+    assert_eq!(script.logged(), ["send 1 drain"]);
     script.finish(script.last_work, Outcome::Success);
     // A draining executor grants no credit.
-    assert_eq!(script.said(), ["send 1 outcomes 1:x success token 1"]);
+    assert_eq!(script.logged(), ["send 1 outcomes 1:x success token 1"]);
     // The leader fails before it responds, so the report goes to the next leader.
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
-    assert_eq!(script.said(), ["dial 2 b held [x]"]);
+    assert_eq!(script.logged(), ["dial 2 b held [x]"]);
     script.message(2, work_response::Message::Welcome(Welcome::default()));
-    assert_eq!(script.said(), ["send 2 drain", "send 2 outcomes 1:x success token 1"]);
+    assert_eq!(script.logged(), ["send 2 drain", "send 2 outcomes 1:x success token 1"]);
     script.result(2, 1, OutcomeVerdict::Accepted);
-    assert_eq!(script.said(), ["settled x OUTCOME_VERDICT_ACCEPTED", "drained"]);
+    assert_eq!(script.logged(), ["settled x OUTCOME_VERDICT_ACCEPTED", "drained"]);
 }
 
 #[test]
 fn an_idle_executor_is_drained_at_once() {
     let mut script = Script::new(Settings::default());
     script.event(Event::Drain);
-    assert_eq!(script.said(), ["drained"]);
+    assert_eq!(script.logged(), ["drained"]);
     assert_eq!(script.engine.wake_at(), None);
 }
 
@@ -447,7 +447,7 @@ fn a_hello_names_no_more_leases_than_a_server_takes() {
 
 /// Fails if many long error texts go in one message, which could exceed the server's size limit.
 #[test]
-fn a_report_is_no_larger_than_the_least_a_server_can_be_told_to_take() {
+fn reports_fit_the_lowest_message_size_limit() {
     use prost::Message;
     let mut script = Script::connected(Settings::default());
     let mut works = Vec::new();

@@ -24,7 +24,7 @@ pub(crate) use signature::signing_keys;
 /// The maximum number of redirects that are followed for one delivery.
 const REDIRECTS_MAX: usize = 5;
 /// A request times out this long before the handler's deadline, which leaves time to report the timeout.
-const ANSWER_MARGIN: Duration = Duration::from_millis(50);
+const REPORT_MARGIN: Duration = Duration::from_millis(50);
 
 /// The error for a URL that [`Http`] cannot post to.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -66,11 +66,11 @@ impl Http {
     /// Creates a handler that posts to an `http://` or `https://` URL. It trusts the system's root certificates, or
     /// those in the file that `SSL_CERT_FILE` names.
     pub fn new(url: &str) -> Result<Self, UrlError> {
-        let url: Url = url.parse().map_err(|error| UrlError(format!("{url:?} is no URL: {error}")))?;
+        let url: Url = url.parse().map_err(|error| UrlError(format!("{url:?} is not a valid URL: {error}")))?;
         let client = match url.scheme() {
             "https" => outbound::client(Roots::System, &url),
             // The URL may redirect to https://. On a system without root certificates, plain HTTP still works.
-            "http" => outbound::client(Roots::System, &url).or_else(|_| outbound::client(Roots::Nobody, &url)),
+            "http" => outbound::client(Roots::System, &url).or_else(|_| outbound::client(Roots::Empty, &url)),
             other => return Err(UrlError(format!("http:// or https:// expected, got {other}:"))),
         };
         Http::with(client.map_err(UrlError)?, url)
@@ -117,12 +117,12 @@ impl Http {
             let request = self
                 .client
                 .post(url.clone())
-                .timeout(delivery.time_left().saturating_sub(ANSWER_MARGIN))
+                .timeout(delivery.time_left().saturating_sub(REPORT_MARGIN))
                 .headers(headers.clone())
                 .body(delivery.payload().clone());
             let response = match request.send().await {
                 Ok(response) => response,
-                Err(error) if error.is_timeout() => return Outcome::retry("no answer within the lease"),
+                Err(error) if error.is_timeout() => return Outcome::retry("no response within the lease"),
                 Err(error) => return Outcome::retry(outbound::cause_of(&error)),
             };
             match response::redirect(&url, response.status(), response.headers()) {

@@ -12,7 +12,7 @@ use encoding_rs::{EUC_KR, EncoderResult};
 use unicode_normalization::char::decompose_compatible;
 
 /// The lowest value of both bytes of a KS X 1001 character in EUC-KR. Characters of the extension have a lower byte.
-const COMPLETED: u8 = 0xA1;
+const KS_X_1001_BYTE_MIN: u8 = 0xA1;
 
 const INITIALS: [char; 19] =
     ['ㄱ', 'ㄲ', 'ㄴ', 'ㄷ', 'ㄸ', 'ㄹ', 'ㅁ', 'ㅂ', 'ㅃ', 'ㅅ', 'ㅆ', 'ㅇ', 'ㅈ', 'ㅉ', 'ㅊ', 'ㅋ', 'ㅌ', 'ㅍ', 'ㅎ'];
@@ -26,16 +26,16 @@ const FIRST_VOWEL: u32 = 0x314F;
 
 /// Converts a text to the characters that carriers support. An unsupported character is replaced by a similar one (ä
 /// → a, 똠 → 또ㅁ, – → -), or removed if there is none, as for an emoji. The result may be empty.
-pub(crate) fn carried(text: &str) -> String {
+pub(crate) fn transliterate(text: &str) -> String {
     let mut written = String::with_capacity(text.len());
     let mut is_whole = true;
     // Compose first, because some devices write 가 as ㄱ and ㅏ.
     for c in input::text::composed(text).chars() {
-        if is_carried_syllable(c) || is_carried(c) {
+        if is_supported_syllable(c) || is_supported(c) {
             written.push(c);
         } else {
             let before = written.len();
-            write_otherwise(c, &mut written);
+            write_substitute(c, &mut written);
             is_whole &= written.len() > before;
         }
     }
@@ -47,7 +47,7 @@ pub(crate) fn carried(text: &str) -> String {
     lines.collect::<Vec<_>>().join("\n").trim().to_owned()
 }
 
-fn is_carried(c: char) -> bool {
+fn is_supported(c: char) -> bool {
     if c.is_ascii() {
         return true;
     }
@@ -62,22 +62,22 @@ fn is_carried(c: char) -> bool {
     let (mut letter, mut bytes) = ([0; 4], [0; 8]);
     let (result, _, written) =
         EUC_KR.new_encoder().encode_from_utf8_without_replacement(c.encode_utf8(&mut letter), &mut bytes, true);
-    result == EncoderResult::InputEmpty && bytes[..written].iter().all(|byte| *byte >= COMPLETED)
+    result == EncoderResult::InputEmpty && bytes[..written].iter().all(|byte| *byte >= KS_X_1001_BYTE_MIN)
 }
 
 /// Looks up a syllable in a table, which is faster than the encoder's search.
-fn is_carried_syllable(c: char) -> bool {
-    static CARRIED: LazyLock<Vec<bool>> = LazyLock::new(|| ('가'..='힣').map(is_carried).collect());
-    u32::from(c).checked_sub(FIRST_SYLLABLE).is_some_and(|at| CARRIED.get(at as usize) == Some(&true))
+fn is_supported_syllable(c: char) -> bool {
+    static SUPPORTED: LazyLock<Vec<bool>> = LazyLock::new(|| ('가'..='힣').map(is_supported).collect());
+    u32::from(c).checked_sub(FIRST_SYLLABLE).is_some_and(|at| SUPPORTED.get(at as usize) == Some(&true))
 }
 
-fn write_otherwise(c: char, written: &mut String) {
+fn write_substitute(c: char, written: &mut String) {
     if (FIRST_SYLLABLE..=LAST_SYLLABLE).contains(&u32::from(c)) {
         return spell(c, written);
     }
     decompose_compatible(c, |part| match sign(part) {
         Some(text) => written.push_str(text),
-        None if is_carried(part) => written.push(part),
+        None if is_supported(part) => written.push(part),
         None => {}
     });
 }
@@ -87,7 +87,7 @@ fn write_otherwise(c: char, written: &mut String) {
 fn spell(syllable: char, written: &mut String) {
     let index = u32::from(syllable) - FIRST_SYLLABLE;
     let (open, last) = (index - index % 28, index % 28);
-    match char::from_u32(FIRST_SYLLABLE + open).filter(|open| is_carried(*open)) {
+    match char::from_u32(FIRST_SYLLABLE + open).filter(|open| is_supported(*open)) {
         Some(open) => written.push(open),
         None => {
             written.push(INITIALS[(open / 588) as usize]);
@@ -125,7 +125,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn letters_become_equal_ones_or_nothing() {
+    fn unsupported_characters_are_replaced_or_removed() {
         for (text, expected) in [
             ("민지💕", "민지"),
             ("💕 민지 💕 님", "민지 님"),
@@ -143,28 +143,28 @@ mod tests {
             ("🎁", ""),
             ("", ""),
         ] {
-            assert_eq!(carried(text), expected, "{text}");
+            assert_eq!(transliterate(text), expected, "{text}");
         }
     }
 
     #[test]
     fn the_set_is_ks_x_1001() {
         let syllables = (FIRST_SYLLABLE..=LAST_SYLLABLE).filter_map(char::from_u32);
-        assert_eq!(syllables.filter(|c| is_carried(*c)).count(), 2_350);
-        assert_eq!(('\u{4e00}'..='\u{9fff}').filter(|c| is_carried(*c)).count(), 4_620);
+        assert_eq!(syllables.filter(|c| is_supported(*c)).count(), 2_350);
+        assert_eq!(('\u{4e00}'..='\u{9fff}').filter(|c| is_supported(*c)).count(), 4_620);
     }
 
     proptest! {
         #[test]
-        fn everything_is_carried_and_stays(text in "\\PC{0,40}") {
-            let once = carried(&text);
-            prop_assert!(once.chars().all(is_carried), "{once}");
-            prop_assert_eq!(carried(&once), once);
+        fn the_result_is_supported_and_stable(text in "\\PC{0,40}") {
+            let once = transliterate(&text);
+            prop_assert!(once.chars().all(is_supported), "{once}");
+            prop_assert_eq!(transliterate(&once), once);
         }
 
         #[test]
         fn every_syllable_is_written(syllable in proptest::char::range('가', '힣')) {
-            prop_assert!(!carried(&syllable.to_string()).is_empty());
+            prop_assert!(!transliterate(&syllable.to_string()).is_empty());
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::outcome::RETRY_AFTER_MAX;
 use crate::providers::Error;
 
 /// The size limit of a response body. No supported provider sends more.
-const ANSWER_BYTES_MAX: usize = 1 << 20;
+const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// The limit of idle connections. It exceeds an executor's usual concurrency, or every burst would need new connections
 /// and TLS handshakes.
 const IDLE_CONNECTIONS_MAX: usize = 256;
@@ -48,7 +48,7 @@ pub(crate) struct Endpoint {
 
 /// A complete response of a provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Answer {
+pub(crate) struct HttpResponse {
     pub(crate) status: u16,
     pub(crate) retry_after: Option<Duration>,
     pub(crate) body: Vec<u8>,
@@ -56,7 +56,7 @@ pub(crate) struct Answer {
 
 /// The reason why a call has no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum NoAnswer {
+pub(crate) enum NoResponse {
     /// The request was certainly not sent: the name lookup, the connection or the TLS handshake failed.
     NotReached(String),
     /// The request may have arrived.
@@ -67,13 +67,13 @@ impl Endpoint {
     pub(crate) fn new(config: &EndpointConfig) -> Result<Self, Error> {
         let base = base_url(&config.base_url)?;
         if !(TIMEOUT_MIN..=TIMEOUT_MAX).contains(&config.timeout) {
-            let message = format!("{:?}; {TIMEOUT_MIN:?}..={TIMEOUT_MAX:?} expected", config.timeout);
+            let message = format!("expected {TIMEOUT_MIN:?} to {TIMEOUT_MAX:?}, not {:?}", config.timeout);
             return Err(Error::new("timeout", message));
         }
         let roots = match (&config.ca_file, base.scheme()) {
             (Some(path), _) => Roots::File(path.clone()),
             (None, "https") => Roots::System,
-            (None, _) => Roots::Nobody,
+            (None, _) => Roots::Empty,
         };
         let client = outbound::client(roots, &base).map_err(|message| Error::new("ca_file", message))?;
         let client = client
@@ -94,29 +94,31 @@ impl Endpoint {
     }
 
     /// Sends a request and reads the whole response.
-    pub(crate) async fn send(&self, request: RequestBuilder) -> Result<Answer, NoAnswer> {
+    pub(crate) async fn send(&self, request: RequestBuilder) -> Result<HttpResponse, NoResponse> {
         match request.send().await {
             Ok(response) => self.read(response).await,
             // A builder error means that the request could not even be constructed.
-            Err(error) if error.is_connect() || error.is_builder() => Err(NoAnswer::NotReached(self.text_of(&error))),
-            Err(error) => Err(NoAnswer::Unknown(self.text_of(&error))),
+            Err(error) if error.is_connect() || error.is_builder() => Err(NoResponse::NotReached(self.text_of(&error))),
+            Err(error) => Err(NoResponse::Unknown(self.text_of(&error))),
         }
     }
 
-    async fn read(&self, mut response: Response) -> Result<Answer, NoAnswer> {
+    async fn read(&self, mut response: Response) -> Result<HttpResponse, NoResponse> {
         let status = response.status().as_u16();
         let retry_after = retry_after(response.headers(), SystemTime::now()).or_else(|| x_retry_after(&response));
         let mut body = Vec::new();
         loop {
             match response.chunk().await {
-                Ok(None) => return Ok(Answer { status, retry_after, body }),
-                Ok(Some(chunk)) if body.len() + chunk.len() > ANSWER_BYTES_MAX => {
-                    return Err(NoAnswer::Unknown(format!("HTTP {status} with more than {ANSWER_BYTES_MAX} bytes")));
+                Ok(None) => return Ok(HttpResponse { status, retry_after, body }),
+                Ok(Some(chunk)) if body.len() + chunk.len() > RESPONSE_BYTES_MAX => {
+                    return Err(NoResponse::Unknown(format!(
+                        "HTTP {status} with more than {RESPONSE_BYTES_MAX} bytes"
+                    )));
                 }
                 Ok(Some(chunk)) => body.extend_from_slice(&chunk),
                 Err(error) => {
                     let what = self.text_of(&error);
-                    return Err(NoAnswer::Unknown(format!("HTTP {status}, and the answer broke off: {what}")));
+                    return Err(NoResponse::Unknown(format!("HTTP {status}, but the response was cut off: {what}")));
                 }
             }
         }
@@ -135,7 +137,7 @@ impl Endpoint {
     fn text_of(&self, error: &reqwest::Error) -> String {
         match (error.is_timeout(), error.is_connect()) {
             (true, true) => format!("no connection within {:?}", self.timeout / 2),
-            (true, false) => format!("no answer within {:?}", self.timeout),
+            (true, false) => format!("no response within {:?}", self.timeout),
             (false, _) => cause_of(error),
         }
     }
@@ -216,6 +218,6 @@ mod tests {
     fn times_out_of_range_are_refused_with_both_numbers() {
         let config = EndpointConfig { timeout: Duration::from_secs(121), ..EndpointConfig::new("http://127.0.0.1:1") };
         let error = Endpoint::new(&config).expect_err("too long");
-        assert_eq!(error.to_string(), "timeout: 121s; 100ms..=120s expected");
+        assert_eq!(error.to_string(), "timeout: expected 100ms to 120s, not 121s");
     }
 }

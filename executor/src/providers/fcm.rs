@@ -27,9 +27,9 @@ use serde_json::{Value, json};
 
 use super::Error;
 use super::address::Address;
-use super::endpoint::{Answer, Endpoint, EndpointConfig, NoAnswer};
+use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{
-    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, first_of, said, tag,
+    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, first_of, sanitize, tag,
 };
 use token::{ServiceAccount, TokenError, Tokens};
 
@@ -101,8 +101,8 @@ impl Fcm {
                 }
                 outcome
             }
-            Err(NoAnswer::NotReached(error)) => SendOutcome::Later { after: None, error },
-            Err(NoAnswer::Unknown(error)) => SendOutcome::Unknown { error },
+            Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error },
+            Err(NoResponse::Unknown(error)) => SendOutcome::Unknown { error },
         }
     }
 }
@@ -125,7 +125,7 @@ impl MessageProvider for Fcm {
     }
 
     fn query<'a>(&'a self, _: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
-        let reason = "FCM cannot be asked for a message; one that is sent again replaces itself on the device";
+        let reason = "FCM cannot look up messages; a duplicate replaces the original on the device";
         Box::pin(async move { FindOutcome::CannotTell { reason: reason.to_owned() } })
     }
 
@@ -181,18 +181,18 @@ fn prepare(message: &Message) -> Result<Value, InvalidMessage> {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct ErrorBody {
-    error: ErrorFacts,
+    error: ErrorDetail,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct ErrorFacts {
+struct ErrorDetail {
     message: Option<String>,
     status: Option<String>,
     details: Vec<Value>,
 }
 
-impl ErrorFacts {
+impl ErrorDetail {
     /// Returns FCM's own error code, which is more specific than the call's status, or else that status.
     fn code(&self) -> Option<&str> {
         let of_fcm = |detail: &&Value| {
@@ -203,20 +203,20 @@ impl ErrorFacts {
     }
 }
 
-fn judge(answer: &Answer, to: &Address) -> SendOutcome {
+fn judge(answer: &HttpResponse, to: &Address) -> SendOutcome {
     let (status, after) = (answer.status, answer.retry_after);
     if (200..300).contains(&status) {
         let taken: Option<Value> = serde_json::from_slice(&answer.body).ok();
         let name = taken.as_ref().and_then(|taken| taken["name"].as_str()).filter(|name| !name.is_empty());
         return match name {
             Some(name) => SendOutcome::Accepted { provider_id: name.to_owned() },
-            None => SendOutcome::Unknown { error: format!("HTTP {status} without the name of a message") },
+            None => SendOutcome::Unknown { error: format!("HTTP {status} without a message id") },
         };
     }
     // If the body cannot be parsed, the HTTP status decides alone.
     let facts = serde_json::from_slice::<ErrorBody>(&answer.body).unwrap_or_default().error;
     let text =
-        said(&first_of(&[facts.message.as_deref(), Some(&String::from_utf8_lossy(&answer.body))], "no text"), to);
+        sanitize(&first_of(&[facts.message.as_deref(), Some(&String::from_utf8_lossy(&answer.body))], "no text"), to);
     let error = format!("HTTP {status}: {text}");
     let rejected = |code: &str| SendOutcome::Rejected { code: code.to_owned(), message: text.clone() };
     match (status, facts.code()) {
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_told_apart() {
+    fn responses_are_classified() {
         let error = |status: &str, code: &str| {
             format!(
                 r#"{{"error":{{"code":1,"message":"text","status":"{status}","details":[
@@ -298,7 +298,7 @@ mod tests {
             (500, None, error("INTERNAL", "INTERNAL"), unknown()),
             (302, None, String::new(), unknown()),
         ] {
-            let answer = Answer { status, retry_after: after, body: body.into_bytes() };
+            let answer = HttpResponse { status, retry_after: after, body: body.into_bytes() };
             let outcome = match judge(&answer, &message().to) {
                 SendOutcome::Rejected { code, .. } => rejected(&code),
                 SendOutcome::Later { after, .. } => later(after),
@@ -312,7 +312,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_answer_panics_or_is_taken_without_a_name(status in 0u16..1_000, body in "\\PC{0,80}") {
-            let outcome = judge(&Answer { status, retry_after: None, body: body.into_bytes() }, &message().to);
+            let outcome = judge(&HttpResponse { status, retry_after: None, body: body.into_bytes() }, &message().to);
             prop_assert!(!matches!(outcome, SendOutcome::Accepted { .. }), "{:?}", outcome);
         }
     }

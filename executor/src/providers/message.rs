@@ -332,13 +332,13 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 }
 
 /// The number of characters of a provider's text that [`sanitize`] keeps.
-const SAID_CHARS_MAX: usize = 300;
+const PROVIDER_TEXT_CHARS_MAX: usize = 300;
 
 /// Makes a provider's text safe for logs and records: one line of limited length, without the recipient's address.
-pub(crate) fn said(text: &str, to: &Address) -> String {
+pub(crate) fn sanitize(text: &str, to: &Address) -> String {
     let line: String = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     let line = to.redact(&line);
-    match line.char_indices().nth(SAID_CHARS_MAX) {
+    match line.char_indices().nth(PROVIDER_TEXT_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     }
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_invalid_field() {
         assert_eq!(message().validate(), Ok(()));
         type Spoil = fn(&mut Message);
         let cases: [(&str, Spoil); 12] = [
@@ -403,10 +403,10 @@ mod tests {
     }
 
     #[test]
-    fn what_was_said_is_short_and_without_the_address() {
+    fn provider_texts_are_shortened_and_redacted() {
         let to = Address::email("kim@example.com").expect("an address");
-        assert_eq!(said(" 550 <Kim@Example.com>:\r\nno such user ", &to), "550 <(address)>:  no such user");
-        assert_eq!(said(&"가".repeat(1_000), &to).chars().count(), SAID_CHARS_MAX + 1);
+        assert_eq!(sanitize(" 550 <Kim@Example.com>:\r\nno such user ", &to), "550 <(address)>:  no such user");
+        assert_eq!(sanitize(&"가".repeat(1_000), &to).chars().count(), PROVIDER_TEXT_CHARS_MAX + 1);
     }
 
     proptest! {

@@ -45,6 +45,6 @@ impl Error {
 const TEXT_CHARS_MAX: usize = 512;
 
 /// Shortens a provider's text for use in an error.
-pub(crate) fn cut(text: &str) -> String {
+pub(crate) fn truncate(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).collect()
 }

@@ -291,7 +291,7 @@ impl Captured {
     /// [`ConfirmOutcome::Unknown`].
     pub fn judge(self, asked: &Confirm) -> ConfirmOutcome {
         if self.payment_key != asked.payment_key {
-            return ConfirmOutcome::Unknown { error: "the answer is about another payment".to_owned() };
+            return ConfirmOutcome::Unknown { error: "the response is about another payment".to_owned() };
         }
         if self.order_id == asked.order_id && self.amount_won == asked.amount_won {
             return ConfirmOutcome::Done(self);

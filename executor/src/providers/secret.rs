@@ -21,12 +21,12 @@ impl Secret {
         let wrong = |what: &str| Error::new(field, format!("{}: {what}", path.display()));
         let size = std::fs::metadata(path).map_err(|error| wrong(&error.to_string()))?.len();
         if size > SECRET_BYTES_MAX {
-            return Err(wrong(&format!("{size} bytes; at most {SECRET_BYTES_MAX} expected of a file with a secret")));
+            return Err(wrong(&format!("the file has {size} bytes; a secret may have at most {SECRET_BYTES_MAX}")));
         }
         let text = input::file::read(path).map_err(|error| wrong(&error.to_string()))?;
         let text = text.trim();
         if text.is_empty() {
-            return Err(wrong("a secret expected, and the file is empty"));
+            return Err(wrong("the file is empty; expected a secret"));
         }
         let is_plain = text.bytes().all(|byte| matches!(byte, b' '..=b'~' | b'\n'));
         if is_plain { Ok(Secret(text.to_owned())) } else { Err(wrong("printable ASCII expected")) }
@@ -56,14 +56,14 @@ mod tests {
     }
 
     #[test]
-    fn what_an_editor_adds_is_no_part_of_it() {
+    fn a_byte_order_mark_and_white_space_are_removed() {
         let secret = read("\u{feff}test_sk_1\u{a0}\r\n".as_bytes()).expect("a secret");
         assert_eq!(secret.expose(), "test_sk_1");
         assert_eq!(format!("{secret:?}"), "Secret(…)");
     }
 
     #[test]
-    fn what_is_no_secret_is_refused_without_being_told() {
+    fn an_invalid_secret_is_rejected_without_being_shown() {
         for bytes in [&b""[..], b" \n", b"test\0sk", b"\xff\xfe", "열쇠".as_bytes()] {
             let error = read(bytes).expect_err("no secret");
             assert_eq!(error.field, "secret_key_file");

@@ -20,9 +20,9 @@ use futures::future::BoxFuture;
 use serde_json::{Value, json};
 
 use super::address::Address;
-use super::endpoint::{Answer, Endpoint, EndpointConfig, NoAnswer};
+use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{
-    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, said, tag,
+    Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome, sanitize, tag,
 };
 use super::{Error, Secret};
 
@@ -81,8 +81,8 @@ impl Slack {
         let request = endpoint.post(&[]).header("content-type", "application/json");
         match endpoint.send(request.body(body)).await {
             Ok(answer) => judge(&answer, message),
-            Err(NoAnswer::NotReached(error)) => SendOutcome::Later { after: None, error: hidden(error) },
-            Err(NoAnswer::Unknown(error)) => SendOutcome::Unknown { error: hidden(error) },
+            Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error: hidden(error) },
+            Err(NoResponse::Unknown(error)) => SendOutcome::Unknown { error: hidden(error) },
         }
     }
 }
@@ -111,7 +111,7 @@ impl MessageProvider for Slack {
     }
 
     fn query<'a>(&'a self, _: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
-        Box::pin(async { FindOutcome::CannotTell { reason: "a webhook of Slack cannot be asked".to_owned() } })
+        Box::pin(async { FindOutcome::CannotTell { reason: "a Slack webhook cannot look up messages".to_owned() } })
     }
 
     /// Treats every error that is not about the text as one about the webhook: it was revoked, or its channel is gone.
@@ -123,7 +123,7 @@ impl MessageProvider for Slack {
 fn prepare(message: &Message) -> Result<Value, InvalidMessage> {
     message.validate()?;
     if !message.to.is_operators() {
-        let expected = format!("the operators are expected, not {}", message.to.kind());
+        let expected = format!("the operators' address is expected, not {}", message.to.kind());
         return Err(InvalidMessage::new("to", expected));
     }
     let mut text = format!("*{}*\n{}", escape(&message.title), escape(&message.body));
@@ -138,9 +138,9 @@ fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-fn judge(answer: &Answer, message: &Message) -> SendOutcome {
+fn judge(answer: &HttpResponse, message: &Message) -> SendOutcome {
     let (status, after) = (answer.status, answer.retry_after);
-    let text = said(&String::from_utf8_lossy(&answer.body), &message.to);
+    let text = sanitize(&String::from_utf8_lossy(&answer.body), &message.to);
     let error = format!("HTTP {status}: {text}");
     let is_word = (1..=40).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_lowercase() || b == b'_');
     match status {
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_told_apart() {
+    fn responses_are_classified() {
         let seven = Some(Duration::from_secs(7));
         let later = |after| SendOutcome::Later { after, error: String::new() };
         let rejected = |code: &str| SendOutcome::Rejected { code: code.into(), message: String::new() };
@@ -201,7 +201,7 @@ mod tests {
             (302, None, "", unknown()),
             (500, None, "rollup_error", unknown()),
         ] {
-            let outcome = match judge(&Answer { status, retry_after: after, body: body.into() }, &message()) {
+            let outcome = match judge(&HttpResponse { status, retry_after: after, body: body.into() }, &message()) {
                 SendOutcome::Rejected { code, .. } => rejected(&code),
                 SendOutcome::Later { after, .. } => later(after),
                 SendOutcome::Unknown { .. } => unknown(),

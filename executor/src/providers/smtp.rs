@@ -39,14 +39,14 @@ use super::address::Address;
 use super::message::{Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome};
 use super::{Error, Secret};
 use content::Content;
-use session::{Broken, NOT_ADMITTED, Stage, judge};
+use session::{NOT_ADMITTED, SessionError, Stage, judge};
 
 /// The timeout that RFC 5321 gives each command (4.5.3.2.2, 4.5.3.2.3). Here it covers all commands together.
 const TIMEOUT_MAX: Duration = Duration::from_secs(300);
 /// The timeout for the reply to the content (RFC 5321, 4.5.3.2.6).
 const CONTENT_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// The time limit for connecting, and for waiting for a free connection. A handler that waits cannot do other work.
-const PATIENCE: Duration = Duration::from_secs(30);
+const CONNECT_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The encryption of the connection to the relay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,7 +115,7 @@ struct Relay {
     hello: ClientId,
     timeout: Duration,
     content_timeout: Duration,
-    places: Semaphore,
+    permits: Semaphore,
     /// The connections that can be reused. There are never more than `permits` allows.
     idle: Mutex<Vec<AsyncSmtpConnection>>,
 }
@@ -129,7 +129,7 @@ impl Smtp {
             return Err(Error::new("host", "a name or an address is expected"));
         }
         if tls == Tls::None && !is_loopback(&host) {
-            return Err(Error::new("tls", "none is allowed to loopback hosts only"));
+            return Err(Error::new("tls", "\"none\" is allowed only for a loopback host"));
         }
         for (field, given, max) in
             [("timeout", timeout, TIMEOUT_MAX), ("content_timeout", content_timeout, CONTENT_TIMEOUT_MAX)]
@@ -149,9 +149,9 @@ impl Smtp {
             }
             (None, None) => None,
             (Some(_), None) => {
-                return Err(Error::new("password_file", "a file is expected where a user is given"));
+                return Err(Error::new("password_file", "required when user is set"));
             }
-            (None, Some(_)) => return Err(Error::new("user", "a user is expected where a password is given")),
+            (None, Some(_)) => return Err(Error::new("user", "required when password_file is set")),
         };
         let parameters = match tls {
             Tls::Implicit | Tls::StartTls => {
@@ -170,7 +170,7 @@ impl Smtp {
             hello,
             timeout,
             content_timeout,
-            places: Semaphore::new(connections_max),
+            permits: Semaphore::new(connections_max),
             idle: Mutex::default(),
         })))
     }
@@ -181,13 +181,13 @@ impl Smtp {
             Ok(content) => content,
             Err(invalid) => return invalid.into(),
         };
-        let place = timeout(relay.timeout.min(PATIENCE), relay.places.acquire()).await;
+        let place = timeout(relay.timeout.min(CONNECT_WAIT_MAX), relay.permits.acquire()).await;
         let Ok(Ok(_place)) = place else {
             return SendOutcome::Later { after: None, error: "no connection was free in time".to_owned() };
         };
         match relay.attempt(&content).await {
             Ok(()) => SendOutcome::Accepted { provider_id: content.message_id },
-            Err(broken) => judge(broken, &message.to),
+            Err(failure) => judge(failure, &message.to),
         }
     }
 }
@@ -217,7 +217,7 @@ impl MessageProvider for Smtp {
     }
 
     fn query<'a>(&'a self, _: &'a str, _: &'a Address, _: SystemTime) -> BoxFuture<'a, FindOutcome> {
-        Box::pin(async { FindOutcome::CannotTell { reason: "SMTP has no way to ask for a message".to_owned() } })
+        Box::pin(async { FindOutcome::CannotTell { reason: "SMTP cannot look up messages".to_owned() } })
     }
 
     fn is_about_account(&self, code: &str) -> bool {
@@ -227,17 +227,17 @@ impl MessageProvider for Smtp {
 
 impl Relay {
     /// Sends one message. Its connection is kept for reuse only after a success.
-    async fn attempt(&self, content: &Content) -> Result<(), Broken> {
+    async fn attempt(&self, content: &Content) -> Result<(), SessionError> {
         let mut stage = Stage::Connect;
         let prepared = timeout(self.timeout, self.announce(content, &mut stage)).await;
         let mut connection = match prepared {
-            Ok(connection) => connection.map_err(|error| Broken::of(stage, &error))?,
-            Err(_) => return Err(Broken::out_of_time(stage)),
+            Ok(connection) => connection.map_err(|error| SessionError::of(stage, &error))?,
+            Err(_) => return Err(SessionError::out_of_time(stage)),
         };
         let taken = timeout(self.content_timeout, connection.message(&content.bytes)).await;
         match taken {
-            Ok(answer) => answer.map_err(|error| Broken::of(Stage::Content, &error))?,
-            Err(_) => return Err(Broken::out_of_time(Stage::Content)),
+            Ok(answer) => answer.map_err(|error| SessionError::of(Stage::Content, &error))?,
+            Err(_) => return Err(SessionError::out_of_time(Stage::Content)),
         };
         self.idle.lock().unwrap_or_else(|poisoned| poisoned.into_inner()).push(connection);
         Ok(())
@@ -275,9 +275,14 @@ impl Relay {
     async fn connect(&self, stage: &mut Stage) -> Result<AsyncSmtpConnection, lettre::transport::smtp::Error> {
         let implicit = self.parameters.clone().filter(|_| self.tls == Tls::Implicit);
         let server = (self.host.as_str(), self.port);
-        let mut connection =
-            AsyncSmtpConnection::connect_tokio1(server, Some(self.timeout.min(PATIENCE)), &self.hello, implicit, None)
-                .await?;
+        let mut connection = AsyncSmtpConnection::connect_tokio1(
+            server,
+            Some(self.timeout.min(CONNECT_WAIT_MAX)),
+            &self.hello,
+            implicit,
+            None,
+        )
+        .await?;
         if let (Tls::StartTls, Some(parameters)) = (self.tls, &self.parameters) {
             connection.starttls(parameters.clone(), &self.hello).await?;
         }

@@ -61,7 +61,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use tokio::time::Instant;
 
 use super::address::Address;
-use super::endpoint::{Answer, Endpoint, EndpointConfig, NoAnswer};
+use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{InvalidMessage, Message, SendOutcome, hex, tag};
 use super::{Error, Secret};
 use crate::handlers::rfc3339;
@@ -70,7 +70,7 @@ use batch::{BATCH_MAX, Queue, Ready};
 use body::Body;
 use limits::Backoff;
 use responses::Fallback;
-use results::Questions;
+use results::Lookups;
 
 pub use kakao::Kakao;
 pub use limits::Limits;
@@ -120,7 +120,7 @@ struct Account {
     api_secret: Secret,
     sender: String,
     queue: Queue,
-    questions: Questions,
+    lookups: Lookups,
     sends: Pace,
     reads: Pace,
 }
@@ -146,7 +146,7 @@ impl Solapi {
             api_secret: Secret::from_file("api_secret_file", &config.api_secret_file)?,
             sender,
             queue: Queue::paced(sends.clone(), BATCH_MAX),
-            questions: Questions::paced(reads.clone(), PAGE),
+            lookups: Lookups::paced(reads.clone(), PAGE),
             sends,
             reads,
         })))
@@ -180,22 +180,22 @@ impl Solapi {
         };
         let tag = tag(&message.idempotency_key);
         body.mark(&tag);
-        self.send_gathered(Ready { body, tag, to: message.to.clone(), fallback, deadline }).await
+        self.send_batched(Ready { body, tag, to: message.to.clone(), fallback, deadline }).await
     }
 
     /// Waits for the pace, and reads a path below `/messages/v4`.
-    async fn read(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Answer, String> {
+    async fn read(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
         self.0.reads.turn().await;
         self.read_now(path, query).await
     }
 
-    async fn read_now(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Answer, String> {
+    async fn read_now(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
         let (endpoint, mut backoff) = (&self.0.endpoint, Backoff::default());
         let path = [&["messages", "v4"][..], path].concat();
         loop {
             let request = endpoint.get(&path).query(query).header("authorization", self.authorization()?);
             let answer = endpoint.send(request).await.map_err(|error| match error {
-                NoAnswer::NotReached(reason) | NoAnswer::Unknown(reason) => reason,
+                NoResponse::NotReached(reason) | NoResponse::Unknown(reason) => reason,
             })?;
             if !backoff.repeats_after(&answer, &self.0.reads) {
                 return Ok(answer);

@@ -26,7 +26,7 @@ struct State {
     sends: u32,
     queries: u32,
     /// The scripted behaviour of the next calls of `send`.
-    says: VecDeque<Say>,
+    replies: VecDeque<Reply>,
     /// The scripted results of the next calls of `query`.
     lists: VecDeque<FindOutcome>,
     /// Queries respond in groups of the barrier's size.
@@ -34,11 +34,11 @@ struct State {
 }
 
 /// The scripted behaviour of one call of `send`.
-pub enum Say {
+pub enum Reply {
     /// Delivers the message and never responds.
-    NothingAfterAll,
+    DeliverAndHang,
     /// Delivers the message and loses the response.
-    LostAfterAll,
+    DeliverAndReset,
     /// Delivers nothing and returns this outcome.
     Instead(SendOutcome),
 }
@@ -53,8 +53,8 @@ impl Carrier {
         Carrier::new(Idempotency::Honoured { within: Duration::from_secs(24 * 3_600) })
     }
 
-    pub fn say(&self, say: Say) {
-        self.state.lock().expect("not poisoned").says.push_back(say);
+    pub fn say(&self, say: Reply) {
+        self.state.lock().expect("not poisoned").replies.push_back(say);
     }
 
     pub fn list(&self, found: FindOutcome) {
@@ -104,16 +104,16 @@ impl MessageProvider for Carrier {
             let say = {
                 let mut state = self.state.lock().expect("not poisoned");
                 state.sends += 1;
-                state.says.pop_front()
+                state.replies.pop_front()
             };
             match say {
                 None => self.take(&message.idempotency_key),
-                Some(Say::Instead(outcome)) => outcome,
-                Some(Say::LostAfterAll) => {
+                Some(Reply::Instead(outcome)) => outcome,
+                Some(Reply::DeliverAndReset) => {
                     self.take(&message.idempotency_key);
                     SendOutcome::Unknown { error: "reset".into() }
                 }
-                Some(Say::NothingAfterAll) => {
+                Some(Reply::DeliverAndHang) => {
                     self.take(&message.idempotency_key);
                     self.took.notify_one();
                     std::future::pending().await

@@ -6,7 +6,7 @@ use fakes::switches::{Failure, Mode, Reach, Switch};
 use fakes::{smtp, solapi};
 use proto::gift::v1::{Channel, Party, SendLater, SendUnknown, Sent};
 
-use crate::carrier::{Carrier, Say};
+use crate::carrier::{Carrier, Reply};
 use crate::gifts::send;
 use crate::world::*;
 
@@ -32,7 +32,7 @@ async fn a_provider_that_honours_keys_is_given_the_same_one() {
     let carrier = Carrier::keyed();
     world.only(&carrier);
     world.cluster.add("g", Party { kakao: String::new(), ..person() });
-    carrier.say(Say::NothingAfterAll);
+    carrier.say(Reply::DeliverAndHang);
     let first = working(&send(&world.services), delivery("gift.send", &send_work("g", 1), 1));
     carrier.took.notified().await;
     die(first).await;

@@ -49,7 +49,7 @@ async fn what_the_provider_lists_was_sent() {
 
 /// SOLAPI replaces a failed KakaoTalk message by a text message, which has its own delivery status.
 #[tokio::test]
-async fn what_was_taken_is_asked_about_later() {
+async fn the_delivery_of_an_accepted_message_is_checked() {
     let world = World::open().await;
     let find = {
         let Services { client, messengers, settle, .. } = world.services.clone();
@@ -95,7 +95,7 @@ async fn what_is_not_listed_in_time_was_not_sent() {
 }
 
 #[tokio::test]
-async fn who_cannot_tell_is_asked_some_more_times_then_a_human_is() {
+async fn failed_lookups_are_retried_and_then_go_to_manual_review() {
     let world = World::open().await;
     world.begun(person(), Duration::from_secs(60)).await;
     world.switch(Switch::new(solapi::NAME, Mode::Refuse)).await;
@@ -114,7 +114,7 @@ async fn who_cannot_tell_is_asked_some_more_times_then_a_human_is() {
 }
 
 #[tokio::test]
-async fn a_gift_of_which_nothing_was_begun_is_for_a_human() {
+async fn a_gift_without_a_begun_send_goes_to_manual_review() {
     let world = World::open().await;
     world.cluster.add("g", person());
     assert_eq!(kind(&world.find(1).await), Kind::Unspecified);

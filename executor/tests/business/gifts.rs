@@ -12,7 +12,7 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use proto::gift::v1::{Channel, Party, SendLater, SendUnknown, Sent};
 use proto::v1::Delivery as Facts;
 
-use crate::carrier::{Carrier, Say};
+use crate::carrier::{Carrier, Reply};
 use crate::world::*;
 
 pub fn send(services: &Services) -> SendGift {
@@ -41,7 +41,7 @@ fn sent_by(outcome: &Outcome) -> Channel {
 /// Fails if turns are requested one by one, if a gift gets the turn of another, or if one rejection fails the whole
 /// batch.
 #[tokio::test]
-async fn gifts_of_one_moment_ask_for_their_turns_together() {
+async fn simultaneous_gifts_request_their_turns_in_batches() {
     let world = World::open().await;
     let phone = |number: usize| format!("+8210123450{number:02}");
     for number in 0..40 {
@@ -64,7 +64,7 @@ async fn gifts_of_one_moment_ask_for_their_turns_together() {
 
 /// Fails if an overloaded node costs a gift an attempt, or gets all requests again at once.
 #[tokio::test]
-async fn turns_that_are_refused_under_load_are_asked_for_when_the_node_says_so() {
+async fn turns_rejected_under_load_are_retried_after_the_nodes_delay() {
     let world = World::open().await;
     for number in 0..20 {
         world.cluster.add(&format!("g{number}"), person());
@@ -103,7 +103,7 @@ async fn the_first_channel_that_takes_it_is_the_last() {
 
 /// Fails if one rejection fails the gift, or if the channels are tried in the wrong order.
 #[tokio::test]
-async fn a_channel_that_refuses_makes_way() {
+async fn a_rejection_leads_to_the_next_channel() {
     let world = World::open().await;
     world.cluster.add("g", person());
     let never = Mode::Fail(Failure::new(400, "ValidationError"));
@@ -128,7 +128,7 @@ async fn a_channel_that_refuses_makes_way() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_tried_is_passed_over() {
+async fn channels_without_template_address_or_provider_are_skipped() {
     let mut world = World::open().await;
     // There is no English template, so the gift goes by SMS.
     world.cluster.add("english", Party { language: "en".into(), ..person() });
@@ -149,7 +149,7 @@ async fn what_cannot_be_tried_is_passed_over() {
 
 /// KakaoTalk works only for Korean numbers.
 #[tokio::test]
-async fn whoever_lives_abroad_gets_a_text_message() {
+async fn a_foreign_number_gets_a_text_message() {
     let world = World::open().await;
     world.cluster.add("g", Party { phone: "+14155550100".into(), ..person() });
     assert_eq!(sent_by(&world.send("g", 1, 1).await), Channel::Sms);
@@ -159,7 +159,7 @@ async fn whoever_lives_abroad_gets_a_text_message() {
 }
 
 #[tokio::test]
-async fn whoever_gave_it_may_pass_the_link_on() {
+async fn a_gift_without_a_channel_is_left_to_its_sender() {
     let world = World::open().await;
     world.cluster.add("g", Party { name: "아무개".into(), ..Party::default() });
     let sent: Sent = result(&world.send("g", 1, 1).await);
@@ -260,7 +260,7 @@ async fn a_mail_box_that_is_full_is_not_the_relay() {
 ///
 /// Fails if no text message is sent, or if both SOLAPI and the next channel send one.
 #[tokio::test]
-async fn whoever_has_no_kakaotalk_gets_one_text_message() {
+async fn a_recipient_without_kakaotalk_gets_one_text_message() {
     let world = World::open().await;
     // 3104: not a KakaoTalk user. 1060: a blocked number, for which SOLAPI rejects the message.
     let cases = [("3104", false, Channel::Kakao), ("3104", true, Channel::Kakao), ("1060", true, Channel::Sms)];
@@ -310,7 +310,7 @@ async fn an_answer_that_is_lost_is_looked_for() {
 /// Fails if a timeout fails a gift that was never sent. The next attempt finds no message, and sends it.
 #[tokio::test]
 async fn what_was_not_taken_is_sent_by_the_next_attempt() {
-    let world = World::with(HASTY_MS).await;
+    let world = World::with(SHORT_TIMEOUT_MS).await;
     world.cluster.add("g", person());
     world.switch(Switch::new(solapi::NAME, Mode::Timeout).call("send").reach(Reach::Next(1))).await;
     assert_eq!(retry(world.send("g", 1, 1).await).0, None, "the trigger's pauses grow");
@@ -326,7 +326,7 @@ async fn a_list_that_lags_behind_is_given_time() {
     let carrier = Carrier::new(Idempotency::None);
     world.only(&carrier);
     world.cluster.add("g", Party { kakao: String::new(), ..person() });
-    carrier.say(Say::LostAfterAll);
+    carrier.say(Reply::DeliverAndReset);
     carrier.list(FindOutcome::NotFound);
     retry(world.send("g", 1, 1).await);
     carrier.list(FindOutcome::NotFound);
@@ -351,14 +351,14 @@ async fn a_list_that_is_down_is_waited_for() {
 }
 
 #[tokio::test]
-async fn what_did_not_reach_anybody_goes_by_the_next_channel() {
+async fn a_failed_delivery_leads_to_the_next_channel() {
     let mut world = World::open().await;
     let carrier = Carrier::new(Idempotency::None);
     let smtp = world.services.messengers.clone();
     // Only the SMS provider is replaced.
     world.services.messengers = smtp.with(carrier.clone(), None);
     world.cluster.add("g", Party { language: "en".into(), ..person() });
-    carrier.say(Say::LostAfterAll);
+    carrier.say(Reply::DeliverAndReset);
     carrier.list(FindOutcome::Found { provider_id: "1".into(), delivered: Some(false) });
     assert_eq!(sent_by(&world.send("g", 1, 1).await), Channel::Email);
     let errors: Vec<_> = world.cluster.gift("g").rejected.iter().map(|one| one.error.clone()).collect();
@@ -373,20 +373,20 @@ async fn a_round_ends_only_when_it_is_known_what_it_sent() {
     let carrier = Carrier::keyed();
     world.only(&carrier);
     world.cluster.add("g", person());
-    carrier.say(Say::LostAfterAll);
+    carrier.say(Reply::DeliverAndReset);
     assert_eq!(retry(world.send("g", 1, 1).await).0, Some(Duration::from_secs(1)));
     let busy = SendOutcome::Later { after: Some(Duration::from_secs(3)), error: "busy".into() };
-    carrier.say(Say::Instead(busy));
+    carrier.say(Reply::Instead(busy));
     assert_eq!(retry(world.send("g", 1, 2).await), (Some(Duration::from_secs(3)), "busy".into()));
     // A rejection proves nothing about an earlier call.
-    carrier.say(Say::Instead(SendOutcome::Rejected { code: "NO_BALANCE".into(), message: String::new() }));
+    carrier.say(Reply::Instead(SendOutcome::Rejected { code: "NO_BALANCE".into(), message: String::new() }));
     assert_eq!(sent_by(&world.send("g", 1, 3).await), Channel::Sms);
     assert_eq!(carrier.delivered(), 1);
     world.close().await;
 }
 
 #[tokio::test]
-async fn what_the_cluster_does_not_know_is_given_up_and_what_it_cannot_say_is_not() {
+async fn an_unknown_gift_fails_and_an_unreachable_cluster_is_retried() {
     let mut world = World::open().await;
     assert!(failure(world.send("nobody", 1, 1).await).contains("gift"));
     let payload = bytes::Bytes::from_static(b"\xff");

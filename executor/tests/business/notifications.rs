@@ -47,7 +47,7 @@ fn notice(news: News, channels: &[Channel]) -> Notice {
 }
 
 #[tokio::test]
-async fn every_channel_brings_its_news() {
+async fn every_channel_delivers_its_notification() {
     let world = World::open().await;
     world.cluster.add("g", person());
     for (news, channel, address, name, word) in [
@@ -72,7 +72,7 @@ async fn every_channel_brings_its_news() {
 /// Fails if it is reported without a gift: the cluster would reject the report, and the operators would be notified
 /// again and again.
 #[tokio::test]
-async fn operators_are_told_of_a_terminal_that_is_locked() {
+async fn operators_are_notified_of_a_locked_terminal() {
     let world = World::open().await;
     let (shop, terminal) = ("gangnam-1".into(), "till-2".into());
     let gift = String::new();
@@ -84,7 +84,7 @@ async fn operators_are_told_of_a_terminal_that_is_locked() {
 }
 
 #[tokio::test]
-async fn a_channel_that_refuses_makes_way_for_the_next() {
+async fn a_rejection_leads_to_the_next_channel() {
     let world = World::open().await;
     let news = notice(News::Sent, &[Channel::Push, Channel::Kakao, Channel::Sms]);
     world.switch(Switch::new(fcm::NAME, Mode::Fail(Failure::new(404, "UNREGISTERED"))).call("send")).await;
@@ -94,7 +94,7 @@ async fn a_channel_that_refuses_makes_way_for_the_next() {
     world.switch(Switch::new(solapi::NAME, Mode::Fail(Failure::new(400, "ValidationError")))).await;
     let error = failure(world.tell(&news, 1).await);
     assert!(
-        error.starts_with("no channel takes it: CHANNEL_PUSH: UNREGISTERED, CHANNEL_KAKAO: NO_TEMPLATE"),
+        error.starts_with("all channels rejected it: CHANNEL_PUSH: UNREGISTERED, CHANNEL_KAKAO: NO_TEMPLATE"),
         "{error}"
     );
     assert!(error.contains("CHANNEL_SMS: ValidationError") && !error.contains("1234"), "{error}");
@@ -102,7 +102,7 @@ async fn a_channel_that_refuses_makes_way_for_the_next() {
 }
 
 #[tokio::test]
-async fn later_is_later_and_not_another_channel() {
+async fn a_temporary_failure_is_retried_on_the_same_channel() {
     let world = World::open().await;
     let news = notice(News::Sent, &[Channel::Push, Channel::Sms]);
     let busy = Mode::Fail(Failure::new(429, "QUOTA_EXCEEDED").retry_after(7));
@@ -170,7 +170,7 @@ async fn a_delivery_that_a_new_leader_repeats_sends_no_second_text_message() {
 }
 
 #[tokio::test]
-async fn news_of_a_gift_whose_link_is_void_is_no_news() {
+async fn a_notification_whose_link_is_void_is_not_sent() {
     let world = World::open().await;
     world.cluster.add("g", person());
     world.cluster.change("g", |gift| gift.void = true);

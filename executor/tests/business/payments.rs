@@ -128,7 +128,7 @@ async fn a_refusal_is_final_and_says_why() {
 
 /// Fails if a redelivery reports `NOT_REACHED`: a payment that a crashed executor captured would be lost.
 #[tokio::test]
-async fn nobody_there_is_not_reached_only_the_first_time() {
+async fn only_a_first_delivery_reports_not_reached() {
     let world = World::open().await;
     let work = world.order(NewPayment::new("order-1", WON));
     world.switch(Switch::new(NAME, Mode::Refuse)).await;
@@ -184,7 +184,7 @@ async fn an_executor_that_dies_after_the_capture_leaves_one() {
 }
 
 #[tokio::test]
-async fn a_query_says_what_became_of_it() {
+async fn a_query_reports_the_state_of_a_payment() {
     let world = World::open().await;
     let open = world.order(NewPayment::new("order-1", WON));
     assert_eq!(kind(&world.query(&open, 1).await), Kind::Unknown);
@@ -211,7 +211,7 @@ async fn a_query_says_what_became_of_it() {
 
 /// Fails if the report omits that a payment by phone bill cannot be refunded in the next month.
 #[tokio::test]
-async fn what_is_given_back_for_a_while_only_says_so() {
+async fn a_capture_reports_its_refund_deadline() {
     let world = World::open().await;
     // 2027-01-15 17:00 in Korea.
     world.fakes.toss().clock().set(Timestamp::constant(1_800_000_000, 0));
@@ -261,7 +261,7 @@ async fn a_virtual_account_is_closed_and_the_payment_declined() {
 
 /// Fails if manually refunded money still counts as captured.
 #[tokio::test]
-async fn a_query_sees_what_was_given_back_by_hand() {
+async fn a_query_sees_manual_refunds() {
     let world = World::open().await;
     let work = world.order(NewPayment::new("order-1", WON));
     world.confirm(&work, 1).await;
@@ -274,7 +274,7 @@ async fn a_query_sees_what_was_given_back_by_hand() {
 }
 
 #[tokio::test]
-async fn what_is_given_back_is_given_back_once() {
+async fn a_repeated_refund_takes_effect_once() {
     let world = World::open().await;
     let work = world.captured("order-1").await;
     for attempt in [1, 1, 2, 3] {
@@ -338,7 +338,7 @@ async fn a_refund_that_fails_again_and_again_leaves_the_pauses_to_the_trigger() 
 
 /// Fails if the first attempt trusts the ledger instead of reading the balance.
 #[tokio::test]
-async fn what_was_given_back_by_hand_counts() {
+async fn a_refund_takes_manual_refunds_into_account() {
     let world = World::open().await;
     let work = world.captured("order-1").await;
     world.by_hand(&work.payment_key, 3_000).await;
@@ -349,14 +349,14 @@ async fn what_was_given_back_by_hand_counts() {
     let more = RefundWork { amount_won: WON - 1, ..world.captured("order-2").await };
     let outcome: RefundOutcome = result(&world.refund(&more, 1).await);
     assert_eq!(outcome.kind(), refund_outcome::Kind::Refused);
-    assert_eq!(outcome.error, "10000 of 10000 won are left at the provider, 9999 in the books");
+    assert_eq!(outcome.error, "10000 of 10000 won are left at the provider, 9999 in the ledger");
     assert_eq!(world.ledger().3, WON);
     world.close().await;
 }
 
 /// Fails if a partial refund is made twice after a lost response, or if a manual change of the balance is ignored.
 #[tokio::test]
-async fn a_part_goes_back_once_and_the_balance_decides() {
+async fn a_partial_refund_is_made_once_and_checks_the_balance() {
     let world = World::open().await;
     let whole = world.captured("order-1").await;
     let refund = async |part: u32, balance_won: u64, attempt: u32| {

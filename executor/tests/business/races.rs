@@ -18,7 +18,7 @@ use crate::world::*;
 async fn open() -> (World, Carrier) {
     let (mut world, carrier) = (World::open().await, Carrier::new(Idempotency::None));
     world.only(&carrier);
-    let patient = Duration::from_millis(PATIENT_MS);
+    let patient = Duration::from_millis(LONG_TIMEOUT_MS);
     let policy = Policy { total: patient, attempt: patient, ..world.services.client.policy() };
     world.services.client = world.services.client.with_policy(policy);
     (world, carrier)

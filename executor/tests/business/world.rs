@@ -27,12 +27,12 @@ pub struct World {
 }
 
 /// A timeout that never expires in a test, and one that expires quickly.
-pub const PATIENT_MS: u64 = 60_000;
-pub const HASTY_MS: u64 = 400;
+pub const LONG_TIMEOUT_MS: u64 = 60_000;
+pub const SHORT_TIMEOUT_MS: u64 = 400;
 
 impl World {
     pub async fn open() -> World {
-        World::with(PATIENT_MS).await
+        World::with(LONG_TIMEOUT_MS).await
     }
 
     pub async fn with(timeout_ms: u64) -> World {

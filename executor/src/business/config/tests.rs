@@ -108,8 +108,8 @@ async fn the_default_settle_time_covers_the_timeout_of_solapi() {
 async fn call_limits_out_of_range_are_rejected() {
     let files = Files::new();
     for (setting, expected) in [
-        ("send_calls_per_5s = 4", "solapi.send_calls_per_5s: 4; 5..=1000000 expected"),
-        ("read_calls_per_5s = 0", "solapi.read_calls_per_5s: 0; 1..=1000000 expected"),
+        ("send_calls_per_5s = 4", "solapi.send_calls_per_5s: expected 5 to 1000000, not 4"),
+        ("read_calls_per_5s = 0", "solapi.read_calls_per_5s: expected 1 to 1000000, not 0"),
     ] {
         assert_eq!(files.wrong(&format!("{SOLAPI}{setting}")), expected);
     }
@@ -134,7 +134,7 @@ async fn topics_are_those_of_what_is_configured() {
 }
 
 #[tokio::test]
-async fn what_is_wrong_is_named() {
+async fn errors_name_the_invalid_field() {
     let files = Files::new();
     for (text, said) in [
         ("[toss]\nsecret_key_file = \"none.key\"\nbase_url=\"http://127.0.0.1:9\"", "toss.secret_key_file: "),
@@ -142,9 +142,9 @@ async fn what_is_wrong_is_named() {
         ("[toss]\nsecret_key_file = \"toss.key\"\ntimeout_ms = 5", "toss.timeout_ms: "),
         (
             "[toss]\nsecret_key_file = \"toss.key\"\nbase_url = \"http://127.0.0.1:9\"\nrate_per_s = 0",
-            "toss.rate_per_s: 0; 1..=100000 expected",
+            "toss.rate_per_s: expected 1 to 100000, not 0",
         ),
-        ("settle_ms = 180001", "settle_ms: 180001; at most 180000 expected"),
+        ("settle_ms = 180001", "settle_ms: expected at most 180000, not 180001"),
         ("operator_language = \"fr\"", "operator_language: ko or en expected, not \"fr\""),
         ("[smtp]\nhost = \"mail.example.com\"\ntls = \"none\"\nsender = \"a@example.com\"", "smtp.tls: "),
         ("[templates.gfit.ko]\nid = \"x\"", "templates.gfit: one of gift, reserved, "),

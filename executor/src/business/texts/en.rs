@@ -1,10 +1,10 @@
 //! The English texts.
 
 use super::facts::Facts;
-use super::{Subject, Words};
+use super::{Subject, Text};
 
 /// Returns the full text, for e-mail, push and the operators' channel.
-pub(super) fn long(subject: Subject, facts: &Facts) -> Words {
+pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
     let Facts { sender, recipient, product, brand, price, .. } = facts;
     let what = if brand.is_empty() { product.clone() } else { format!("{product} by {brand}") };
     let until = match facts.expires_at.as_str() {
@@ -77,11 +77,11 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Words {
             ("A shop's terminal is locked".to_owned(), body, "")
         }
     };
-    Words { title, body, label }
+    Text { title, body, label }
 }
 
 /// Returns the text for a text message, which has at most 90 bytes.
-pub(super) fn short(subject: Subject, facts: &Facts) -> Words {
+pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
     let Facts { sender, recipient, product, price, .. } = facts;
     let until = match facts.expires_at_short.as_str() {
         "" => String::new(),
@@ -115,5 +115,5 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Words {
         }
         Subject::TerminalLocked => ("A shop's terminal is locked", "A shop's terminal is locked.".to_owned(), ""),
     };
-    Words { title: title.to_owned(), body: format!("[Bosingak] {text}"), label }
+    Text { title: title.to_owned(), body: format!("[Bosingak] {text}"), label }
 }

@@ -103,7 +103,7 @@ impl Facts {
     /// Returns a copy whose names fit the character set and the length of a text message. If nothing is left of a name,
     /// such as a single emoji, a generic word replaces it.
     pub(super) fn shortened(&self, language: Language) -> Self {
-        let named = |name: &str, otherwise: &str, chars| match charset::carried(name).trim() {
+        let named = |name: &str, otherwise: &str, chars| match charset::transliterate(name).trim() {
             "" if !name.is_empty() => otherwise.to_owned(),
             name if name == otherwise => otherwise.to_owned(),
             name => short(name, chars),
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn moments_are_those_of_the_reader() {
+    fn times_are_in_the_readers_zone() {
         let read = |zone, language| Facts::of_notice(&notice(zone), language).send_at;
         assert_eq!(read("Asia/Seoul", Language::Korean), "2027년 2월 14일 00:00");
         assert_eq!(read("America/New_York", Language::Korean), "2027년 2월 13일 10:00");

@@ -1,10 +1,10 @@
 //! The Korean texts.
 
 use super::facts::Facts;
-use super::{Subject, Words};
+use super::{Subject, Text};
 
 /// Returns the full text, for e-mail, push and the operators' channel.
-pub(super) fn long(subject: Subject, facts: &Facts) -> Words {
+pub(super) fn long(subject: Subject, facts: &Facts) -> Text {
     let Facts { sender, recipient, product, brand, price, .. } = facts;
     let what = if brand.is_empty() { product.clone() } else { format!("{brand} {product}") };
     let until = match facts.expires_at.as_str() {
@@ -76,11 +76,11 @@ pub(super) fn long(subject: Subject, facts: &Facts) -> Words {
             ("매장 단말기가 잠겼습니다".to_owned(), body, "")
         }
     };
-    Words { title, body, label }
+    Text { title, body, label }
 }
 
 /// Returns the text for a text message, which has at most 90 bytes of EUC-KR. A syllable takes two.
-pub(super) fn short(subject: Subject, facts: &Facts) -> Words {
+pub(super) fn short(subject: Subject, facts: &Facts) -> Text {
     let Facts { sender, recipient, product, price, .. } = facts;
     let until = match facts.expires_at_short.as_str() {
         "" => String::new(),
@@ -118,7 +118,7 @@ pub(super) fn short(subject: Subject, facts: &Facts) -> Words {
         }
         Subject::TerminalLocked => ("매장 단말기가 잠겼습니다", "매장 단말기가 잠겼습니다.".to_owned(), ""),
     };
-    Words { title: title.to_owned(), body: format!("[보신각] {text}"), label }
+    Text { title: title.to_owned(), body: format!("[보신각] {text}"), label }
 }
 
 fn or<'a>(text: &'a str, otherwise: &'a str) -> &'a str {

@@ -108,7 +108,7 @@ impl Subject {
 
 /// A text, without the link that goes below it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Words {
+pub(super) struct Text {
     /// One line, at most 200 characters.
     pub title: String,
     /// At most 2,000 characters; for SMS and KakaoTalk at most 90 bytes of EUC-KR.
@@ -119,7 +119,7 @@ pub(super) struct Words {
 
 /// Returns the text for a subject. SMS and KakaoTalk get the short text: KakaoTalk itself shows its template, and uses
 /// this text only for its fallback to SMS.
-pub(super) fn words(subject: Subject, facts: &Facts, language: Language, channel: Channel) -> Words {
+pub(super) fn words(subject: Subject, facts: &Facts, language: Language, channel: Channel) -> Text {
     let mut words = match (language, channel) {
         (Language::Korean, Channel::Sms | Channel::Kakao) => ko::short(subject, &facts.shortened(language)),
         (Language::Korean, _) => ko::long(subject, facts),

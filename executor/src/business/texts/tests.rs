@@ -114,7 +114,7 @@ fn text_messages_are_short() {
 }
 
 #[test]
-fn each_says_what_it_is_about() {
+fn each_text_contains_the_values_of_its_subject() {
     for language in LANGUAGES {
         let facts = Facts::of_notice(&notice("김보신"), language);
         let say = |subject, channel| words(subject, &facts, language, channel).body;
@@ -166,7 +166,7 @@ fn the_gift_carries_the_senders_words() {
 
 /// Fails if a name without any supported character leaves a gap in a sentence.
 #[test]
-fn names_that_are_no_letters_become_words() {
+fn names_without_supported_characters_are_replaced() {
     let of = |name: &str, language, channel| {
         let notice = Notice { sender_name: name.into(), product: name.into(), ..notice("김보신") };
         words(Subject::Arrived, &Facts::of_notice(&notice, language), language, channel).body

@@ -15,11 +15,11 @@ impl Script {
     fn time_until_abort(&mut self, id: &str, generation: u64, token: FencingToken) -> Duration {
         let began = self.now;
         loop {
-            let said = self.said();
-            if said.iter().any(|line| line == "abort") {
+            let logged = self.logged();
+            if logged.iter().any(|line| line == "abort") {
                 return self.now - began;
             }
-            if said.iter().any(|line| line.contains("extend")) {
+            if logged.iter().any(|line| line.contains("extend")) {
                 let lease = HeldLease { id: id.into(), generation, token: Some(token), ..HeldLease::default() };
                 let results = ExtendResults { extended: vec![lease], lost: Vec::new() };
                 self.message(1, work_response::Message::Extended(results));
@@ -42,7 +42,7 @@ fn a_handler_that_waited_gets_its_whole_time() {
         let token = script.deliver_with(1, "y", 2, |delivery| delivery.max_run_time = max_run_time);
         script.advance(4 * S);
         script.finish(script.last_work, Outcome::Success);
-        assert_eq!(script.said.contains(&"send 1 extend y not started".into()), max_run_time.is_some());
+        assert_eq!(script.logged.contains(&"send 1 extend y not started".into()), max_run_time.is_some());
         assert_eq!(script.time_until_abort("y", 2, token), expected_ms * MS, "{extend_up_to:?} {max_run_time:?}");
     }
 }
@@ -52,18 +52,18 @@ fn a_drain_releases_what_waits_or_still_arrives_and_finishes_what_runs() {
     let mut script = Script::connected_to_current(one_handler());
     script.deliver(1, "x", 1, 1);
     script.deliver(1, "y", 2, 1);
-    script.said();
+    script.logged();
     script.event(Event::Drain);
-    assert_eq!(script.said(), ["send 1 drain", "send 1 extend ", "send 1 outcomes 1:y release token 2"]);
+    assert_eq!(script.logged(), ["send 1 drain", "send 1 extend ", "send 1 outcomes 1:y release token 2"]);
     script.finish(script.last_work, Outcome::Success);
     script.result(1, 1, OutcomeVerdict::Accepted);
     script.result(1, 2, OutcomeVerdict::Accepted);
-    assert!(!script.said().contains(&"drained".into()), "deliveries may still be on their way");
+    assert!(!script.logged().contains(&"drained".into()), "deliveries may still be on their way");
     script.deliver_with(1, "z", 3, |delivery| delivery.run_alone = true);
     script.message(1, work_response::Message::Extended(ExtendResults::default()));
-    assert_eq!(script.said(), ["send 1 outcomes 3:z release token 3"]);
+    assert_eq!(script.logged(), ["send 1 outcomes 3:z release token 3"]);
     script.result(1, 3, OutcomeVerdict::Accepted);
-    assert_eq!(script.said(), ["settled z OUTCOME_VERDICT_ACCEPTED", "drained"]);
+    assert_eq!(script.logged(), ["settled z OUTCOME_VERDICT_ACCEPTED", "drained"]);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn a_drain_that_is_not_confirmed_still_ends() {
     let mut script = Script::connected_to_current(one_handler());
     script.event(Event::Drain);
     script.advance(2 * S);
-    assert_eq!(script.said(), ["send 1 drain", "send 1 extend ", "drained"]);
+    assert_eq!(script.logged(), ["send 1 drain", "send 1 extend ", "drained"]);
 }
 
 #[test]
@@ -81,11 +81,11 @@ fn work_does_not_overtake_released_work_of_its_shard() {
     script.deliver(1, "y", 2, 1);
     script.advance(250 * MS);
     script.finish(script.last_work, Outcome::Success);
-    script.said();
+    script.logged();
     script.deliver(1, "z", 3, 1);
-    assert_eq!(script.said(), ["send 1 outcomes 3:z release token 3"]);
+    assert_eq!(script.logged(), ["send 1 outcomes 3:z release token 3"]);
     script.deliver_with(1, "other", 4, |delivery| delivery.shard = 1);
-    assert_eq!(script.said(), ["start other attempt 1"]);
+    assert_eq!(script.logged(), ["start other attempt 1"]);
 }
 
 #[test]
@@ -96,12 +96,12 @@ fn an_older_leader_gets_a_retry_for_a_snooze_and_no_release() {
     script.advance(250 * MS);
     script.engine.snoozed(script.now, script.last_work, S, "later".into());
     script.advance(MS);
-    assert_eq!(script.said()[1..], ["send 1 outcomes 1:y release token 2", "send 1 outcomes 2:x snooze token 1"]);
+    assert_eq!(script.logged()[1..], ["send 1 outcomes 1:y release token 2", "send 1 outcomes 2:x snooze token 1"]);
     script.event(Event::Closed { stream: 1, leader: Some("b".into()) });
     let adopted = script.engine.hello(0).held;
     script.message(2, work_response::Message::Welcome(Welcome { adopted, ..Welcome::default() }));
     assert_eq!(
-        script.said(),
+        script.logged(),
         ["dial 2 b held [y x]", "start y attempt 1", "send 2 outcomes 2:x retry(later) token 1", "send 2 credit 1"]
     );
 }
@@ -110,7 +110,7 @@ fn an_older_leader_gets_a_retry_for_a_snooze_and_no_release() {
 fn a_job_that_runs_alone_waits_for_the_others_and_their_results() {
     let mut script = Script::connected_to_current(Settings::default());
     script.deliver(1, "x", 1, 1);
-    script.said();
+    script.logged();
     for (id, generation, run_alone) in [("crash", 2, true), ("crash-too", 3, true), ("y", 4, false)] {
         script.deliver_with(1, id, generation, |delivery| delivery.run_alone = run_alone);
     }
@@ -118,17 +118,17 @@ fn a_job_that_runs_alone_waits_for_the_others_and_their_results() {
     script.finish(script.last_work, Outcome::Success);
     script.result(1, 1, OutcomeVerdict::Accepted);
     script.result(1, 2, OutcomeVerdict::Accepted);
-    let said = script.said();
-    assert_eq!(said[..2], ["send 1 outcomes 1:crash-too release token 3", "send 1 outcomes 2:y release token 4"]);
-    assert!(!said.iter().any(|line| line.starts_with("start") || line.contains("credit")), "{said:?}");
+    let logged = script.logged();
+    assert_eq!(logged[..2], ["send 1 outcomes 1:crash-too release token 3", "send 1 outcomes 2:y release token 4"]);
+    assert!(!logged.iter().any(|line| line.starts_with("start") || line.contains("credit")), "{logged:?}");
     script.result(1, 3, OutcomeVerdict::Accepted);
-    assert_eq!(script.said()[1..], ["start crash attempt 1"]);
+    assert_eq!(script.logged()[1..], ["start crash attempt 1"]);
     script.deliver(1, "z", 5, 1);
-    assert_eq!(script.said(), ["send 1 outcomes 4:z release token 5"]);
+    assert_eq!(script.logged(), ["send 1 outcomes 4:z release token 5"]);
     script.result(1, 4, OutcomeVerdict::Accepted);
     script.finish(script.last_work, Outcome::Success);
     script.advance(S);
-    assert!(script.said().contains(&"send 1 credit 5".into()));
+    assert!(script.logged().contains(&"send 1 credit 5".into()));
 }
 
 #[test]
@@ -136,10 +136,10 @@ fn a_result_that_never_comes_delays_a_job_that_runs_alone_only_briefly() {
     let mut script = Script::connected_to_current(Settings::default());
     script.deliver(1, "x", 1, 1);
     script.finish(script.last_work, Outcome::Success);
-    script.said();
+    script.logged();
     script.deliver_with(1, "crash", 2, |delivery| delivery.run_alone = true);
     script.advance(2 * S);
-    assert_eq!(script.said(), ["start crash attempt 1"]);
+    assert_eq!(script.logged(), ["start crash attempt 1"]);
 }
 
 /// Work whose report was rejected has run. The server must not conclude that it never arrived.

@@ -8,7 +8,7 @@ impl Script {
         self.event(Event::Closed { stream, leader: None });
         self.event(Event::Leaders(vec![(0, leader.into(), term)]));
         self.advance(S);
-        self.said().pop().expect("a dial")
+        self.logged().pop().expect("a dial")
     }
 
     fn with_fallback(mut self) -> Self {
@@ -21,7 +21,7 @@ impl Script {
 fn the_fallback_addresses_are_tried_in_turn_and_then_preferred() {
     let mut script = Script::new(Settings::default()).with_fallback();
     script.event(Event::Leaders(vec![(0, "a".into(), 1)]));
-    assert_eq!(script.said(), ["dial 1 a held []"]);
+    assert_eq!(script.logged(), ["dial 1 a held []"]);
     assert_eq!(script.redial(1, "a", 1), "dial 2 lb1 held [] forwarded");
     assert_eq!(script.redial(2, "a", 1), "dial 3 a held []");
     assert_eq!(script.redial(3, "a", 1), "dial 4 lb2 held [] forwarded");
@@ -43,12 +43,12 @@ fn a_lower_epoch_is_rejected_in_leaders_welcomes_and_tokens() {
     assert!(!script.engine.accept_leaders_epoch(script.now, 1, &mut Vec::new()));
     script.event(Event::Leaders(vec![(0, "old".into(), 9)]));
     script.message(1, work_response::Message::Welcome(Welcome { epoch: Some(1), ..Welcome::default() }));
-    assert_eq!(script.said(), ["dial 1 old held []", "hang up 1"]);
+    assert_eq!(script.logged(), ["dial 1 old held []", "hang up 1"]);
     assert_eq!(script.redial(1, "old", 9), "dial 2 old held []");
     script.message(2, work_response::Message::Welcome(Welcome::default()));
     script.engine.take_rejected_epoch();
     script.deliver(2, "x", 1, 1);
-    assert_eq!(script.said(), ["hang up 2"]);
+    assert_eq!(script.logged(), ["hang up 2"]);
     assert_eq!(script.engine.take_rejected_epoch(), Some((1, 2)));
     assert_eq!(script.redial(2, "restored", 1), "dial 3 restored held []");
 }
@@ -58,10 +58,10 @@ fn a_higher_epoch_wins_over_a_higher_term() {
     let mut script = Script::connected(Settings::default());
     script.event(Event::Leaders(vec![(0, "a".into(), 9)]));
     script.deliver(1, "x", 1, 1);
-    script.said();
+    script.logged();
     let mut actions = Vec::new();
     assert!(script.engine.accept_leaders_epoch(script.now, 2, &mut actions));
     script.note(actions);
     script.event(Event::Leaders(vec![(0, "restored".into(), 1)]));
-    assert_eq!(script.said(), ["hang up 1", "dial 2 restored held [x]"]);
+    assert_eq!(script.logged(), ["hang up 1", "dial 2 restored held [x]"]);
 }

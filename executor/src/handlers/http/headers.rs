@@ -7,7 +7,7 @@ use crate::delivery::Delivery;
 use crate::handlers::{rfc3339, token_text};
 
 /// The headers that control the HTTP connection or framing.
-const OF_THE_CONNECTION: [&str; 7] =
+const CONNECTION_HEADERS: [&str; 7] =
     ["connection", "content-length", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade"];
 
 /// The error for a header that cannot be sent. It never contains the header's value, which may be a secret.
@@ -18,11 +18,11 @@ pub struct HeaderError(String);
 /// Validates a header that the user configured.
 pub(super) fn own(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), HeaderError> {
     let parsed: HeaderName = name.trim().parse().map_err(|_| {
-        HeaderError(format!("{name:?} is no name of a header; letters, digits and hyphens expected, as in X-Api-Key"))
+        HeaderError(format!("{name:?} is not a valid header name; use letters, digits and hyphens, as in X-Api-Key"))
     })?;
     let text = parsed.as_str();
-    if text.starts_with("bosingak-") || text == "idempotency-key" || OF_THE_CONNECTION.contains(&text) {
-        return Err(HeaderError(format!("{text} is set by the executor; another name expected")));
+    if text.starts_with("bosingak-") || text == "idempotency-key" || CONNECTION_HEADERS.contains(&text) {
+        return Err(HeaderError(format!("{text} is set by the executor and cannot be overridden")));
     }
     let mut value = HeaderValue::from_str(value.trim())
         .map_err(|_| HeaderError(format!("the value of {text} has a line break or another control character in it")))?;
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_type_is_that_of_the_payload_unless_somebody_says_another() {
+    fn the_content_type_follows_the_payload_unless_it_is_set() {
         for (payload, label, given, expected) in [
             (&br#"{"order": 42}"#[..], None, None, Some("application/json")),
             (b" [1, 2]\n", None, None, Some("application/json")),
@@ -102,10 +102,10 @@ mod tests {
     }
 
     #[test]
-    fn headers_that_cannot_be_are_refused_without_their_value() {
+    fn invalid_headers_are_rejected_without_showing_their_value() {
         for (name, value, said) in [
-            ("X Key", "hush", "\"X Key\" is no name of a header"),
-            ("", "hush", "\"\" is no name of a header"),
+            ("X Key", "hush", "\"X Key\" is not a valid header name"),
+            ("", "hush", "\"\" is not a valid header name"),
             ("X-Key", "hush\nX-Other: 1", "the value of x-key has a line break"),
             ("Content-Length", "hush", "content-length is set by the executor"),
             ("Bosingak-Id", "hush", "bosingak-id is set by the executor"),

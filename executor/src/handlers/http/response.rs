@@ -11,7 +11,7 @@ use crate::outbound::retry_after_or_zero;
 use crate::outcome::Outcome;
 
 /// The number of bytes of a response body that are read for the error text.
-const ANSWER_BYTES_MAX: usize = 512;
+const BODY_BYTES_MAX: usize = 512;
 
 /// The decision about a redirect.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(super) fn redirect(from: &Url, status: StatusCode, headers: &HeaderMap) -> R
     }
     let location = headers.get(LOCATION).and_then(|location| location.to_str().ok());
     let Some(mut to) = location.and_then(|location| from.join(location).ok()) else {
-        return refuse("it does not say where to");
+        return refuse("the Location header is missing or invalid");
     };
     let same_server = (from.host(), from.port()) == (to.host(), to.port());
     let upgraded = same_server && (from.scheme(), to.scheme()) == ("http", "https");
@@ -77,27 +77,27 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response) -> Outcome 
     };
     match after {
         Some(after) if status == StatusCode::TOO_MANY_REQUESTS => delivery.snooze(snooze_delay(after), error),
-        _ if may_pass(status) => Outcome::Retry { error, after: after.filter(|after| !after.is_zero()) },
+        _ if is_transient(status) => Outcome::Retry { error, after: after.filter(|after| !after.is_zero()) },
         _ => Outcome::Fail { error },
     }
 }
 
 /// Returns whether the status describes the receiver rather than the work: it is busy, or not set up for such a request
 /// yet.
-fn may_pass(status: StatusCode) -> bool {
+fn is_transient(status: StatusCode) -> bool {
     let busy = status.is_server_error() || matches!(status.as_u16(), 408 | 425 | 429);
     busy || matches!(status.as_u16(), 401 | 403 | 404 | 405 | 407 | 413 | 415 | 421 | 422)
 }
 
 async fn beginning(mut response: Response) -> String {
     let mut bytes = Vec::new();
-    while bytes.len() < ANSWER_BYTES_MAX {
+    while bytes.len() < BODY_BYTES_MAX {
         match response.chunk().await {
             Ok(Some(chunk)) => bytes.extend_from_slice(&chunk),
             Ok(None) | Err(_) => break,
         }
     }
-    bytes.truncate(ANSWER_BYTES_MAX);
+    bytes.truncate(BODY_BYTES_MAX);
     String::from_utf8_lossy(&bytes).into_owned()
 }
 
@@ -123,21 +123,21 @@ mod tests {
             (307, "ftp://shop.example/orders", "not followed to ftp://shop.example, which is another"),
             (303, "/orders/42", "HTTP 303 See Other: 2xx expected"),
             (304, "/orders/", "HTTP 304 Not Modified: 2xx expected"),
-            (302, "http://[", "it does not say where to"),
+            (302, "http://[", "the Location header is missing or invalid"),
         ] {
             let headers = HeaderMap::from_iter([(LOCATION, location.parse().expect("a value"))]);
             let status = StatusCode::from_u16(status).expect("a status");
-            let told = match redirect(&from.parse().expect("a URL"), status, &headers) {
+            let summary = match redirect(&from.parse().expect("a URL"), status, &headers) {
                 Redirect::None => "none".to_owned(),
                 Redirect::Follow(to) => to.to_string(),
                 Redirect::Refuse(why) => why,
             };
-            assert!(told.contains(expected), "{status} {location}: {told}");
-            assert!(told.starts_with("http") || !told.contains("hush"), "{told}");
+            assert!(summary.contains(expected), "{status} {location}: {summary}");
+            assert!(summary.starts_with("http") || !summary.contains("hush"), "{summary}");
         }
         let secure = "https://shop.example/orders".parse().expect("a URL");
         let headers = HeaderMap::from_iter([(LOCATION, "http://shop.example/orders".parse().expect("a value"))]);
-        let told = redirect(&secure, StatusCode::PERMANENT_REDIRECT, &headers);
-        assert!(matches!(told, Redirect::Refuse(_)), "in the clear: {told:?}");
+        let summary = redirect(&secure, StatusCode::PERMANENT_REDIRECT, &headers);
+        assert!(matches!(summary, Redirect::Refuse(_)), "in the clear: {summary:?}");
     }
 }

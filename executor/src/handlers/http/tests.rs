@@ -25,7 +25,7 @@ fn delivery(payload: &str, lease: Duration) -> Delivery {
 }
 
 /// Formats an outcome as one line.
-fn told(outcome: &Outcome) -> String {
+fn summary(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Success => "done".to_owned(),
         Outcome::Retry { error, after: None } => format!("again: {error}"),
@@ -52,7 +52,7 @@ async fn frameworks_get_the_work_or_get_it_again() {
     ] {
         let receiver = Receiver::start(framework).await;
         let http = Http::new(&receiver.url(path)).expect("a URL");
-        let outcome = told(&http.handle(delivery(payload, LEASE)).await);
+        let outcome = summary(&http.handle(delivery(payload, LEASE)).await);
         assert!(outcome.starts_with(expected), "{framework:?} {path} {payload}: {outcome}");
         let work = if outcome == "done" { vec![Some(json!({ "order": 42 }))] } else { vec![] };
         assert_eq!(receiver.work(), work, "{framework:?} {path} {payload}");
@@ -88,7 +88,7 @@ async fn status_codes_decide() {
         (429, None, "again: "),
         (500, None, "again: "),
         (503, Some(("retry-after", "7")), "again after 7s: HTTP 503 Service Unavailable: because"),
-        (302, None, "again: HTTP 302 Found: it does not say where to"),
+        (302, None, "again: HTTP 302 Found: the Location header is missing or invalid"),
         (303, Some(("location", "/done")), "again: "),
         (307, Some(("location", "/hook")), "again: redirected more than 5 times"),
     ] {
@@ -101,7 +101,7 @@ async fn status_codes_decide() {
         };
         let (url, server) = serve(Router::new().fallback(answer)).await;
         let delivery = delivery("", LEASE);
-        let outcome = told(&Http::new(&url).expect("a URL").handle(delivery.clone()).await);
+        let outcome = summary(&Http::new(&url).expect("a URL").handle(delivery.clone()).await);
         let outcome = if delivery.is_snoozed() { format!("snoozed, {outcome}") } else { outcome };
         assert!(outcome.starts_with(expected), "{status}: {outcome}");
         server.abort();
@@ -133,25 +133,25 @@ async fn facts_are_headers_and_the_payload_is_the_body() {
 }
 
 #[tokio::test]
-async fn nobody_there_and_too_slow_are_retried() {
+async fn timeouts_and_connection_errors_are_retried() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     // The listener accepts connections into its backlog and never responds.
     let soon = Duration::from_millis(200);
     let outcome = Http::new(&url).expect("a URL").handle(delivery("", soon)).await;
-    assert_eq!(outcome, Outcome::retry("no answer within the lease"));
+    assert_eq!(outcome, Outcome::retry("no response within the lease"));
     drop(listener);
     let outcome = Http::new(&url).expect("a URL").handle(delivery("", LEASE)).await;
     assert!(matches!(outcome, Outcome::Retry { .. }), "{outcome:?}");
 }
 
 #[test]
-fn only_what_can_be_spoken_is_taken() {
+fn only_http_and_https_urls_are_accepted() {
     Http::new("https://example.org").expect("a URL");
     for (url, said) in [
         ("ftp://example.org", "http:// or https:// expected, got ftp:"),
         ("localhost:8080/hook", "http:// or https:// expected, got localhost:"),
-        ("example.org/hook", "is no URL"),
+        ("example.org/hook", "is not a valid URL"),
     ] {
         let error = Http::new(url).expect_err(url).to_string();
         assert!(error.contains(said), "{error}");

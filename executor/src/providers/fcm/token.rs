@@ -17,7 +17,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::providers::Error;
-use crate::providers::endpoint::{Answer, Endpoint, EndpointConfig, NoAnswer};
+use crate::providers::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
@@ -51,7 +51,8 @@ impl ServiceAccount {
         let text = input::file::read(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
         // The errors below do not reveal the key: serde reports only a position and a kind, and key errors are
         // discarded.
-        let file: File = serde_json::from_str(&text).map_err(|error| wrong(format!("no service account: {error}")))?;
+        let file: File =
+            serde_json::from_str(&text).map_err(|error| wrong(format!("not a valid service account file: {error}")))?;
         let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.:".contains(&b);
         if file.project_id.is_empty() || !file.project_id.bytes().all(plain) {
             return Err(wrong("project_id: letters, digits and hyphens are expected".into()));
@@ -164,7 +165,7 @@ impl Tokens {
         match self.endpoint.send(request.body(body)).await {
             Ok(answer) => judge(&answer),
             // Fetching a token twice is harmless, so an unknown outcome is simply retried.
-            Err(NoAnswer::NotReached(error) | NoAnswer::Unknown(error)) => Err(later(format!("no token: {error}"))),
+            Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => Err(later(format!("no token: {error}"))),
         }
     }
 }
@@ -175,7 +176,7 @@ fn usable(life: Duration) -> Duration {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct TokenAnswer {
+struct TokenResponse {
     access_token: String,
     expires_in: u64,
     error: Option<String>,
@@ -183,9 +184,9 @@ struct TokenAnswer {
 }
 
 /// Interprets the response to a token request. Errors never quote its body, which could contain a token.
-fn judge(answer: &Answer) -> Result<(Token, Duration), TokenError> {
-    let Answer { status, retry_after, body } = answer;
-    let facts: TokenAnswer = serde_json::from_slice(body).unwrap_or_default();
+fn judge(answer: &HttpResponse) -> Result<(Token, Duration), TokenError> {
+    let HttpResponse { status, retry_after, body } = answer;
+    let facts: TokenResponse = serde_json::from_slice(body).unwrap_or_default();
     let plain = facts.access_token.bytes().all(|b| b.is_ascii_graphic());
     match status {
         200 if !facts.access_token.is_empty() && plain => {
@@ -204,8 +205,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_told_apart() {
-        let judge = |status, body: &str| judge(&Answer { status, retry_after: None, body: body.as_bytes().to_vec() });
+    fn responses_are_classified() {
+        let judge =
+            |status, body: &str| judge(&HttpResponse { status, retry_after: None, body: body.as_bytes().to_vec() });
         let (token, life) = judge(200, r#"{"access_token":"ya29.x","expires_in":3599}"#).expect("a token");
         assert_eq!((token.as_str(), life), ("ya29.x", Duration::from_secs(3_599)));
         assert!(!format!("{token:?}").contains("ya29"));
@@ -225,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_service_account_is_said_without_the_key() {
+    fn an_invalid_file_is_rejected_without_showing_the_key() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("account.json");
         let error = |text: &str| {

@@ -29,7 +29,7 @@ impl Content {
             .header(Language(message.language.tag().to_owned()))
             .header(AutoSubmitted)
             .multipart(MultiPart::alternative().singlepart(plain).singlepart(html))
-            .map_err(|error| InvalidMessage::new("to", format!("a message for e-mail is expected: {error}")))?;
+            .map_err(|error| InvalidMessage::new("to", format!("the e-mail could not be built: {error}")))?;
         Ok(Content { to, message_id, bytes: email.formatted() })
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use lettre::transport::smtp::Error;
 
 use crate::providers::address::Address;
-use crate::providers::message::{SendOutcome, said};
+use crate::providers::message::{SendOutcome, sanitize};
 
 /// The delay before a retry at a mailbox that uses greylisting. Most block an unknown sender for this long.
 const GREYLISTED: Duration = Duration::from_secs(300);
@@ -43,19 +43,19 @@ impl Stage {
 
 /// The failure of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Broken {
+pub(super) struct SessionError {
     stage: Stage,
     /// The three-digit reply code, if the relay sent one.
     code: Option<u16>,
     text: String,
 }
 
-impl Broken {
+impl SessionError {
     pub(super) fn of(stage: Stage, error: &Error) -> Self {
         let code = error.status().map(u16::from);
         let text = match (code, error.source()) {
             // With a reply code, the source is the text of the relay's reply.
-            (Some(_), Some(said)) => said.to_string(),
+            (Some(_), Some(reply)) => reply.to_string(),
             (_, source) => {
                 let mut cause = source;
                 while let Some(inner) = cause.and_then(|error| error.source()) {
@@ -64,22 +64,22 @@ impl Broken {
                 cause.map_or_else(|| error.to_string(), |cause| cause.to_string())
             }
         };
-        Broken { stage, code, text }
+        SessionError { stage, code, text }
     }
 
     pub(super) fn out_of_time(stage: Stage) -> Self {
-        Broken { stage, code: None, text: "no answer in time".to_owned() }
+        SessionError { stage, code: None, text: "timed out".to_owned() }
     }
 }
 
-pub(super) fn judge(broken: Broken, to: &Address) -> SendOutcome {
-    let Broken { stage, code, text } = broken;
-    let text = said(&text, to);
+pub(super) fn judge(failure: SessionError, to: &Address) -> SendOutcome {
+    let SessionError { stage, code, text } = failure;
+    let text = sanitize(&text, to);
     match code {
         Some(code @ 500..=599) if !is_about_message(stage, code, &text) => {
             SendOutcome::Rejected { code: NOT_ADMITTED.to_owned(), message: format!("{}: {code} {text}", stage.name()) }
         }
-        Some(500..=599) if stage == Stage::Recipient && nobody_there(&text) => SendOutcome::Unregistered,
+        Some(500..=599) if stage == Stage::Recipient && is_unknown_mailbox(&text) => SendOutcome::Unregistered,
         Some(code @ 500..=599) => {
             SendOutcome::Rejected { code: code.to_string(), message: format!("{}: {text}", stage.name()) }
         }
@@ -102,7 +102,7 @@ fn is_about_message(stage: Stage, code: u16, text: &str) -> bool {
     {
         return false;
     }
-    if nobody_there(text) {
+    if is_unknown_mailbox(text) {
         return true;
     }
     let has_message_code = match text.split_whitespace().next().and_then(|word| word.strip_prefix("5.")) {
@@ -125,7 +125,7 @@ fn names_account(text: &str) -> bool {
 
 /// Returns whether the enhanced status code at the start of the text means that the mailbox does not exist, has moved,
 /// or is disabled.
-fn nobody_there(text: &str) -> bool {
+fn is_unknown_mailbox(text: &str) -> bool {
     let code = text.split_whitespace().next().unwrap_or_default();
     matches!(code, "5.1.1" | "5.1.6" | "5.1.10" | "5.2.1")
 }
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_and_codes_are_told_apart() {
+    fn failures_are_classified_by_stage_and_code() {
         let to = Address::email("kim@example.com").expect("an address");
         let rejected = |code: &str| SendOutcome::Rejected { code: code.into(), message: String::new() };
         let later = || SendOutcome::Later { after: None, error: String::new() };
@@ -183,10 +183,10 @@ mod tests {
             (Stage::Content, Some(550), "5.1.1 odd place", rejected("550")),
             (Stage::Content, Some(451), "4.3.0 try again", later()),
             (Stage::Content, None, "reset", unknown()),
-            (Stage::Content, None, "no answer in time", unknown()),
+            (Stage::Content, None, "timed out", unknown()),
         ] {
-            let broken = Broken { stage, code, text: text.to_owned() };
-            let outcome = match judge(broken, &to) {
+            let failure = SessionError { stage, code, text: text.to_owned() };
+            let outcome = match judge(failure, &to) {
                 SendOutcome::Rejected { code, message } => {
                     assert!(!message.contains("kim@"), "{message}");
                     rejected(&code)

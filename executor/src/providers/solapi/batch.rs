@@ -8,8 +8,8 @@ use tokio::time::Instant;
 use super::body::Body;
 use super::limits::Backoff;
 use super::responses::{self, Fallback};
-use super::{Answer, NoAnswer, SendOutcome, Solapi};
-use crate::batching::{Gathered, Waiting};
+use super::{HttpResponse, NoResponse, SendOutcome, Solapi};
+use crate::batching::{Batcher, Waiting};
 use crate::providers::address::Address;
 
 /// The maximum number of messages in one call. SOLAPI accepts 10,000, but a lost response costs one search for each.
@@ -19,7 +19,7 @@ pub(super) const BATCH_MAX: usize = 500;
 type Batch = Vec<Waiting<Ready, Option<SendOutcome>>>;
 
 /// The messages that wait for the next call.
-pub(super) type Queue = Gathered<Ready, Option<SendOutcome>>;
+pub(super) type Queue = Batcher<Ready, Option<SendOutcome>>;
 
 /// A message that is ready to be sent.
 #[derive(Debug)]
@@ -48,9 +48,9 @@ struct Many<'a> {
 
 impl Solapi {
     /// Sends a message with others that are ready. Returns `None` if it expired in the queue.
-    pub(super) async fn send_gathered(&self, message: Ready) -> Option<SendOutcome> {
+    pub(super) async fn send_batched(&self, message: Ready) -> Option<SendOutcome> {
         let account = self.clone();
-        let outcome = self.0.queue.ask(message, move |batch| account.clone().send_batch(batch)).await;
+        let outcome = self.0.queue.submit(message, move |batch| account.clone().send_batch(batch)).await;
         outcome.unwrap_or_else(|| Some(SendOutcome::Unknown { error: "the call was cut off".to_owned() }))
     }
 
@@ -88,7 +88,7 @@ impl Solapi {
         }
     }
 
-    async fn post(&self, messages: &[&Ready]) -> Result<Answer, SendOutcome> {
+    async fn post(&self, messages: &[&Ready]) -> Result<HttpResponse, SendOutcome> {
         let messages = messages.iter().map(|message| &message.body).collect();
         // One recipient may get two gifts in the same batch.
         let body = Many { messages, allow_duplicates: true, show_message_list: true };
@@ -99,8 +99,8 @@ impl Solapi {
         let request = endpoint.post(&["messages", "v4", "send-many", "detail"]).header("authorization", authorization);
         let request = request.header("content-type", "application/json").body(body);
         endpoint.send(request).await.map_err(|error| match error {
-            NoAnswer::NotReached(error) => SendOutcome::Later { after: None, error },
-            NoAnswer::Unknown(error) => SendOutcome::Unknown { error },
+            NoResponse::NotReached(error) => SendOutcome::Later { after: None, error },
+            NoResponse::Unknown(error) => SendOutcome::Unknown { error },
         })
     }
 }

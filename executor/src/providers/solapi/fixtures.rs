@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::body::Body;
 use super::{Config, Solapi};
 use crate::providers::address::Address;
-use crate::providers::endpoint::Answer;
+use crate::providers::endpoint::HttpResponse;
 use crate::providers::message::{Language, Link, Message, Template};
 
 pub(super) fn account() -> Solapi {
@@ -34,8 +34,8 @@ pub(super) fn sent(body: Body) -> Value {
     serde_json::to_value(body).expect("JSON")
 }
 
-pub(super) fn answer(status: u16, retry_after: Option<Duration>, body: &str) -> Answer {
-    Answer { status, retry_after, body: body.as_bytes().to_vec() }
+pub(super) fn answer(status: u16, retry_after: Option<Duration>, body: &str) -> HttpResponse {
+    HttpResponse { status, retry_after, body: body.as_bytes().to_vec() }
 }
 
 pub(super) fn to() -> Address {

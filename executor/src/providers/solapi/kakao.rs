@@ -19,7 +19,8 @@ use crate::providers::message::{
 /// template must have; its label may have 14 characters and its URL 100 bytes. If the template's button has
 /// placeholders of its own, send the message without a link.
 ///
-/// If KakaoTalk cannot deliver, SOLAPI sends `title`, `body` and the link as a text message, formatted as by [`Sms`](super::Sms).
+/// If KakaoTalk cannot deliver, SOLAPI sends `title`, `body` and the link as a text message, formatted as by
+/// [`Sms`](super::Sms).
 ///
 /// # Only one fallback
 ///

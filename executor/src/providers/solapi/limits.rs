@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::pace::Pace;
 use crate::providers::Error;
-use crate::providers::endpoint::Answer;
+use crate::providers::endpoint::HttpResponse;
 
 /// The time over which SOLAPI counts calls.
 const WINDOW: Duration = Duration::from_secs(5);
@@ -45,7 +45,7 @@ impl Limits {
     pub(super) fn paces(self) -> Result<(Pace, Pace), Error> {
         let pace = |field, calls: u32, min: u32| match (min..=CALLS_MAX).contains(&calls) {
             true => Ok(Pace::every(PACED_WINDOW / calls)),
-            false => Err(Error::new(field, format!("{calls}; {min}..={CALLS_MAX} expected"))),
+            false => Err(Error::new(field, format!("expected {min} to {CALLS_MAX}, not {calls}"))),
         };
         let sends = pace("send_calls_per_5s", self.send_calls_per_5s, SEND_CALLS_MIN)?;
         Ok((sends, pace("read_calls_per_5s", self.read_calls_per_5s, 1)?))
@@ -61,7 +61,7 @@ pub(super) struct Backoff {
 impl Backoff {
     /// Pauses `pace` if the response asks for a short wait, and returns whether to repeat the call. A longer wait is
     /// left to the cluster, so that it holds no handler.
-    pub(super) fn repeats_after(&mut self, answer: &Answer, pace: &Pace) -> bool {
+    pub(super) fn repeats_after(&mut self, answer: &HttpResponse, pace: &Pace) -> bool {
         let wait = answer.retry_after.unwrap_or(WAIT_DEFAULT);
         if answer.status != 429 || wait > WINDOW {
             return false;
@@ -84,7 +84,7 @@ mod tests {
             [(429, Some(2), 5, 10), (429, None, 5, 5), (429, Some(7), 0, 0), (503, Some(1), 0, 0)]
         {
             let (pace, mut backoff, began) = (Pace::new(Some(1_000)), Backoff::default(), Instant::now());
-            let answer = Answer { status, retry_after: asked_s.map(Duration::from_secs), body: Vec::new() };
+            let answer = HttpResponse { status, retry_after: asked_s.map(Duration::from_secs), body: Vec::new() };
             let mut count = 0;
             while backoff.repeats_after(&answer, &pace) {
                 pace.turn().await;

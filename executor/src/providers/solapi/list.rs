@@ -6,10 +6,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::TAG_FIELD;
-use super::status::{Progress, QUEUED, is_about_account, progress_of, was_taken};
+use super::status::{Progress, QUEUED, is_about_account, progress_of, was_accepted};
 use crate::providers::address::Address;
-use crate::providers::endpoint::Answer;
-use crate::providers::message::said;
+use crate::providers::endpoint::HttpResponse;
+use crate::providers::message::sanitize;
 
 /// A message in the list or in a delivery report.
 #[derive(Debug, Default, Deserialize)]
@@ -40,7 +40,7 @@ impl StoredMessage {
     pub(super) fn is_replaced(&self) -> bool {
         let options = self.kakao_options.as_ref();
         let is_off = options.and_then(|options| options.get("disableSms")).and_then(Value::as_bool);
-        let has_failed = self.progress() == Progress::Failed && self.status_code.as_deref().is_some_and(was_taken);
+        let has_failed = self.progress() == Progress::Failed && self.status_code.as_deref().is_some_and(was_accepted);
         self.kind.as_deref() == Some("ATA") && has_failed && is_off != Some(true)
     }
 }
@@ -56,7 +56,7 @@ pub(super) struct Page {
 
 /// The status of a message that was looked up by its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Taken<'a> {
+pub(super) enum Status<'a> {
     /// The message has this status.
     Is(Progress),
     /// It has not left SOLAPI, and never will if this group has failed.
@@ -80,12 +80,12 @@ pub(super) struct Found {
 
 impl Page {
     /// Returns the status of the message with this id, or `None` if it is not listed.
-    pub(super) fn result_of(&self, id: &str) -> Option<Taken<'_>> {
+    pub(super) fn result_of(&self, id: &str) -> Option<Status<'_>> {
         let message = self.message_list.get(id)?;
         let tag = message.custom_fields.as_ref().and_then(|fields| fields.get(TAG_FIELD)?.as_str());
         Some(match (&message.to, tag, &message.date_created) {
-            (Some(to), Some(tag), Some(since)) if message.is_replaced() => Taken::Replaced { to, tag, since },
-            _ => message.queued_in().map_or(Taken::Is(message.progress()), |group| Taken::Queued { group }),
+            (Some(to), Some(tag), Some(since)) if message.is_replaced() => Status::Replaced { to, tag, since },
+            _ => message.queued_in().map_or(Status::Is(message.progress()), |group| Status::Queued { group }),
         })
     }
 
@@ -114,7 +114,7 @@ impl Page {
 /// If a message was sent twice, the copy with the best status counts. A failed AlimTalk counts as pending until the
 /// text message that replaces it is listed too. SOLAPI does not publish how long that takes, and a caller that saw a
 /// failure meanwhile would send a second text message.
-pub(super) fn fate(listed: Vec<Found>) -> Option<(String, Progress)> {
+pub(super) fn combined_status(listed: Vec<Found>) -> Option<(String, Progress)> {
     let replaced = listed.iter().filter(|found| found.is_replaced).count();
     let replacements = listed.iter().filter(|found| found.is_text).count();
     let best = listed.into_iter().max()?;
@@ -122,12 +122,12 @@ pub(super) fn fate(listed: Vec<Found>) -> Option<(String, Progress)> {
     Some((best.message_id, progress))
 }
 
-pub(super) fn read_page(answer: &Answer, to: &Address) -> Result<Page, String> {
+pub(super) fn read_page(answer: &HttpResponse, to: &Address) -> Result<Page, String> {
     if answer.status != 200 {
-        return Err(format!("HTTP {}: {}", answer.status, said(&String::from_utf8_lossy(&answer.body), to)));
+        return Err(format!("HTTP {}: {}", answer.status, sanitize(&String::from_utf8_lossy(&answer.body), to)));
     }
     let mut page: Page =
-        serde_json::from_slice(&answer.body).map_err(|error| format!("a list that is none: {error}"))?;
+        serde_json::from_slice(&answer.body).map_err(|error| format!("unreadable message list: {error}"))?;
     page.next_key = page.next_key.filter(|key| !key.is_empty());
     Ok(page)
 }
@@ -141,7 +141,7 @@ mod tests {
         let entries: Vec<_> = messages.iter().enumerate().map(|(i, message)| format!("\"M{i}\":{message}")).collect();
         let body = format!(r#"{{"startKey":null,"limit":20,"messageList":{{{}}}}}"#, entries.join(","));
         let page = read_page(&answer(200, None, &body), &to()).expect("a page");
-        fate(page.with_tag("t", tag, types).collect()).map(|(id, progress)| (id, progress.delivered()))
+        combined_status(page.with_tag("t", tag, types).collect()).map(|(id, progress)| (id, progress.delivered()))
     }
 
     fn message(kind: &str, code: &str, tag: &str) -> String {
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_found_is_ours_and_the_one_that_got_furthest() {
+    fn a_search_matches_tag_and_type_and_returns_the_best_status() {
         let messages = [message("SMS", "3104", "a"), message("SMS", "4000", "a"), message("SMS", "2000", "a")];
         assert_eq!(listed(&messages, "a", &["SMS"]), Some(("SMS4000".into(), Some(true))));
         assert_eq!(listed(&messages, "b", &["SMS"]), None);
@@ -169,20 +169,20 @@ mod tests {
     /// Fails if an AlimTalk counts as failed while a text message replaces it.
     #[test]
     fn an_alimtalk_that_failed_is_where_its_replacement_is() {
-        let fate = |codes: &[(&str, &str)]| {
+        let combined_status = |codes: &[(&str, &str)]| {
             let messages: Vec<_> = codes.iter().map(|(kind, code)| message(kind, code, "a")).collect();
             listed(&messages, "a", &["ATA", "SMS", "LMS"]).expect("found").1
         };
-        assert_eq!(fate(&[("ATA", "3104")]), None);
-        assert_eq!(fate(&[("ATA", "3104"), ("LMS", "3000")]), None);
-        assert_eq!(fate(&[("ATA", "3104"), ("LMS", "4000")]), Some(true));
-        assert_eq!(fate(&[("ATA", "3104"), ("SMS", "3047")]), Some(false));
+        assert_eq!(combined_status(&[("ATA", "3104")]), None);
+        assert_eq!(combined_status(&[("ATA", "3104"), ("LMS", "3000")]), None);
+        assert_eq!(combined_status(&[("ATA", "3104"), ("LMS", "4000")]), Some(true));
+        assert_eq!(combined_status(&[("ATA", "3104"), ("SMS", "3047")]), Some(false));
         // The text message is listed instead of the AlimTalk.
-        assert_eq!(fate(&[("SMS", "3047")]), Some(false));
+        assert_eq!(combined_status(&[("SMS", "3047")]), Some(false));
         // A rejected AlimTalk is not replaced.
-        assert_eq!(fate(&[("ATA", "1062")]), Some(false));
+        assert_eq!(combined_status(&[("ATA", "1062")]), Some(false));
         // It was sent twice, and the second replacement is not listed yet.
-        assert_eq!(fate(&[("ATA", "3104"), ("SMS", "3047"), ("ATA", "3104")]), None);
+        assert_eq!(combined_status(&[("ATA", "3104"), ("SMS", "3047"), ("ATA", "3104")]), None);
         let alone = r#"{"type":"ATA","statusCode":"3104","customFields":{"t":"a"},"kakaoOptions":{"disableSms":true}}"#;
         assert_eq!(listed(&[alone.to_owned()], "a", &["ATA"]), Some(("M0".into(), Some(false))));
     }
@@ -197,12 +197,12 @@ mod tests {
                 "M3":{{"type":"ATA","statusCode":"4000",{rest}}}, "M4":{{"type":"SMS","statusCode":"3000",{rest}}}}}}}"#
         );
         let page = read_page(&answer(200, None, &body), &to()).expect("a page");
-        let replaced = Taken::Replaced { to: "01012345678", tag: "a", since: "2027-02-13T15:00:00.000Z" };
+        let replaced = Status::Replaced { to: "01012345678", tag: "a", since: "2027-02-13T15:00:00.000Z" };
         for (id, expected) in [
             ("M1", Some(replaced)),
-            ("M2", Some(Taken::Is(Progress::Failed))),
-            ("M3", Some(Taken::Is(Progress::Delivered))),
-            ("M4", Some(Taken::Is(Progress::Open))),
+            ("M2", Some(Status::Is(Progress::Failed))),
+            ("M3", Some(Status::Is(Progress::Delivered))),
+            ("M4", Some(Status::Is(Progress::Open))),
             ("M5", None),
         ] {
             assert_eq!(page.result_of(id), expected, "{id}");

@@ -4,7 +4,7 @@ use crate::providers::address::Address;
 
 /// The countries and territories that share +1 with the United States and Canada. SOLAPI expects their area code as
 /// part of the country code: `1441` is Bermuda.
-const BEHIND_ONE: [&str; 27] = [
+const NANP_CODES: [&str; 27] = [
     "1242", "1246", "1264", "1268", "1284", "1340", "1345", "1441", "1473", "1649", "1658", "1664", "1670", "1671",
     "1684", "1721", "1758", "1767", "1784", "1787", "1809", "1829", "1849", "1868", "1869", "1876", "1939",
 ];
@@ -34,7 +34,7 @@ impl Number {
 /// determine it, because no code is a prefix of another.
 fn country_length(digits: &str) -> usize {
     if digits.starts_with('1') {
-        return if BEHIND_ONE.iter().any(|code| digits.starts_with(code)) { 4 } else { 1 };
+        return if NANP_CODES.iter().any(|code| digits.starts_with(code)) { 4 } else { 1 };
     }
     if digits.starts_with('7') {
         return 1;

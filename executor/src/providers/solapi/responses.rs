@@ -8,15 +8,15 @@ use serde_json::Value;
 
 use super::TAG_FIELD;
 use super::batch::Ready;
-use super::status::{GROUP_FAILED, Progress, QUEUED, is_about_account, progress_of, server_error, was_taken};
+use super::status::{GROUP_FAILED, Progress, QUEUED, is_about_account, progress_of, server_error, was_accepted};
 use crate::providers::address::Address;
-use crate::providers::endpoint::Answer;
-use crate::providers::message::{SendOutcome, first_of, said};
+use crate::providers::endpoint::HttpResponse;
+use crate::providers::message::{SendOutcome, first_of, sanitize};
 
 /// The body of an error response.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct ErrorAnswer {
+struct ErrorBody {
     error_code: Option<String>,
     error_message: Option<String>,
 }
@@ -29,12 +29,12 @@ pub(super) enum Fallback {
     Text,
 }
 
-fn judge_error(answer: &Answer, to: &Address) -> SendOutcome {
+fn judge_error(answer: &HttpResponse, to: &Address) -> SendOutcome {
     let (status, after, body) = (answer.status, answer.retry_after, String::from_utf8_lossy(&answer.body));
     // If the body cannot be parsed, the HTTP status decides alone.
-    let answer: ErrorAnswer = serde_json::from_str(&body).unwrap_or_default();
+    let answer: ErrorBody = serde_json::from_str(&body).unwrap_or_default();
     let text = first_of(&[answer.error_message.as_deref(), Some(&body)], "no text");
-    let text = said(&text, to);
+    let text = sanitize(&text, to);
     let error = format!("HTTP {status}: {text}");
     let code = || match answer.error_code.clone() {
         // The status shows that it is about the account, even if the code is unknown.
@@ -61,7 +61,7 @@ fn group_failure(group: &Value) -> Option<&str> {
 }
 
 /// Returns whether the response to a read of a group reports that it failed.
-pub(super) fn is_failed_group(answer: &Answer) -> bool {
+pub(super) fn is_failed_group(answer: &HttpResponse) -> bool {
     answer.status == 200 && serde_json::from_slice::<Value>(&answer.body).is_ok_and(|it| group_failure(&it).is_some())
 }
 
@@ -69,7 +69,7 @@ pub(super) fn is_failed_group(answer: &Answer) -> bool {
 fn judge_status(code: &str, id: &str, text: String, after: Option<Duration>, fallback: Fallback) -> SendOutcome {
     match progress_of(code) {
         // SOLAPI sends a text message instead, and a query will find it.
-        Progress::Failed if fallback == Fallback::Text && was_taken(code) => {
+        Progress::Failed if fallback == Fallback::Text && was_accepted(code) => {
             SendOutcome::Unknown { error: format!("{code}: {text}") }
         }
         Progress::Failed if server_error(code) => SendOutcome::Later { after, error: format!("{code}: {text}") },
@@ -81,18 +81,18 @@ fn judge_status(code: &str, id: &str, text: String, after: Option<Duration>, fal
 /// The response to a send request.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ManyAnswer {
+struct SendResponse {
     /// The messages that were not accepted.
-    failed_message_list: Vec<OneOfMany>,
+    failed_message_list: Vec<MessageResult>,
     #[serde(default)]
-    message_list: Vec<OneOfMany>,
+    message_list: Vec<MessageResult>,
     #[serde(default)]
     group_info: Value,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct OneOfMany {
+struct MessageResult {
     message_id: Option<String>,
     status_code: Option<String>,
     status_message: Option<String>,
@@ -100,27 +100,27 @@ struct OneOfMany {
     to: Option<String>,
 }
 
-impl OneOfMany {
+impl MessageResult {
     fn tag(&self) -> Option<&str> {
         self.custom_fields.as_ref()?.get(TAG_FIELD)?.as_str()
     }
 
     fn judge(&self, message: &Ready, after: Option<Duration>) -> SendOutcome {
-        let text = said(self.status_message.as_deref().unwrap_or("no text"), &message.to);
+        let text = sanitize(self.status_message.as_deref().unwrap_or("no text"), &message.to);
         match (self.message_id.as_deref(), self.status_code.as_deref()) {
             (Some(id), Some(code)) if !id.is_empty() => judge_status(code, id, text, after, message.fallback),
             // A rejected message needs no id.
             (_, Some(code)) if progress_of(code) == Progress::Failed => {
                 judge_status(code, "", text, after, message.fallback)
             }
-            _ => SendOutcome::Unknown { error: format!("an answer that is none: {text}") },
+            _ => SendOutcome::Unknown { error: format!("the result has no message id or no status: {text}") },
         }
     }
 }
 
 /// Returns the outcome of each message of a call, in order. Returns `None` if SOLAPI rejected a call of several
 /// messages for what may be the fault of one.
-pub(super) fn judge_many(answer: &Answer, messages: &[&Ready]) -> Option<Vec<SendOutcome>> {
+pub(super) fn judge_many(answer: &HttpResponse, messages: &[&Ready]) -> Option<Vec<SendOutcome>> {
     let unknown = |error: String| Some(vec![SendOutcome::Unknown { error }; messages.len()]);
     if !(200..=299).contains(&answer.status) {
         let outcomes: Vec<_> = messages.iter().map(|message| judge_error(answer, &message.to)).collect();
@@ -128,9 +128,9 @@ pub(super) fn judge_many(answer: &Answer, messages: &[&Ready]) -> Option<Vec<Sen
             matches!(&outcomes[..], [SendOutcome::Rejected { code, .. }, _, ..] if !is_about_account(code));
         return (!is_about_one).then_some(outcomes);
     }
-    let many: ManyAnswer = match serde_json::from_slice(&answer.body) {
+    let many: SendResponse = match serde_json::from_slice(&answer.body) {
         Ok(many) => many,
-        Err(error) => return unknown(format!("an answer that is none: {error}")),
+        Err(error) => return unknown(format!("unreadable response: {error}")),
     };
     let (taken, refused) = (by_tag(&many.message_list), by_tag(&many.failed_message_list));
     let outcome = |message: &Ready| {
@@ -140,23 +140,23 @@ pub(super) fn judge_many(answer: &Answer, messages: &[&Ready]) -> Option<Vec<Sen
         let is_queued = told.is_none_or(|one| one.status_code.as_deref() == Some(QUEUED));
         match (group_failure(&many.group_info), told) {
             (Some(reason), _) if is_queued => {
-                SendOutcome::Rejected { code: GROUP_FAILED.to_owned(), message: said(reason, &message.to) }
+                SendOutcome::Rejected { code: GROUP_FAILED.to_owned(), message: sanitize(reason, &message.to) }
             }
             (_, Some(one)) => one.judge(message, answer.retry_after),
-            (_, None) => SendOutcome::Unknown { error: "the answer does not speak of it".to_owned() },
+            (_, None) => SendOutcome::Unknown { error: "the response has no result for this message".to_owned() },
         }
     };
     Some(messages.iter().copied().map(outcome).collect())
 }
 
-fn by_tag(told: &[OneOfMany]) -> BTreeMap<&str, &OneOfMany> {
+fn by_tag(told: &[MessageResult]) -> BTreeMap<&str, &MessageResult> {
     told.iter().filter_map(|one| Some((one.tag()?, one))).collect()
 }
 
-impl ManyAnswer {
+impl SendResponse {
     /// Finds a rejected message that is listed without its `customFields`. It is identified by its number, if no other
     /// message of the call has that number.
-    fn refused_without_tag(&self, message: &Ready, messages: &[&Ready]) -> Option<&OneOfMany> {
+    fn refused_without_tag(&self, message: &Ready, messages: &[&Ready]) -> Option<&MessageResult> {
         let to = message.body.to.as_str();
         let told = self.failed_message_list.iter().find(|one| one.tag().is_none() && one.to.as_deref() == Some(to))?;
         (messages.iter().filter(|other| other.body.to == to).count() == 1).then_some(told)
@@ -178,7 +178,7 @@ mod tests {
     }
 
     /// Judges the response to a call with one message, whose tag is "a".
-    fn judge_one(answer: &Answer, fallback: Fallback) -> SendOutcome {
+    fn judge_one(answer: &HttpResponse, fallback: Fallback) -> SendOutcome {
         judge_many(answer, &[&ready("a", "1", fallback)]).expect("an outcome").remove(0)
     }
 
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_told_apart() {
+    fn responses_are_classified() {
         let status = |code: &str| format!(r#""messageId":"M1","statusCode":"{code}","statusMessage":"말""#);
         let taken = |code: &str| response(&status(code), "SENDING");
         let error = |code: &str| format!(r#"{{"errorCode":"{code}","errorMessage":"말"}}"#);
@@ -257,7 +257,7 @@ mod tests {
     /// Fails if a message gets the outcome of another, or if the rejection of a whole call is blamed on each of its
     /// messages.
     #[test]
-    fn each_of_many_is_told_its_own() {
+    fn each_message_of_a_batch_gets_its_own_outcome() {
         let none = Fallback::None;
         let messages = [
             ready("a", "1", none),

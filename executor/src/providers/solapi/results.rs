@@ -6,41 +6,41 @@ use std::time::SystemTime;
 
 use super::status::Progress;
 use super::{LISTED_AHEAD, PAGE, Solapi, TAG_FIELD, list, responses};
-use crate::batching::{Gathered, Waiting};
+use crate::batching::{Batcher, Waiting};
 use crate::handlers::rfc3339;
 use crate::providers::address::Address;
 use crate::providers::message::FindOutcome;
 
 /// The message ids that wait for the next call.
-pub(super) type Questions = Gathered<String, FindOutcome>;
+pub(super) type Lookups = Batcher<String, FindOutcome>;
 
 impl Solapi {
     /// Returns the status of the message with this id. For a failed AlimTalk, it is the status of the text message that
     /// replaces it.
     pub(super) async fn result(&self, provider_id: &str) -> FindOutcome {
         let account = self.clone();
-        let told = self.0.questions.ask(provider_id.to_owned(), move |batch| account.clone().answer(batch)).await;
+        let told = self.0.lookups.submit(provider_id.to_owned(), move |batch| account.clone().answer(batch)).await;
         told.unwrap_or_else(|| FindOutcome::CannotTell { reason: "the call was cut off".to_owned() })
     }
 
     /// Answers a batch that has waited for the pace.
-    async fn answer(self, questions: Vec<Waiting<String, FindOutcome>>) {
-        let ids: serde_json::Value = questions.iter().map(|question| question.item.as_str()).collect();
-        let (ids, limit) = (ids.to_string(), questions.len().to_string());
+    async fn answer(self, lookups: Vec<Waiting<String, FindOutcome>>) {
+        let ids: serde_json::Value = lookups.iter().map(|lookup| lookup.item.as_str()).collect();
+        let (ids, limit) = (ids.to_string(), lookups.len().to_string());
         let answer = self.read_now(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
         let page = answer.and_then(|answer| list::read_page(&answer, &Address::operators()));
         let (mut replaced, mut queued) = (Vec::new(), BTreeMap::<&str, Vec<_>>::new());
-        for Waiting { item, answer } in questions {
+        for Waiting { item, answer } in lookups {
             let outcome = match &page {
                 Ok(page) => match page.result_of(&item) {
-                    Some(list::Taken::Is(progress)) => {
+                    Some(list::Status::Is(progress)) => {
                         FindOutcome::Found { provider_id: item, delivered: progress.delivered() }
                     }
-                    Some(list::Taken::Queued { group }) => {
+                    Some(list::Status::Queued { group }) => {
                         queued.entry(group).or_default().push((item, answer));
                         continue;
                     }
-                    Some(list::Taken::Replaced { to, tag, since }) => {
+                    Some(list::Status::Replaced { to, tag, since }) => {
                         replaced.push((item, answer, (to, tag, since)));
                         continue;
                     }
@@ -77,7 +77,7 @@ impl Solapi {
         match self.page(&query).await {
             Ok(page) => {
                 let listed = page.with_tag(TAG_FIELD, tag, &["ATA", "SMS", "LMS"]).collect();
-                let progress = list::fate(listed).map(|(_, progress)| progress);
+                let progress = list::combined_status(listed).map(|(_, progress)| progress);
                 FindOutcome::Found { provider_id, delivered: progress.and_then(Progress::delivered) }
             }
             Err(reason) => FindOutcome::CannotTell { reason },

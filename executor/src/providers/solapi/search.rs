@@ -53,11 +53,11 @@ impl Solapi {
                 break;
             }
         }
-        match list::fate(self.without_account_failures(listed).await) {
+        match list::combined_status(self.without_account_failures(listed).await) {
             Some((provider_id, progress)) => FindOutcome::Found { provider_id, delivered: progress.delivered() },
             None if is_all => FindOutcome::NotFound,
             None => FindOutcome::CannotTell {
-                reason: format!("more than {LISTED_MAX} messages to this address since then"),
+                reason: format!("more than {LISTED_MAX} messages to this address since the first attempt"),
             },
         }
     }

@@ -34,7 +34,7 @@ impl Sms {
         let number = Number::of(&message.to).ok_or_else(|| {
             InvalidMessage::new("to", format!("a phone number is expected, not {}", message.to.kind()))
         })?;
-        let (title, body) = (charset::carried(&message.title), body_of(message));
+        let (title, body) = (charset::transliterate(&message.title), body_of(message));
         let text = match &message.link {
             Some(link) => format!("{body}\n{}", link.url),
             None => body.clone(),
@@ -61,7 +61,7 @@ impl Sms {
 
 /// Returns the body in supported characters. If nothing is left of it, returns the title or else a default text.
 fn body_of(message: &Message) -> String {
-    let words = [charset::carried(&message.body), charset::carried(&message.title)];
+    let words = [charset::transliterate(&message.body), charset::transliterate(&message.title)];
     words.into_iter().find(|text| !text.trim().is_empty()).unwrap_or_else(|| {
         match message.language {
             Language::Korean => "새 메시지가 있어요",

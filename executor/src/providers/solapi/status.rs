@@ -39,7 +39,7 @@ pub(super) fn progress_of(status_code: &str) -> Progress {
 }
 
 /// Returns whether SOLAPI had accepted the message. Only the failures 1xxx occur before that.
-pub(super) fn was_taken(status_code: &str) -> bool {
+pub(super) fn was_accepted(status_code: &str) -> bool {
     !status_code.starts_with('1')
 }
 
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_refuses_everybody_is_told_from_what_refuses_one() {
+    fn account_errors_are_distinguished_from_message_errors() {
         for code in ["NotEnoughBalance", "InvalidAPIKey", "HTTP 403 BrandNew", "HTTP 401", "1030", "1062", "2230"] {
             assert!(is_about_account(code), "{code}");
         }

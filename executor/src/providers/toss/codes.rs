@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_new_is_judged_by_status() {
+    fn unknown_codes_are_classified_by_status() {
         assert_eq!(unlisted(400, true), Unlisted::NewCode);
         assert_eq!(unlisted(400, false), Unlisted::Unknown);
         assert_eq!(unlisted(429, false), Unlisted::TooMany);

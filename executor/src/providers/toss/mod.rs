@@ -4,7 +4,7 @@
 //! |---|---|
 //! | confirm | `POST /v1/payments/confirm` `{paymentKey, orderId, amount}` |
 //! | query | `GET /v1/payments/{paymentKey}`, `GET /v1/payments/orders/{orderId}` |
-//! | cancel | `POST /v1/payments/{paymentKey}/cancel` `{cancelReason, cancelAmount?, taxFreeAmount?, refundableAmount?}` |
+//! | cancel | `POST /v1/payments/{paymentKey}/cancel` `{cancelReason, cancelAmount?, taxFreeAmount?, …}` |
 //! | transactions | `GET /v1/transactions?startDate&endDate&startingAfter&limit` |
 //!
 //! Requests use Basic authentication, with the secret key as the user and an empty password. An `Idempotency-Key` has
@@ -39,7 +39,7 @@ use serde_json::{Value, json};
 pub use self::codes::is_configuration;
 use self::responses::Next;
 pub use self::transactions::Transaction;
-use crate::providers::endpoint::{Answer, Endpoint, NoAnswer};
+use crate::providers::endpoint::{Endpoint, HttpResponse, NoResponse};
 use crate::providers::payment::{
     Balance, Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, INVALID_ARGUMENT, PaymentProvider, PaymentRef,
     QueryOutcome, RefundResponse,
@@ -94,10 +94,10 @@ impl Toss {
         let body = json!({"paymentKey": asked.payment_key, "orderId": asked.order_id, "amount": asked.amount_won});
         let answer = self.post(&["v1", "payments", "confirm"], &asked.idempotency_key, &body).await;
         match responses::confirm(&asked, answer) {
-            Next::Say(outcome) => outcome,
-            Next::Query(said) => {
+            Next::Outcome(outcome) => outcome,
+            Next::Query(inconclusive) => {
                 let found = self.query(PaymentRef::Key(asked.payment_key.clone())).await;
-                responses::confirm_found(&asked, said, found)
+                responses::confirm_found(&asked, inconclusive, found)
             }
         }
     }
@@ -139,16 +139,16 @@ impl Toss {
         let answer = self.post(&path, &asked.idempotency_key, &body).await;
         let is_stored = answer.as_ref().is_ok_and(responses::is_stored);
         let outcome = match responses::cancel(&asked, answer) {
-            Next::Say(outcome) => outcome,
-            Next::Query(said) => {
+            Next::Outcome(outcome) => outcome,
+            Next::Query(inconclusive) => {
                 let found = self.query(PaymentRef::Key(asked.payment_key)).await;
-                responses::cancel_found(said, found)
+                responses::cancel_found(inconclusive, found)
             }
         };
         RefundResponse::new(outcome, is_stored)
     }
 
-    async fn post(&self, path: &[&str], idempotency_key: &str, body: &Value) -> Result<Answer, NoAnswer> {
+    async fn post(&self, path: &[&str], idempotency_key: &str, body: &Value) -> Result<HttpResponse, NoResponse> {
         let request = self
             .endpoint
             .post(path)
@@ -158,7 +158,7 @@ impl Toss {
         self.send(request).await
     }
 
-    async fn send(&self, request: RequestBuilder) -> Result<Answer, NoAnswer> {
+    async fn send(&self, request: RequestBuilder) -> Result<HttpResponse, NoResponse> {
         self.endpoint.send(request.header(AUTHORIZATION, self.authorization.clone())).await
     }
 }
@@ -226,10 +226,9 @@ fn check_cancel(asked: &Cancel) -> Result<(), String> {
     }
     check_amount("amount_won", asked.amount_won)?;
     match asked.balance_won {
-        Some(balance_won) if balance_won < asked.amount_won => Err(format!(
-            "balance_won: at least the {} won to be given back expected, not {balance_won}",
-            asked.amount_won
-        )),
+        Some(balance_won) if balance_won < asked.amount_won => {
+            Err(format!("balance_won: expected at least the refund's {} won, not {balance_won}", asked.amount_won))
+        }
         _ => check_idempotency_key(&asked.idempotency_key),
     }
 }
@@ -248,7 +247,7 @@ fn check_order_id(id: &str) -> Result<(), String> {
     if (6..=64).contains(&id.len()) && id.bytes().all(is_plain) {
         return Ok(());
     }
-    let id = super::cut(id);
+    let id = super::truncate(id);
     Err(format!("order_id: Toss Payments needs an id of 6 to 64 letters, digits, '-', '_' or '=', not {id:?}"))
 }
 

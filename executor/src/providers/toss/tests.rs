@@ -3,7 +3,7 @@ use std::time::{Duration, SystemTime};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::responses::{self, Next, Said};
+use super::responses::{self, Inconclusive, Next};
 use super::*;
 use crate::providers::payment::Captured;
 
@@ -18,7 +18,7 @@ fn asked() -> Confirm {
     }
 }
 
-fn asked_back() -> Cancel {
+fn refund_request() -> Cancel {
     Cancel {
         payment_key: "key-1".into(),
         reason: "no longer wanted".into(),
@@ -82,11 +82,11 @@ fn refunded(changes: Value) -> Value {
     payment(fields)
 }
 
-fn answer(status: u16, body: &Value) -> Result<Answer, NoAnswer> {
-    Ok(Answer { status, retry_after: None, body: body.to_string().into_bytes() })
+fn answer(status: u16, body: &Value) -> Result<HttpResponse, NoResponse> {
+    Ok(HttpResponse { status, retry_after: None, body: body.to_string().into_bytes() })
 }
 
-fn error(status: u16, code: &str) -> Result<Answer, NoAnswer> {
+fn error(status: u16, code: &str) -> Result<HttpResponse, NoResponse> {
     answer(status, &json!({"code": code, "message": "because"}))
 }
 
@@ -102,26 +102,26 @@ fn confirm_kind(outcome: &ConfirmOutcome) -> &'static str {
     }
 }
 
-fn confirm_word(answer: Result<Answer, NoAnswer>) -> &'static str {
+fn confirm_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
     match responses::confirm(&asked(), answer) {
-        Next::Say(outcome) => confirm_kind(&outcome),
-        Next::Query(said) if said.is_no => "no",
+        Next::Outcome(outcome) => confirm_kind(&outcome),
+        Next::Query(inconclusive) if inconclusive.is_rejected => "no",
         Next::Query(_) => "query",
     }
 }
 
-fn cancel_word(answer: Result<Answer, NoAnswer>) -> &'static str {
-    match responses::cancel(&asked_back(), answer) {
-        Next::Say(CancelOutcome::Done { .. }) => "done",
-        Next::Say(CancelOutcome::AlreadyDone) => "already",
-        Next::Say(CancelOutcome::Refused { .. }) => "refused",
-        Next::Say(CancelOutcome::Later { .. }) => "later",
-        Next::Say(CancelOutcome::Unknown { .. }) => "unknown",
+fn cancel_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
+    match responses::cancel(&refund_request(), answer) {
+        Next::Outcome(CancelOutcome::Done { .. }) => "done",
+        Next::Outcome(CancelOutcome::AlreadyDone) => "already",
+        Next::Outcome(CancelOutcome::Refused { .. }) => "refused",
+        Next::Outcome(CancelOutcome::Later { .. }) => "later",
+        Next::Outcome(CancelOutcome::Unknown { .. }) => "unknown",
         Next::Query(_) => "query",
     }
 }
 
-fn query_word(answer: Result<Answer, NoAnswer>) -> &'static str {
+fn query_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
     match responses::query(&PaymentRef::Key("key-1".into()), answer) {
         QueryOutcome::Done(_) => "done",
         QueryOutcome::Cancelled { .. } => "cancelled",
@@ -181,31 +181,31 @@ fn a_confirm_is_judged_by_payment_and_code() {
     ] {
         assert_eq!(confirm_word(error(status, code)), word, "{status} {code}");
     }
-    assert_eq!(confirm_word(Err(NoAnswer::NotReached("refused".into()))), "not reached");
-    assert_eq!(confirm_word(Err(NoAnswer::Unknown("reset".into()))), "unknown");
+    assert_eq!(confirm_word(Err(NoResponse::NotReached("refused".into()))), "not reached");
+    assert_eq!(confirm_word(Err(NoResponse::Unknown("reset".into()))), "unknown");
     assert_eq!(confirm_word(answer(201, &payment(json!({})))), "unknown");
 }
 
 #[test]
 fn retry_after_is_handed_on() {
-    let busy = Answer { status: 429, retry_after: Some(Duration::from_secs(7)), body: b"slow down".to_vec() };
-    let Next::Say(ConfirmOutcome::Later { after, .. }) = responses::confirm(&asked(), Ok(busy.clone())) else {
+    let busy = HttpResponse { status: 429, retry_after: Some(Duration::from_secs(7)), body: b"slow down".to_vec() };
+    let Next::Outcome(ConfirmOutcome::Later { after, .. }) = responses::confirm(&asked(), Ok(busy.clone())) else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
-    let Next::Say(CancelOutcome::Later { after, .. }) = responses::cancel(&asked_back(), Ok(busy)) else {
+    let Next::Outcome(CancelOutcome::Later { after, .. }) = responses::cancel(&refund_request(), Ok(busy)) else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
 }
 
-fn said(code: &str, is_no: bool) -> Said {
-    Said { code: code.into(), message: String::new(), is_no }
+fn inconclusive(code: &str, is_rejected: bool) -> Inconclusive {
+    Inconclusive { code: code.into(), message: String::new(), is_rejected }
 }
 
 #[test]
 fn what_was_processed_before_is_done_only_when_it_is_ours() {
-    let settle = |found| responses::confirm_found(&asked(), said("ALREADY_PROCESSED_PAYMENT", false), found);
+    let settle = |found| responses::confirm_found(&asked(), inconclusive("ALREADY_PROCESSED_PAYMENT", false), found);
     assert_eq!(settle(QueryOutcome::Done(captured())), ConfirmOutcome::Done(captured()));
     let less = Captured { amount_won: 9_999, ..captured() };
     assert!(matches!(settle(QueryOutcome::Done(less)), ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours()));
@@ -233,10 +233,11 @@ fn what_was_processed_before_is_done_only_when_it_is_ours() {
 /// Fails if a rejection overrides the capture of an earlier attempt, or if nothing is ever declined.
 #[test]
 fn a_no_counts_when_nothing_was_captured() {
-    let settle = |code, is_no, found| match responses::confirm_found(&asked(), said(code, is_no), found) {
-        ConfirmOutcome::Declined { code, .. } => code,
-        other => confirm_kind(&other).to_owned(),
-    };
+    let settle =
+        |code, is_rejected, found| match responses::confirm_found(&asked(), inconclusive(code, is_rejected), found) {
+            ConfirmOutcome::Declined { code, .. } => code,
+            other => confirm_kind(&other).to_owned(),
+        };
     let (open, ended) =
         (|| QueryOutcome::Open { status: "IN_PROGRESS".into() }, || QueryOutcome::Ended { status: "ABORTED".into() });
     assert_eq!(settle("REJECT_CARD_PAYMENT", true, QueryOutcome::Done(captured())), "done");
@@ -333,18 +334,21 @@ fn a_cancel_is_judged_by_refund_and_code() {
     ] {
         assert_eq!(cancel_word(error(status, code)), word, "{status} {code}");
     }
-    assert_eq!(cancel_word(Err(NoAnswer::NotReached("refused".into()))), "later");
-    assert_eq!(cancel_word(Err(NoAnswer::Unknown("reset".into()))), "unknown");
+    assert_eq!(cancel_word(Err(NoResponse::NotReached("refused".into()))), "later");
+    assert_eq!(cancel_word(Err(NoResponse::Unknown("reset".into()))), "unknown");
 }
 
 #[test]
 fn a_refund_is_done_only_with_the_expected_balance() {
     let judge = |balance_won| {
-        responses::cancel(&Cancel { balance_won: Some(balance_won), ..asked_back() }, answer(200, &refunded(json!({}))))
+        responses::cancel(
+            &Cancel { balance_won: Some(balance_won), ..refund_request() },
+            answer(200, &refunded(json!({}))),
+        )
     };
-    assert!(matches!(judge(WON), Next::Say(CancelOutcome::Done { .. })));
+    assert!(matches!(judge(WON), Next::Outcome(CancelOutcome::Done { .. })));
     let error = "4000 won were refunded, but 6000 are left instead of 10000".to_owned();
-    assert_eq!(judge(WON + 4_000), Next::Say(CancelOutcome::Unknown { error }));
+    assert_eq!(judge(WON + 4_000), Next::Outcome(CancelOutcome::Unknown { error }));
 }
 
 #[test]
@@ -369,7 +373,9 @@ fn the_newest_refund_is_ours() {
     let newer = twice["cancels"][0].clone();
     for cancels in [json!([older, newer]), json!([newer, older])] {
         twice["cancels"] = cancels;
-        let Next::Say(outcome) = responses::cancel(&asked_back(), answer(200, &twice)) else { panic!("it says") };
+        let Next::Outcome(outcome) = responses::cancel(&refund_request(), answer(200, &twice)) else {
+            panic!("it says")
+        };
         assert_eq!(outcome, CancelOutcome::Done { refunded_won: 4_000, at: approved_at() });
     }
     // Without a transaction key, the last refund in the list is used.
@@ -378,8 +384,8 @@ fn the_newest_refund_is_ours() {
 }
 
 #[test]
-fn a_refund_that_is_refused_is_told_from_one_that_is_made() {
-    let settle = |found| responses::cancel_found(said("NOT_CANCELABLE_AMOUNT", true), found);
+fn a_query_decides_whether_a_rejected_refund_was_made() {
+    let settle = |found| responses::cancel_found(inconclusive("NOT_CANCELABLE_AMOUNT", true), found);
     let cancelled = |remaining_won| QueryOutcome::Cancelled {
         captured: captured(),
         refunded_won: WON - remaining_won,
@@ -392,7 +398,7 @@ fn a_refund_that_is_refused_is_told_from_one_that_is_made() {
         assert!(matches!(settle(found), CancelOutcome::Unknown { .. }));
     }
     // The code claims a full refund, and the query must confirm it.
-    let settle = |found| responses::cancel_found(said("ALREADY_CANCELED_PAYMENT", false), found);
+    let settle = |found| responses::cancel_found(inconclusive("ALREADY_CANCELED_PAYMENT", false), found);
     assert_eq!(settle(cancelled(0)), CancelOutcome::AlreadyDone);
     assert!(matches!(settle(cancelled(1)), CancelOutcome::Unknown { .. }));
 }
@@ -400,7 +406,7 @@ fn a_refund_that_is_refused_is_told_from_one_that_is_made() {
 #[test]
 fn requests_are_checked_field_by_field() {
     assert_eq!(check_confirm(&asked()), Ok(()));
-    assert_eq!(check_cancel(&asked_back()), Ok(()));
+    assert_eq!(check_cancel(&refund_request()), Ok(()));
     let long = "k".repeat(301);
     for (request, field) in [
         (Confirm { payment_key: String::new(), ..asked() }, "payment_key"),
@@ -418,10 +424,10 @@ fn requests_are_checked_field_by_field() {
         assert!(message.starts_with(field), "{message}");
     }
     for (request, field) in [
-        (Cancel { reason: String::new(), ..asked_back() }, "reason"),
-        (Cancel { reason: "이".repeat(201), ..asked_back() }, "reason"),
-        (Cancel { amount_won: 0, ..asked_back() }, "amount_won"),
-        (Cancel { balance_won: Some(3_999), ..asked_back() }, "balance_won"),
+        (Cancel { reason: String::new(), ..refund_request() }, "reason"),
+        (Cancel { reason: "이".repeat(201), ..refund_request() }, "reason"),
+        (Cancel { amount_won: 0, ..refund_request() }, "amount_won"),
+        (Cancel { balance_won: Some(3_999), ..refund_request() }, "balance_won"),
     ] {
         let message = check_cancel(&request).expect_err(field);
         assert!(message.starts_with(field), "{message}");
@@ -479,7 +485,7 @@ proptest! {
         status in prop_oneof![4 => Just(200_u16), 1 => 100_u16..=599, 1 => any::<u16>()],
         body in bodies(),
     ) {
-        let given = Answer { status, retry_after: None, body: body.clone() };
+        let given = HttpResponse { status, retry_after: None, body: body.clone() };
         let read: Value = serde_json::from_slice(&body).unwrap_or_default();
         let is_asked = status == 200
             && read["status"] == "DONE"
@@ -488,16 +494,16 @@ proptest! {
             && read["orderId"] == "order-1"
             && read["totalAmount"] == WON;
         match responses::confirm(&asked(), Ok(given.clone())) {
-            Next::Say(ConfirmOutcome::Done(captured)) => {
+            Next::Outcome(ConfirmOutcome::Done(captured)) => {
                 prop_assert!(is_asked, "{read}");
                 prop_assert_eq!(captured.amount_won, WON);
             }
-            Next::Say(ConfirmOutcome::Declined { .. }) => prop_assert_ne!(status, 200),
+            Next::Outcome(ConfirmOutcome::Declined { .. }) => prop_assert_ne!(status, 200),
             _ => {}
         }
-        match responses::cancel(&asked_back(), Ok(given.clone())) {
-            Next::Say(CancelOutcome::Done { refunded_won, .. }) => prop_assert_eq!(refunded_won, 4_000),
-            Next::Say(CancelOutcome::AlreadyDone | CancelOutcome::Refused { .. }) => prop_assert_ne!(status, 200),
+        match responses::cancel(&refund_request(), Ok(given.clone())) {
+            Next::Outcome(CancelOutcome::Done { refunded_won, .. }) => prop_assert_eq!(refunded_won, 4_000),
+            Next::Outcome(CancelOutcome::AlreadyDone | CancelOutcome::Refused { .. }) => prop_assert_ne!(status, 200),
             _ => {}
         }
         if let QueryOutcome::Cancelled { captured, refunded_won, remaining_won } =

@@ -7,8 +7,8 @@ use jiff::tz::{Offset, TimeZone};
 use serde::Deserialize;
 
 use super::{Toss, responses};
-use crate::providers::cut;
-use crate::providers::endpoint::NoAnswer;
+use crate::providers::endpoint::NoResponse;
+use crate::providers::truncate;
 
 /// Toss Payments allows 5,000, which would exceed the endpoint's limit on the size of a response.
 const PAGE_SIZE: &str = "500";
@@ -50,9 +50,9 @@ impl Toss {
         query.extend(after.map(|key| ("startingAfter", key)));
         match self.send(self.endpoint.get(&["v1", "transactions"]).query(&query)).await {
             Ok(answer) if answer.status == 200 => serde_json::from_slice(&answer.body)
-                .map_err(|error| cut(&format!("HTTP 200 without a list of transactions: {error}"))),
+                .map_err(|error| truncate(&format!("HTTP 200 without a list of transactions: {error}"))),
             Ok(answer) => Err(responses::error_text(&answer)),
-            Err(NoAnswer::NotReached(error) | NoAnswer::Unknown(error)) => Err(error),
+            Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => Err(error),
         }
     }
 }
