@@ -43,6 +43,7 @@
 //! 7. Checks: [`verify`] checks a partition's rows for consistency. `planted` injects bugs for the simulation,
 //!    `fuzzing` has the fuzz targets, and `golden` tests the stored formats.
 
+mod cache;
 pub mod command;
 pub mod dispatcher;
 pub mod domain;
@@ -53,7 +54,6 @@ pub mod fuzzing;
 #[cfg(test)]
 mod golden;
 pub mod keys;
-mod known;
 pub mod lane;
 pub mod machine;
 pub mod memory;
@@ -68,10 +68,10 @@ pub mod retry;
 pub mod run_codec;
 pub mod sealed;
 mod sparse;
-mod standing;
 pub mod store;
 pub mod time;
 mod topics;
+mod trigger_state;
 pub mod upgrade;
 pub mod verify;
 pub mod wheel;

@@ -30,7 +30,7 @@ mod late;
 mod leases;
 mod limits;
 mod outcomes;
-mod relieve;
+mod rebalance;
 mod sessions;
 mod status;
 mod take_back;

@@ -3,7 +3,7 @@
 use crate::command::Abort;
 use crate::planted::{self, Bug};
 use crate::reply::{Effect, Outcome, Receipt, Refusal, Reply};
-use crate::standing::Standing;
+use crate::trigger_state::Standing;
 
 use super::cancel::expect;
 use super::idempotency::Asked;

@@ -6,10 +6,10 @@ use crate::command::Cancel;
 use crate::planted::{self, Bug};
 use crate::record::IdRecord;
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
-use crate::standing::Standing;
+use crate::trigger_state::Standing;
 
+use super::context::Found;
 use super::idempotency::Asked;
-use super::step::Found;
 use super::{Step, Stop};
 
 impl Step<'_, '_> {

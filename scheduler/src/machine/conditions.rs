@@ -9,11 +9,11 @@ use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::record::{Remembered, StoredReceipt};
 use crate::reply::{Refusal, Reply};
-use crate::standing::{Standing, scheduled_receipt};
+use crate::trigger_state::{Standing, scheduled_receipt};
 use crate::upgrade::LEVEL_CONTROL;
 
+use super::context::{Found, keep_origin};
 use super::idempotency::Asked;
-use super::step::{Found, keep_origin};
 use super::{Step, Stop, check};
 
 impl Step<'_, '_> {

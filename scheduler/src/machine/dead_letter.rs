@@ -6,13 +6,13 @@ use crate::command::{Drop, Requeue};
 use crate::lane::{Class, LaneId};
 use crate::record::{Progress, Trigger, corrupt};
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
-use crate::standing::{self, Standing};
+use crate::trigger_state::{self, Standing};
 use crate::upgrade::LEVEL_CONTROL;
 
 use super::cancel::expect;
+use super::context::Found;
 use super::idempotency::Asked;
 use super::schedule::Due;
-use super::step::Found;
 use super::{Step, Stop};
 
 /// A dead letter and the contents of its row.
@@ -66,7 +66,7 @@ impl Step<'_, '_> {
         };
         let DeadLetter { found, id, progress, lane, .. } = letter;
         let mut record = found.record;
-        let died = standing::progress_receipt(record.position, &progress, Outcome::DeadLettered);
+        let died = trigger_state::progress_receipt(record.position, &progress, Outcome::DeadLettered);
         let receipt = Receipt { log_index: self.index, decided: self.now, ..died };
         self.remember(&mut record.tail, &command.request, Asked::Drop, &receipt);
         self.remove_row(record.lane, record.position);
@@ -93,7 +93,7 @@ impl Step<'_, '_> {
             return Err(Refusal::NotDeadLettered(self.receipt(&found)?).into());
         }
         let (id, trigger) = self.row(&found.record)?;
-        let progress = standing::progress(&trigger)?.clone();
+        let progress = trigger_state::progress(&trigger)?.clone();
         let class = Class::first_attempt(progress.class).ok_or_else(|| corrupt("trigger"))?;
         let lane = LaneId::new(found.record.lane.topic(), class);
         Ok(Ok(DeadLetter { found, id, trigger, progress, lane }))

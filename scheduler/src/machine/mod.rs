@@ -10,18 +10,18 @@ mod abort;
 mod cancel;
 mod check;
 mod conditions;
+mod context;
 mod dead_letter;
+mod fast_path;
 pub(crate) mod idempotency;
-mod internal;
 mod outcome;
-mod plain;
+mod prune;
 mod reschedule;
 mod restart;
 mod retry_now;
 mod run;
 mod schedule;
-mod step;
-mod thin;
+mod sweep;
 mod topic;
 mod topic_numbers;
 mod transact;
@@ -29,10 +29,10 @@ mod transact;
 use bytes::Bytes;
 use prost::Message;
 
+use crate::cache::Known;
 use crate::command::{Command, Kind, Report};
 use crate::domain::{Domain, DomainContext, DomainError, NoDomain};
 use crate::keys::{self, IdHash};
-use crate::known::Known;
 use crate::lane::Generation;
 use crate::overlay::Overlay;
 use crate::planted;
@@ -43,8 +43,8 @@ use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
 use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 
-use plain::Plain;
-pub(crate) use step::Step;
+pub(crate) use context::Step;
+use fast_path::Plain;
 
 /// The highest [`Entry::level`](crate::command::Entry::level) that this build can apply. It writes at this level once
 /// all members support it ([`crate::upgrade`]).

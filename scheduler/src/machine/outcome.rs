@@ -8,11 +8,11 @@ use crate::planted::{self, Bug};
 use crate::record::{IdRecord, Progress, Stage, Trigger, corrupt};
 use crate::reply::{Fired, Outcome, Receipt, Refusal, Reply};
 use crate::retry;
-use crate::standing::{self, Standing, first_fired};
 use crate::time::{Delay, Timestamp};
+use crate::trigger_state::{self, Standing, first_fired};
 use crate::upgrade::LEVEL_CONTROL;
 
-use super::step::{Found, keep_origin};
+use super::context::{Found, keep_origin};
 use super::{SNOOZES_MAX, Step, Stop, check};
 
 /// The details of a failed attempt.
@@ -191,7 +191,7 @@ impl Step<'_, '_> {
             Standing::Fired(_) => 0,
             Standing::Retrying => {
                 let (_, trigger) = self.row(&found.record)?;
-                let progress = standing::progress(&trigger)?;
+                let progress = trigger_state::progress(&trigger)?;
                 // After a snooze, several deliveries have the same attempt number, and only the token distinguishes
                 // them.
                 let is_snoozed = progress.snoozes > 0;
@@ -229,7 +229,7 @@ impl Step<'_, '_> {
                 expired_leases: 0,
             });
         }
-        let progress = standing::progress(&trigger)?;
+        let progress = trigger_state::progress(&trigger)?;
         let class = Class::first_attempt(progress.class).ok_or_else(|| corrupt("trigger"))?;
         let first = First {
             lane: LaneId::new(record.lane.topic(), class),
@@ -287,7 +287,7 @@ impl Step<'_, '_> {
         record.stage = stage;
         record.lane = LaneId::new(lane.topic(), class);
         record.position = Position { due, generation: record.position.generation };
-        let receipt = standing::progress_receipt(record.position, &progress, outcome);
+        let receipt = trigger_state::progress_receipt(record.position, &progress, outcome);
         trigger.progress = Some(progress);
         self.insert_row(record.lane, record.position, &id, &trigger);
         self.put_id(found.hash, &record);

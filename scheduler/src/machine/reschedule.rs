@@ -7,11 +7,11 @@ use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::record::{IdRecord, Stage, Trigger};
 use crate::reply::{Receipt, Reply};
-use crate::standing::scheduled_receipt;
+use crate::trigger_state::scheduled_receipt;
 
+use super::context::keep_origin;
 use super::idempotency::Asked;
 use super::schedule::Due;
-use super::step::keep_origin;
 use super::{Step, Stop, check};
 
 impl Step<'_, '_> {

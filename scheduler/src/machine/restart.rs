@@ -2,10 +2,10 @@
 
 use crate::keys;
 use crate::record::{IdRecord, corrupt};
-use crate::standing::{self, Standing};
 use crate::time::Timestamp;
+use crate::trigger_state::{self, Standing};
 
-use super::step::Found;
+use super::context::Found;
 use super::{Step, Stop};
 
 impl Step<'_, '_> {
@@ -22,7 +22,7 @@ impl Step<'_, '_> {
             // A run is shared with other triggers and stays as it is. A history row at the same position hides this
             // item for as long as the run is visible.
             Standing::Completed(_) => {
-                let (_, run) = standing::find_run(self.overlay, lane, position)?.ok_or_else(|| corrupt("run"))?;
+                let (_, run) = trigger_state::find_run(self.overlay, lane, position)?.ok_or_else(|| corrupt("run"))?;
                 let until = self.free_sweep_time(run.visible_until, hash)?;
                 self.put_history(hash, id, lane, position, until);
             }

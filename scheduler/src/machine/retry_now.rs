@@ -2,8 +2,8 @@
 
 use crate::command::RetryNow;
 use crate::reply::{Refusal, Reply};
-use crate::standing::Standing;
 use crate::time::Delay;
+use crate::trigger_state::Standing;
 
 use super::cancel::expect;
 use super::idempotency::Asked;

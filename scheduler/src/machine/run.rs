@@ -9,9 +9,9 @@ use crate::record::{Lane, Run, RunGroup, encode_release, trigger_id};
 use crate::reply::{Effect, Fired, Refusal, Reply};
 use crate::run_codec::{self, Item};
 use crate::sparse;
-use crate::standing::{self, FiredFacts};
 use crate::store::StoreError;
 use crate::time::Timestamp;
+use crate::trigger_state::{self, FiredFacts};
 
 use super::{Step, Stop, check};
 
@@ -52,7 +52,7 @@ impl Step<'_, '_> {
         let mut rejected: Vec<Position> = others.into_iter().map(|success| success.position).collect();
         let ids = self.ids_at(lane, &candidates)?;
         let topic = self.topic_of(lane)?;
-        let visible_until = standing::visible_until(self.now, topic.settings.retention_ms);
+        let visible_until = trigger_state::visible_until(self.now, topic.settings.retention_ms);
         let namespace = topic.namespace.clone();
 
         let mut facts = FiredFacts::new(lane);

@@ -8,12 +8,12 @@ use crate::lane::{LaneId, Position};
 use crate::planted;
 use crate::record::{IdRecord, Stage, Tail, Trigger};
 use crate::reply::{Refusal, Reply};
-use crate::standing::{first_receipt, scheduled_receipt};
 use crate::time::{Delay, Timestamp};
+use crate::trigger_state::{first_receipt, scheduled_receipt};
 use crate::upgrade::LEVEL_CORRECTED;
 
+use super::context::Found;
 use super::idempotency::FirstAnswer;
-use super::step::Found;
 use super::{HORIZON, Step, Stop, check};
 
 /// A resolved due time.

@@ -10,9 +10,9 @@ use crate::machine::HORIZON;
 use crate::record::{Run, Trigger, corrupt, decode_trigger, trigger_id};
 use crate::reply::Fired;
 use crate::sparse;
-use crate::standing::{self, FiredFacts};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
+use crate::trigger_state::{self, FiredFacts};
 
 use super::{lane as lane_marks, status, topics};
 
@@ -94,7 +94,9 @@ pub(super) fn due_row(
     let (id, trigger) = decode_trigger(value)?;
     let value = value.slice(2 + id.len()..);
     let (due, fired, attempt) = match &trigger.progress {
-        Some(progress) => (Timestamp::from_millis(progress.due), standing::first_fired(progress), progress.attempt),
+        Some(progress) => {
+            (Timestamp::from_millis(progress.due), trigger_state::first_fired(progress), progress.attempt)
+        }
         None => (position.due, facts.at(store, position)?, 0),
     };
     Ok(DueRow { lane, position, id, due, fired, attempt, trigger, value })

@@ -4,8 +4,8 @@ use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
 use crate::record::{IdRecord, Stage, corrupt};
 use crate::sparse;
-use crate::standing::FiredFacts;
 use crate::store::{Read, StoreError};
+use crate::trigger_state::FiredFacts;
 
 use super::dispatch::{DueRow, completed, due_row};
 use super::{lane as lane_marks, status};

@@ -10,10 +10,10 @@ use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::{IdRecord, Lane, Run, Topic, Trigger, corrupt, decode_trigger, trigger_id};
 use crate::reply::{Outcome, Receipt};
-use crate::standing::{self, FiredFacts};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 use crate::topics::Topics;
+use crate::trigger_state::{self, FiredFacts};
 
 use super::dispatch::positions_of;
 use super::status;
@@ -234,7 +234,7 @@ fn failed_view(
     trigger: Trigger,
 ) -> Result<TriggerView, StoreError> {
     let outcome = if lane.class() == Class::Dead { Outcome::DeadLettered } else { Outcome::Retrying };
-    let receipt = standing::progress_receipt(position, standing::progress(&trigger)?, outcome);
+    let receipt = trigger_state::progress_receipt(position, trigger_state::progress(&trigger)?, outcome);
     let created = Timestamp::from_millis(trigger.created);
     assemble(topic, id, lane, position, created, Some(trigger), receipt)
 }
@@ -312,11 +312,11 @@ impl Found {
                     return failed_view(topic, lane, position, &id, trigger).map(Some);
                 }
                 let receipt = if !marks.has_fired(position, watermark) {
-                    standing::scheduled_receipt(position, &trigger)
+                    trigger_state::scheduled_receipt(position, &trigger)
                 } else if position < marks.floor {
                     return Ok(None);
                 } else {
-                    standing::fired_receipt(position, facts.at(store, position)?)
+                    trigger_state::fired_receipt(position, facts.at(store, position)?)
                 };
                 let created = Timestamp::from_millis(trigger.created);
                 assemble(topic, &id, lane, position, created, Some(trigger), receipt).map(Some)
@@ -393,7 +393,7 @@ fn read_runs(
         last = Some((due, scheduling));
         for position in positions_of(due, scheduling, &run).filter(|&position| position >= from) {
             let id = run.find(position.generation.place()).and_then(|(group, item)| group.ids.get(item));
-            match (id, standing::run_receipt(position, completing, &run)) {
+            match (id, trigger_state::run_receipt(position, completing, &run)) {
                 (Some(id), Ok(receipt)) => {
                     let (id, visible_until) = (id.clone(), run.visible_until);
                     // A history row at this position means that the id was restarted.

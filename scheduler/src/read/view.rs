@@ -4,9 +4,9 @@ use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::record::{IdRecord, Trigger, corrupt};
 use crate::reply::{Outcome, Receipt, Reply};
-use crate::standing::{self, Facts, Standing};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
+use crate::trigger_state::{self, Facts, Standing};
 
 use super::{lane, status, topic};
 
@@ -72,10 +72,10 @@ pub fn get_at(
     let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(None) };
     let record = IdRecord::decode(&value)?;
     let facts = Facts { watermark: status(store)?.watermark(), lane: lane(store, record.lane)?, known: None };
-    let Some(standing) = standing::standing(store, facts, &record)? else { return Ok(None) };
+    let Some(standing) = trigger_state::standing(store, facts, &record)? else { return Ok(None) };
     if matches!(standing, Standing::Completed(_) | Standing::Ended)
         && present > facts.watermark
-        && standing::standing(store, Facts { watermark: present, ..facts }, &record)?.is_none()
+        && trigger_state::standing(store, Facts { watermark: present, ..facts }, &record)?.is_none()
     {
         return Ok(None);
     }
@@ -87,7 +87,7 @@ pub fn get_at(
 pub fn first_reply(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<(u64, Reply)>, StoreError> {
     let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(None) };
     let record = IdRecord::decode(&value)?;
-    let receipt = standing::first_receipt(&record);
+    let receipt = trigger_state::first_receipt(&record);
     Ok(Some((record.fingerprint, Reply::Scheduled { receipt, replayed: true, local: record.tail.local })))
 }
 
@@ -115,16 +115,16 @@ pub(super) fn view(
     standing: &Standing,
 ) -> Result<TriggerView, StoreError> {
     let waits = matches!(standing, Standing::Scheduled | Standing::Fired(_) | Standing::Retrying | Standing::Dead);
-    let content = if waits { Some(standing::row(store, record.lane, record.position)?.1) } else { None };
+    let content = if waits { Some(trigger_state::row(store, record.lane, record.position)?.1) } else { None };
     let receipt = match (standing, &content) {
-        (Standing::Scheduled, Some(trigger)) => standing::scheduled_receipt(record.position, trigger),
+        (Standing::Scheduled, Some(trigger)) => trigger_state::scheduled_receipt(record.position, trigger),
         (Standing::Retrying, Some(trigger)) => {
-            standing::progress_receipt(record.position, standing::progress(trigger)?, Outcome::Retrying)
+            trigger_state::progress_receipt(record.position, trigger_state::progress(trigger)?, Outcome::Retrying)
         }
         (Standing::Dead, Some(trigger)) => {
-            standing::progress_receipt(record.position, standing::progress(trigger)?, Outcome::DeadLettered)
+            trigger_state::progress_receipt(record.position, trigger_state::progress(trigger)?, Outcome::DeadLettered)
         }
-        _ => standing::receipt(store, record, standing)?,
+        _ => trigger_state::receipt(store, record, standing)?,
     };
     assemble(topic, id, record.lane, record.position, record.created, content, receipt)
 }

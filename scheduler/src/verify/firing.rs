@@ -1,6 +1,6 @@
 //! Checks the fire records, and the releases of paused or rate-limited lanes.
 
-use super::{Check, name};
+use super::{Check, describe};
 use crate::keys;
 use crate::record::{decode_fired, decode_release};
 use crate::store::StoreError;
@@ -12,7 +12,7 @@ impl Check<'_> {
         let mut last: Option<(Timestamp, u64)> = None;
         self.table(keys::FIRED, |check, key, value| {
             let Some(time) = keys::fired_time(key).filter(|_| key.len() == 9) else {
-                check.tell(key, "is not a moment", name::HALTS);
+                check.tell(key, "is not a moment", describe::HALTS);
                 return Ok(());
             };
             let index = match decode_fired(value) {
@@ -24,20 +24,20 @@ impl Check<'_> {
             };
             if time > watermark || index > applied {
                 let wrong = format!("says entry {index}, after the newest, {applied} at {watermark}");
-                check.tell(key, wrong, name::DIVERGES);
+                check.tell(key, wrong, describe::DIVERGES);
             }
             if let Some((before, at)) = last.filter(|(_, before)| *before >= index) {
                 check.tell(
                     key,
                     format!("says entry {index}, and the moment before, {before}, says {at}"),
-                    name::DIVERGES,
+                    describe::DIVERGES,
                 );
             }
             last = Some((time, index));
             Ok(())
         })?;
         if applied > 0 && last.is_none_or(|(time, _)| time < watermark) {
-            self.tell(&keys::fired(watermark), "is missing, though the watermark is there", name::HALTS);
+            self.tell(&keys::fired(watermark), "is missing, though the watermark is there", describe::HALTS);
         }
         Ok(())
     }
@@ -47,7 +47,7 @@ impl Check<'_> {
         self.table(keys::REL, |check, key, value| {
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some(upper) = keys::position_of(key) else {
-                check.tell(key, "is not a position", name::HALTS);
+                check.tell(key, "is not a position", describe::HALTS);
                 return Ok(());
             };
             match decode_release(value) {
@@ -55,16 +55,16 @@ impl Check<'_> {
                     if lower >= upper {
                         check.tell(
                             key,
-                            format!("begins after {}, where it ends", name::position(lower)),
-                            name::DIVERGES,
+                            format!("begins after {}, where it ends", describe::position(lower)),
+                            describe::DIVERGES,
                         );
                     }
                     if upper.due > watermark || fired.time > watermark || fired.index > applied {
                         let wrong = format!("was made by entry {} at {}, after the newest", fired.index, fired.time);
-                        check.tell(key, wrong, name::DIVERGES);
+                        check.tell(key, wrong, describe::DIVERGES);
                     }
                     if !lane.class().is_first_attempt() {
-                        check.tell(key, "is of a lane that keeps no releases", name::UNREACHABLE);
+                        check.tell(key, "is of a lane that keeps no releases", describe::UNREACHABLE);
                     }
                 }
                 Err(error) => check.unreadable(key, error),

@@ -1,6 +1,6 @@
 //! Checks each id row, and checks by counting that the rows it refers to exist.
 
-use super::{Check, Pointed, name};
+use super::{Check, Pointed, describe};
 use crate::keys::{self, IdHash};
 use crate::lane::{LaneId, Position};
 use crate::machine::idempotency::REMEMBERED_MAX;
@@ -29,7 +29,7 @@ impl Check<'_> {
             let record = match IdRecord::decode(value) {
                 Ok(record) if key.len() == 17 => record,
                 Ok(_) => {
-                    check.tell(key, "has a malformed key", name::UNREACHABLE);
+                    check.tell(key, "has a malformed key", describe::UNREACHABLE);
                     return Ok(());
                 }
                 Err(error) => {
@@ -40,8 +40,8 @@ impl Check<'_> {
             if check.topic(record.lane).is_none() {
                 check.tell(
                     key,
-                    format!("names {}, which is not there", name::lane(record.lane, &check.topics)),
-                    name::HALTS,
+                    format!("names {}, which is not there", describe::lane(record.lane, &check.topics)),
+                    describe::HALTS,
                 );
                 return Ok(());
             }
@@ -72,13 +72,17 @@ impl Check<'_> {
     fn id_facts(&mut self, key: &[u8], record: &IdRecord) {
         let (watermark, applied) = (self.watermark(), self.meta.applied);
         if record.created > watermark || record.position.generation.index() > applied {
-            let at = name::position(record.position);
-            self.tell(key, format!("names {at}, made at {}: after the newest entry", record.created), name::DIVERGES);
+            let at = describe::position(record.position);
+            self.tell(
+                key,
+                format!("names {at}, made at {}: after the newest entry", record.created),
+                describe::DIVERGES,
+            );
         }
         let tail = &record.tail;
         if tail.requests.len() > REMEMBERED_MAX {
             let wrong = format!("remembers {} requests, at most {REMEMBERED_MAX} can be", tail.requests.len());
-            self.tell(key, wrong, name::DIVERGES);
+            self.tell(key, wrong, describe::DIVERGES);
         }
         let answers = tail.requests.iter().map(|remembered| remembered.receipt.as_ref());
         let readable = |receipt: Option<&StoredReceipt>| receipt.is_some_and(|receipt| receipt.receipt().is_ok());
@@ -90,7 +94,7 @@ impl Check<'_> {
                 Some(Ok(receipt)) => {
                     let end = Position { due: receipt.due, generation: receipt.generation };
                     if end != record.position || receipt.decided > watermark || receipt.log_index > applied {
-                        self.tell(key, format!("has the receipt of {}", name::position(end)), name::DIVERGES);
+                        self.tell(key, format!("has the receipt of {}", describe::position(end)), describe::DIVERGES);
                     }
                     if receipt.outcome == Outcome::Completed {
                         self.tally(record.lane).completed_alone += 1;
@@ -110,7 +114,7 @@ impl Check<'_> {
                 return Ok(());
             };
             let (lane, position) = (record.lane, record.position);
-            let at = format!("{}, {}", name::lane(lane, &check.topics), name::position(position));
+            let at = format!("{}, {}", describe::lane(lane, &check.topics), describe::position(position));
             match check.named(&record) {
                 Names::Row => {
                     let row = check.store.get(&keys::due(lane, position))?;
@@ -120,14 +124,14 @@ impl Check<'_> {
                         return Ok(());
                     }
                     if id.is_none() {
-                        check.tell(key, format!("names a trigger that is not there: {at}"), name::LOST);
+                        check.tell(key, format!("names a trigger that is not there: {at}"), describe::LOST);
                     } else if id.flatten().is_some_and(|other| other.0 != hash) {
-                        check.tell(key, format!("names the trigger of another id: {at}"), name::LOST);
+                        check.tell(key, format!("names the trigger of another id: {at}"), describe::LOST);
                     }
                 }
                 Names::Item => {
                     if !check.is_in_a_run(lane, position, IdHash(hash))? {
-                        check.tell(key, format!("names a trigger that no run has completed: {at}"), name::LOST);
+                        check.tell(key, format!("names a trigger that no run has completed: {at}"), describe::LOST);
                     }
                 }
                 Names::End => {
@@ -135,7 +139,7 @@ impl Check<'_> {
                     let history = keys::history(lane, position);
                     if end.as_deref() != Some(&history[..]) || check.store.get(&history)?.is_none() {
                         let wrong = format!("ended, and the rows it is listed and swept by do not say so: {at}");
-                        check.tell(key, wrong, name::MISLISTED);
+                        check.tell(key, wrong, describe::MISLISTED);
                     }
                 }
                 Names::Nothing => {}

@@ -13,15 +13,15 @@
 //! `forgotten` that no compaction has dropped, completed rows above the floor, and counters that are zero.
 
 mod counters;
+mod describe;
 mod ended;
 mod firing;
 mod ids;
-mod name;
 mod runs;
 #[cfg(test)]
 mod tests;
 mod topics;
-mod waiting;
+mod triggers;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -144,13 +144,13 @@ struct Check<'a> {
 impl Check<'_> {
     fn tell(&mut self, key: &[u8], wrong: impl Into<String>, means: &'static str) {
         self.summary.problems += 1;
-        let row = name::of(key, &self.topics);
+        let row = describe::of(key, &self.topics);
         (self.problem)(Problem { key: key.to_vec(), row, wrong: wrong.into(), means });
     }
 
     /// Reports a row that cannot be decoded.
     fn unreadable(&mut self, key: &[u8], why: impl std::fmt::Display) {
-        self.tell(key, format!("cannot be read: {why}"), name::HALTS);
+        self.tell(key, format!("cannot be read: {why}"), describe::HALTS);
     }
 
     /// Visits the rows of a table. The visitor may read other rows.
@@ -195,7 +195,7 @@ impl Check<'_> {
         let lane = keys::lane_of(key);
         let known = lane.filter(|lane| self.topic(*lane).is_some());
         if known.is_none() {
-            self.tell(key, "is of a lane that no topic has", name::UNREACHABLE);
+            self.tell(key, "is of a lane that no topic has", describe::UNREACHABLE);
         }
         known
     }
@@ -208,7 +208,7 @@ impl Check<'_> {
             Some(Err(error)) => self.unreadable(&keys::meta(), error),
             None => {
                 if read::any_between(self.store, &[keys::META], &[0xff])? {
-                    self.tell(&keys::meta(), "is missing, though other rows are there", name::HALTS);
+                    self.tell(&keys::meta(), "is missing, though other rows are there", describe::HALTS);
                 }
             }
         }
@@ -216,7 +216,7 @@ impl Check<'_> {
         (self.summary.applied, self.summary.watermark) = (self.meta.applied, self.meta.watermark());
         if self.meta.applied >= 1 << 52 || self.meta.epoch == 0 {
             let wrong = format!("says applied {}, epoch {}: neither can be", self.meta.applied, self.meta.epoch);
-            self.tell(&keys::meta(), wrong, name::HALTS);
+            self.tell(&keys::meta(), wrong, describe::HALTS);
         }
         if let Some(sweep) = self.meta.sweep
             && sweep.oldest_due_ms > self.meta.watermark_ms
@@ -225,7 +225,7 @@ impl Check<'_> {
                 "says that the round of forgetting has met nothing due before {} ms, after the watermark of {} ms",
                 sweep.oldest_due_ms, self.meta.watermark_ms
             );
-            self.tell(&keys::meta(), wrong, name::DIVERGES);
+            self.tell(&keys::meta(), wrong, describe::DIVERGES);
         }
         Ok(())
     }
@@ -236,7 +236,11 @@ impl Check<'_> {
         for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (keys::NAMESPACE + 1, keys::DOMAIN_FIRST)] {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;
-                self.tell(key, format!("has the unknown tag {:#04x}", key.first().unwrap_or(&0)), name::UNREACHABLE);
+                self.tell(
+                    key,
+                    format!("has the unknown tag {:#04x}", key.first().unwrap_or(&0)),
+                    describe::UNREACHABLE,
+                );
                 ControlFlow::Continue(())
             })?;
         }
@@ -244,7 +248,7 @@ impl Check<'_> {
         store.scan(&[keys::META], &[keys::META + 1], &mut |key, _| {
             if key.len() > 1 {
                 longer += 1;
-                self.tell(key, "has a key longer than one byte", name::UNREACHABLE);
+                self.tell(key, "has a key longer than one byte", describe::UNREACHABLE);
             }
             ControlFlow::Continue(())
         })?;

@@ -173,7 +173,7 @@ fn a_row_that_is_missing_is_missed() {
     for (key, value) in whole.rows() {
         let mut store = whole.clone();
         store.write(vec![Write::Delete { key: key.clone() }]);
-        let row = name::of(key, &[]);
+        let row = describe::of(key, &[]);
         // No other row can confirm these: releases, old fire records, and the counter of the watermark's minute.
         let now = keys::fired(Timestamp::from_millis(3_000));
         let lost_for_good = match key[0] {
@@ -199,7 +199,7 @@ fn a_row_that_cannot_be_read_is_told_of() {
             let mut store = whole.clone();
             store.write(vec![put(key, value)]);
             // Describe the key without topic names, because the damaged row may be the topic's.
-            assert!(!problems(&store).is_empty(), "{} is {value:?}", name::of(key, &[]));
+            assert!(!problems(&store).is_empty(), "{} is {value:?}", describe::of(key, &[]));
         }
     }
 }
@@ -344,7 +344,7 @@ fn keys_are_told_in_words() {
     for tag in 0..=0xffu8 {
         for length in 0..40 {
             let key: Vec<u8> = std::iter::once(tag).chain((0..length).map(|byte| byte ^ tag)).collect();
-            assert!(!name::of(&key, &[]).is_empty());
+            assert!(!describe::of(&key, &[]).is_empty());
         }
     }
 }

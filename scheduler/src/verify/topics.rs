@@ -1,6 +1,6 @@
 //! Checks topics, their name index, namespaces, and the marks of lanes.
 
-use super::{Check, name};
+use super::{Check, describe};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::record::{Lane, Namespace, Topic, decode_topic_number};
@@ -12,7 +12,7 @@ impl Check<'_> {
         self.table(keys::NAMESPACE, |check, key, value| {
             match Namespace::from_value(value) {
                 Ok(found) if keys::namespace(&found.namespace) == key => {}
-                Ok(_) => check.tell(key, "are those of another namespace", name::DIVERGES),
+                Ok(_) => check.tell(key, "are those of another namespace", describe::DIVERGES),
                 Err(error) => check.unreadable(key, error),
             }
             Ok(())
@@ -20,7 +20,7 @@ impl Check<'_> {
         for topic in self.topics.clone().into_iter().flatten() {
             let paused = crate::read::paused_namespace(self.store, &topic.namespace, &topic.name);
             if paused.is_ok_and(|paused| paused.is_some() != topic.namespace_paused) {
-                self.tell(&keys::topic(topic.id), "does not agree with the pause of its namespace", name::DIVERGES);
+                self.tell(&keys::topic(topic.id), "does not agree with the pause of its namespace", describe::DIVERGES);
             }
         }
         Ok(())
@@ -29,12 +29,12 @@ impl Check<'_> {
     pub(super) fn topics(&mut self) -> Result<(), StoreError> {
         self.table(keys::TOPIC, |check, key, value| {
             let expected = check.topics.len() as u32;
-            let Some(number) = name::topic_number(key).filter(|number| *number < crate::machine::TOPICS_MAX) else {
-                check.tell(key, "is not the key of a topic", name::HALTS);
+            let Some(number) = describe::topic_number(key).filter(|number| *number < crate::machine::TOPICS_MAX) else {
+                check.tell(key, "is not the key of a topic", describe::HALTS);
                 return Ok(());
             };
             if number != expected {
-                check.tell(key, format!("comes where topic number {expected} is expected"), name::HALTS);
+                check.tell(key, format!("comes where topic number {expected} is expected"), describe::HALTS);
             }
             // The gap was reported. Later topics are still checked under their own numbers.
             check.topics.resize_with((number as usize).max(check.topics.len()), || None);
@@ -64,7 +64,7 @@ impl Check<'_> {
                         check.tell(
                             key,
                             format!("names topic number {}, which has another name", number.0),
-                            name::DIVERGES,
+                            describe::DIVERGES,
                         );
                     }
                 }
@@ -81,7 +81,7 @@ impl Check<'_> {
                 self.tell(
                     &key,
                     format!("is missing, though topic number {} has this name", topic.id.0),
-                    name::DIVERGES,
+                    describe::DIVERGES,
                 );
             }
         }
@@ -98,7 +98,7 @@ impl Check<'_> {
                     }
                 }
                 Ok(_) => {
-                    check.tell(key, format!("has {} bytes, which is no number of marks", value.len()), name::HALTS)
+                    check.tell(key, format!("has {} bytes, which is no number of marks", value.len()), describe::HALTS)
                 }
                 Err(error) => check.unreadable(key, error),
             }
@@ -120,23 +120,23 @@ impl Check<'_> {
         let watermark = Position::end_of(self.watermark());
         if floor > watermark {
             let wrong =
-                format!("have the floor at {}, after the watermark of {}", name::position(floor), watermark.due);
-            self.tell(&key, wrong, name::LOST);
+                format!("have the floor at {}, after the watermark of {}", describe::position(floor), watermark.due);
+            self.tell(&key, wrong, describe::LOST);
         }
         if forgotten > floor {
-            let (forgotten, floor) = (name::position(forgotten), name::position(floor));
+            let (forgotten, floor) = (describe::position(forgotten), describe::position(floor));
             let wrong = format!("have everything before {forgotten} forgotten, beyond the floor at {floor}");
-            self.tell(&key, wrong, name::LOST);
+            self.tell(&key, wrong, describe::LOST);
         }
         if class == Class::Dead && floor > Position::MIN {
-            self.tell(&key, "have a floor, which dead letters never get", name::LOST);
+            self.tell(&key, "have a floor, which dead letters never get", describe::LOST);
         }
         if class >= Class::Retry && forgotten > Position::MIN {
-            self.tell(&key, "have something forgotten, which only first attempts are", name::DIVERGES);
+            self.tell(&key, "have something forgotten, which only first attempts are", describe::DIVERGES);
         }
         if released.is_some_and(|released| released > watermark) {
             let wrong = format!("have released more than was due at the watermark of {}", watermark.due);
-            self.tell(&key, wrong, name::DIVERGES);
+            self.tell(&key, wrong, describe::DIVERGES);
         }
 
         let held = class != Class::Dead && topic.is_held();
@@ -145,7 +145,7 @@ impl Check<'_> {
                 true => "have no released position, though the topic is paused or rate-limited",
                 false => "have a released position, though nothing holds the lane back",
             };
-            self.tell(&key, wrong, name::DIVERGES);
+            self.tell(&key, wrong, describe::DIVERGES);
         }
     }
 }

@@ -12,7 +12,7 @@ use scheduler::read;
 use scheduler::store::{Read, StoreError};
 
 use crate::machine::harness::{NAMESPACE, Replica, at, run, schedule};
-use crate::machine::named::normal;
+use crate::machine::regressions::normal;
 
 /// Counts how often a run is read.
 struct Counting<'a> {

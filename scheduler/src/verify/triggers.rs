@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use super::{Check, is_counted, name};
+use super::{Check, describe, is_counted};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::overlay::decode_counter;
@@ -65,7 +65,7 @@ impl Check<'_> {
             check.summary.triggers += 1;
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some(position) = keys::position_of(key) else {
-                check.tell(key, "is not a position", name::HALTS);
+                check.tell(key, "is not a position", describe::HALTS);
                 return Ok(());
             };
             check.tally(lane).rows += 1;
@@ -78,12 +78,12 @@ impl Check<'_> {
             minute.to_come += i64::from(position.due > check.watermark());
 
             if position.generation.index() > check.meta.applied {
-                check.tell(key, format!("was made after the newest entry, {}", check.meta.applied), name::DIVERGES);
+                check.tell(key, format!("was made after the newest entry, {}", check.meta.applied), describe::DIVERGES);
             }
             let marks = check.marks(lane);
             if position < marks.floor {
-                let wrong = format!("lies before the floor of its lane at {}", name::position(marks.floor));
-                check.tell(key, wrong, name::LOST);
+                let wrong = format!("lies before the floor of its lane at {}", describe::position(marks.floor));
+                check.tell(key, wrong, describe::LOST);
             }
             let (id, trigger) = match decode_trigger(&bytes::Bytes::copy_from_slice(value)) {
                 Ok(row) => row,
@@ -98,7 +98,11 @@ impl Check<'_> {
                 run = origin.find(check.store, lane, position)?;
             }
             if let Some((_, other)) = run.filter(|(_, other)| *other != id) {
-                check.tell(key, format!("has the id {id:?}, and the run that has it the id {other:?}"), name::DIVERGES);
+                check.tell(
+                    key,
+                    format!("has the id {id:?}, and the run that has it the id {other:?}"),
+                    describe::DIVERGES,
+                );
             }
             check.tally(lane).completed += u64::from(run.is_some());
             // The id of a completed trigger may have been reused after its retention, or restarted.
@@ -116,26 +120,26 @@ impl Check<'_> {
         let watermark = self.meta.watermark_ms;
         match (&trigger.progress, lane.class().is_first_attempt()) {
             (None, true) => {}
-            (None, false) => self.tell(key, "has no failed attempt, which its lane is for", name::HALTS),
-            (Some(_), true) => self.tell(key, "has a failed attempt in a lane of first attempts", name::DIVERGES),
+            (None, false) => self.tell(key, "has no failed attempt, which its lane is for", describe::HALTS),
+            (Some(_), true) => self.tell(key, "has a failed attempt in a lane of first attempts", describe::DIVERGES),
             (Some(progress), false) => {
                 if Class::first_attempt(progress.class).is_none() {
                     self.tell(
                         key,
                         format!("had the class number {} first, which is none", progress.class),
-                        name::HALTS,
+                        describe::HALTS,
                     );
                 }
                 if progress.fired_time > watermark
                     || progress.decided > watermark
                     || progress.log_index > self.meta.applied
                 {
-                    self.tell(key, "failed after the newest entry", name::DIVERGES);
+                    self.tell(key, "failed after the newest entry", describe::DIVERGES);
                 }
             }
         }
         if trigger.created > watermark {
-            self.tell(key, format!("was made at {} ms, after the watermark", trigger.created), name::DIVERGES);
+            self.tell(key, format!("was made at {} ms, after the watermark", trigger.created), describe::DIVERGES);
         }
     }
 
@@ -158,12 +162,12 @@ impl Check<'_> {
             _ if !must => return Ok(()),
             Some(Ok((stage, other, at))) => format!(
                 "has the id {id:?}, whose row says {stage:?} in {}, {}",
-                name::lane(other, &self.topics),
-                name::position(at)
+                describe::lane(other, &self.topics),
+                describe::position(at)
             ),
             None => format!("has the id {id:?}, which has no row"),
         };
-        self.tell(key, wrong, name::ORPHAN);
+        self.tell(key, wrong, describe::ORPHAN);
         Ok(())
     }
 
@@ -178,10 +182,10 @@ impl Check<'_> {
         let key = keys::count(start, lane);
         let count = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
         if start > now && count != minute.rows {
-            self.tell(&key, format!("is {count}, and {} triggers are due in it", minute.rows), name::MISCOUNT);
+            self.tell(&key, format!("is {count}, and {} triggers are due in it", minute.rows), describe::MISCOUNT);
         } else if start == now && count < minute.to_come {
             let wrong = format!("is {count}, and {} triggers are still to come in it", minute.to_come);
-            self.tell(&key, wrong, name::MISCOUNT);
+            self.tell(&key, wrong, describe::MISCOUNT);
         }
         Ok(())
     }

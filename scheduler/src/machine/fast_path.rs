@@ -13,7 +13,7 @@ use crate::lane::{Class, LaneId, Position};
 use crate::planted::{self, Bug};
 use crate::record::{Trigger, begin_trigger};
 use crate::reply::Reply;
-use crate::standing::scheduled_receipt;
+use crate::trigger_state::scheduled_receipt;
 use crate::upgrade::LEVEL_CORRECTED;
 
 use super::{Step, check};

@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 
+use crate::cache::Known;
 use crate::keys;
-use crate::known::Known;
 use crate::lane::{LaneId, Position};
 use crate::record::{
     IdRecord, Lane, Progress, Run, Stage, Trigger, corrupt, decode_fired, decode_release, decode_trigger,

@@ -2,18 +2,18 @@
 
 use bytes::Bytes;
 
+use crate::cache::Known;
 use crate::keys::{self, IdHash};
-use crate::known::Known;
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::overlay::{self, Overlay};
 use crate::record::{
     IdRecord, Lane, Origin, Stage, StoredReceipt, Topic, Trigger, corrupt, encode_history, encode_trigger,
 };
 use crate::reply::{Effect, Receipt, Refusal};
-use crate::standing::{self, Facts, Standing};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
+use crate::trigger_state::{self, Facts, Standing};
 
 use super::Stop;
 
@@ -149,7 +149,7 @@ impl<'s, 'o> Step<'s, 'o> {
         let Some(value) = value else { return Ok(None) };
         let record = IdRecord::decode(&value)?;
         let facts = Facts { watermark: self.now, lane: self.topics.lane(record.lane), known: Some(self.known) };
-        let standing = standing::standing(self.overlay, facts, &record)?;
+        let standing = trigger_state::standing(self.overlay, facts, &record)?;
         Ok(standing.map(|standing| Found { hash, record, standing }))
     }
 
@@ -170,11 +170,11 @@ impl<'s, 'o> Step<'s, 'o> {
     }
 
     pub(super) fn receipt(&self, found: &Found) -> Result<Receipt, StoreError> {
-        standing::receipt(self.overlay, &found.record, &found.standing)
+        trigger_state::receipt(self.overlay, &found.record, &found.standing)
     }
 
     pub(super) fn row(&self, record: &IdRecord) -> Result<(String, Trigger), StoreError> {
-        standing::row(self.overlay, record.lane, record.position)
+        trigger_state::row(self.overlay, record.lane, record.position)
     }
 
     /// Inserts a trigger's row into a lane, and updates the counters.
@@ -219,7 +219,7 @@ impl<'s, 'o> Step<'s, 'o> {
         receipt: &Receipt,
     ) -> Result<(), StoreError> {
         let position = Position { due: receipt.due, generation: receipt.generation };
-        let mut visible_until = standing::visible_until(self.now, self.topic_of(lane)?.settings.retention_ms);
+        let mut visible_until = trigger_state::visible_until(self.now, self.topic_of(lane)?.settings.retention_ms);
         if record.tail.restarted {
             visible_until = self.free_sweep_time(visible_until, hash)?;
         }
