@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::command::{Abort, Cancel, Drop, Reschedule, Schedule};
 use crate::keys;
 use crate::lane::Generation;
-use crate::machine::{Step, Stop};
+use crate::machine::{ApplyContext, Stop};
 use crate::reply::{Effect, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
@@ -75,39 +75,39 @@ impl Domain for NoDomain {
 
 /// A domain's access to rows and triggers while it applies one command.
 pub struct DomainContext<'c, 's, 'o> {
-    step: &'c mut Step<'s, 'o>,
+    context: &'c mut ApplyContext<'s, 'o>,
 }
 
 impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
-    pub(crate) fn new(step: &'c mut Step<'s, 'o>) -> Self {
-        DomainContext { step }
+    pub(crate) fn new(context: &'c mut ApplyContext<'s, 'o>) -> Self {
+        DomainContext { context }
     }
 
     /// Returns the replicated time, which is the time of the entry.
     pub fn now(&self) -> Timestamp {
-        self.step.now
+        self.context.now
     }
 
     /// Returns the log index of the entry.
     pub fn index(&self) -> u64 {
-        self.step.index
+        self.context.index
     }
 
     /// Returns the feature level in force. Changes of behaviour must depend on this, never on the build
     /// ([`crate::upgrade`]).
     pub fn level(&self) -> u32 {
-        self.step.level
+        self.context.level
     }
 
     /// Returns the command's current generation number, which is unique in the partition.
     pub fn generation(&self) -> Generation {
-        self.step.generation()
+        self.context.generation()
     }
 
     /// Reads a domain row, including the writes of earlier commands.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DomainError> {
         own(key)?;
-        Ok(self.step.overlay.get(key)?)
+        Ok(self.context.overlay.get(key)?)
     }
 
     /// Visits the domain rows with `from <= key < to`, in order, until the visitor breaks.
@@ -119,95 +119,95 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), DomainError> {
         own(from)?;
-        Ok(self.step.overlay.scan(from, to, visit)?)
+        Ok(self.context.overlay.scan(from, to, visit)?)
     }
 
     /// Writes a domain row.
     pub fn put(&mut self, key: &[u8], value: Vec<u8>) -> Result<(), DomainError> {
         own(key)?;
-        self.step.overlay.put(key, value);
+        self.context.overlay.put(key, value);
         Ok(())
     }
 
     /// Deletes a domain row.
     pub fn delete(&mut self, key: &[u8]) -> Result<(), DomainError> {
         own(key)?;
-        self.step.overlay.delete(key);
+        self.context.overlay.delete(key);
         Ok(())
     }
 
     /// Adds to a domain counter: a little-endian `i64` that is zero when absent ([`crate::overlay::decode_counter`]).
     pub fn add(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
         own(key)?;
-        self.step.overlay.add(key, delta);
+        self.context.overlay.add(key, delta);
         Ok(())
     }
 
     /// Notifies watchers that a domain record changed. The domain chooses `id`. An id with a space cannot collide with
     /// a trigger's id.
     pub fn changed(&mut self, namespace: &str, id: &str) {
-        self.step.effect(Effect::Changed { namespace: namespace.to_owned(), id: id.to_owned() });
+        self.context.effect(Effect::Changed { namespace: namespace.to_owned(), id: id.to_owned() });
     }
 
     /// Returns whether a trigger has ended or is a dead letter. Returns `None` if it does not exist or its retention
     /// has passed.
     pub fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, DomainError> {
-        Ok(self.step.has_ended(namespace, id)?)
+        Ok(self.context.has_ended(namespace, id)?)
     }
 
     /// Schedules a trigger, as the Schedule command does.
     pub fn schedule(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
         let hash = keys::IdHash::of(&command.namespace, &command.id);
-        if !self.step.take_place() {
+        if !self.context.take_place() {
             return Ok(Err(no_place()));
         }
-        answer(self.step.schedule(command, hash))
+        answer(self.context.schedule(command, hash))
     }
 
     /// Like [`schedule`](Self::schedule), for an id that contains a [`generation`](Self::generation) of the current
     /// command. No older trigger can have such an id, so the store lookup is skipped.
     pub fn schedule_numbered(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
         let hash = keys::IdHash::of(&command.namespace, &command.id);
-        if !self.step.take_place() {
+        if !self.context.take_place() {
             return Ok(Err(no_place()));
         }
-        answer(self.step.schedule_numbered(command, hash))
+        answer(self.context.schedule_numbered(command, hash))
     }
 
     /// Replaces a trigger that has not fired. It never creates one.
     pub fn replace(&mut self, command: Schedule) -> Result<Result<Reply, Refusal>, DomainError> {
-        if !self.step.take_place() {
+        if !self.context.take_place() {
             return Ok(Err(no_place()));
         }
-        answer(self.step.replace(command))
+        answer(self.context.replace(command))
     }
 
     /// Cancels a trigger, as the Cancel command does.
     pub fn cancel(&mut self, command: Cancel) -> Result<Result<Reply, Refusal>, DomainError> {
-        answer(self.step.cancel(command))
+        answer(self.context.cancel(command))
     }
 
     /// Aborts a trigger, as the Abort command does.
     pub fn abort(&mut self, command: Abort) -> Result<Result<Reply, Refusal>, DomainError> {
-        answer(self.step.abort(command))
+        answer(self.context.abort(command))
     }
 
     /// Returns whether a trigger is a dead letter that can still be requeued.
     pub fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, DomainError> {
-        Ok(self.step.is_dead_letter(namespace, id)?)
+        Ok(self.context.is_dead_letter(namespace, id)?)
     }
 
     /// Drops a dead letter, as the Drop command does.
     pub fn drop_dead_letter(&mut self, command: Drop) -> Result<Result<Reply, Refusal>, DomainError> {
-        answer(self.step.drop_dead(command))
+        answer(self.context.drop_dead(command))
     }
 
     /// Changes the due time of a trigger, as the Reschedule command does.
     pub fn reschedule(&mut self, command: Reschedule) -> Result<Result<Reply, Refusal>, DomainError> {
-        if !self.step.take_place() {
+        if !self.context.take_place() {
             return Ok(Err(no_place()));
         }
-        answer(self.step.reschedule(command))
+        answer(self.context.reschedule(command))
     }
 }
 

@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_that_starts_another_is_another() {
+    fn namespace_and_name_are_separated() {
         assert_ne!(topic_name("a", "bc"), topic_name("ab", "c"));
         assert_ne!(IdHash::of("a", "bc"), IdHash::of("ab", "c"));
     }

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use crate::cache::Known;
+use crate::cache::Cache;
 use crate::keys;
 use crate::lane::{LaneId, Position};
 use crate::record::{
@@ -14,16 +14,16 @@ use crate::time::{Delay, Timestamp};
 
 /// The partition state that is needed besides the trigger's own rows.
 #[derive(Clone, Copy)]
-pub(crate) struct Facts<'a> {
+pub(crate) struct PartitionState<'a> {
     pub watermark: Timestamp,
     /// The marks of the trigger's lane.
     pub lane: Lane,
     /// Available only during apply.
-    pub known: Option<&'a Known>,
+    pub cache: Option<&'a Cache>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Standing {
+pub(crate) enum TriggerState {
     /// Not due yet, or held back by a pause or a rate limit.
     Scheduled,
     Fired(Fired),
@@ -37,40 +37,44 @@ pub(crate) enum Standing {
 /// Returns the state of an id's trigger, or `None` if it is past its retention.
 ///
 /// The result depends only on replicated rows and the watermark, not on whether the sweep or a compaction has run.
-pub(crate) fn standing(store: &dyn Read, facts: Facts<'_>, record: &IdRecord) -> Result<Option<Standing>, StoreError> {
+pub(crate) fn state_of(
+    store: &dyn Read,
+    partition: PartitionState<'_>,
+    record: &IdRecord,
+) -> Result<Option<TriggerState>, StoreError> {
     match record.stage {
-        Stage::Live => live_standing(store, facts, record.lane, record.position),
-        Stage::Retry => Ok(Some(Standing::Retrying)),
-        Stage::Dead => Ok(Some(Standing::Dead)),
-        Stage::Ended => Ok((record.visible_until > facts.watermark).then_some(Standing::Ended)),
+        Stage::Live => live_state(store, partition, record.lane, record.position),
+        Stage::Retry => Ok(Some(TriggerState::Retrying)),
+        Stage::Dead => Ok(Some(TriggerState::Dead)),
+        Stage::Ended => Ok((record.visible_until > partition.watermark).then_some(TriggerState::Ended)),
     }
 }
 
-fn live_standing(
+fn live_state(
     store: &dyn Read,
-    facts: Facts<'_>,
+    partition: PartitionState<'_>,
     lane: LaneId,
     position: Position,
-) -> Result<Option<Standing>, StoreError> {
-    if !facts.lane.has_fired(position, facts.watermark) {
-        return Ok(Some(Standing::Scheduled));
+) -> Result<Option<TriggerState>, StoreError> {
+    if !partition.lane.has_fired(position, partition.watermark) {
+        return Ok(Some(TriggerState::Scheduled));
     }
-    if position < facts.lane.forgotten {
+    if position < partition.lane.forgotten {
         return Ok(None);
     }
-    let has_runs = facts.known.is_none_or(|known| !known.without_runs(lane));
+    let has_runs = partition.cache.is_none_or(|cache| !cache.without_runs(lane));
     if has_runs && let Some((completing, run)) = find_run(store, lane, position)? {
-        let visible = run.visible_until > facts.watermark;
+        let visible = run.visible_until > partition.watermark;
         return if visible {
-            Ok(Some(Standing::Completed(run_receipt(position, completing, &run)?)))
+            Ok(Some(TriggerState::Completed(run_receipt(position, completing, &run)?)))
         } else {
             Ok(None)
         };
     }
-    if position < facts.lane.floor {
+    if position < partition.lane.floor {
         return Ok(None);
     }
-    Ok(Some(Standing::Fired(FiredFacts { known: facts.known, ..FiredFacts::new(lane) }.at(store, position)?)))
+    Ok(Some(TriggerState::Fired(FireRecords { cache: partition.cache, ..FireRecords::new(lane) }.at(store, position)?)))
 }
 
 /// Returns the run that contains this position, with the index of the entry that completed it.
@@ -122,18 +126,18 @@ pub(crate) fn first_receipt(record: &IdRecord) -> Receipt {
 }
 
 /// Returns the receipt for a trigger's current state.
-pub(crate) fn receipt(store: &dyn Read, record: &IdRecord, standing: &Standing) -> Result<Receipt, StoreError> {
-    match standing {
-        Standing::Completed(receipt) => Ok(receipt.clone()),
-        Standing::Fired(fired) => Ok(fired_receipt(record.position, *fired)),
-        Standing::Ended => record.tail.ended.as_ref().ok_or_else(|| corrupt("id"))?.receipt(),
-        Standing::Scheduled => {
+pub(crate) fn receipt(store: &dyn Read, record: &IdRecord, state: &TriggerState) -> Result<Receipt, StoreError> {
+    match state {
+        TriggerState::Completed(receipt) => Ok(receipt.clone()),
+        TriggerState::Fired(fired) => Ok(fired_receipt(record.position, *fired)),
+        TriggerState::Ended => record.tail.ended.as_ref().ok_or_else(|| corrupt("id"))?.receipt(),
+        TriggerState::Scheduled => {
             let (_, trigger) = row(store, record.lane, record.position)?;
             Ok(scheduled_receipt(record.position, &trigger))
         }
-        Standing::Retrying | Standing::Dead => {
+        TriggerState::Retrying | TriggerState::Dead => {
             let (_, trigger) = row(store, record.lane, record.position)?;
-            let outcome = if matches!(standing, Standing::Dead) { Outcome::DeadLettered } else { Outcome::Retrying };
+            let outcome = if matches!(state, TriggerState::Dead) { Outcome::DeadLettered } else { Outcome::Retrying };
             Ok(progress_receipt(record.position, progress(&trigger)?, outcome))
         }
     }
@@ -191,9 +195,9 @@ pub(crate) fn progress(trigger: &Trigger) -> Result<&Progress, StoreError> {
 
 /// Finds the entries that fired the rows of a lane. It caches its last read, so lookups in ascending order rarely touch
 /// the store.
-pub(crate) struct FiredFacts<'a> {
+pub(crate) struct FireRecords<'a> {
     lane: LaneId,
-    known: Option<&'a Known>,
+    cache: Option<&'a Cache>,
     /// The position of the last lookup, and the first release at or after it.
     release: Option<(Position, Option<Release>)>,
     /// The time of the last lookup, and the first fire record at or after it.
@@ -207,9 +211,9 @@ struct Release {
     fired: Fired,
 }
 
-impl FiredFacts<'_> {
+impl FireRecords<'_> {
     pub fn new(lane: LaneId) -> Self {
-        FiredFacts { lane, known: None, release: None, entry: None }
+        FireRecords { lane, cache: None, release: None, entry: None }
     }
 
     /// Returns the entry that fired the row at this position. The row must have fired.
@@ -225,7 +229,7 @@ impl FiredFacts<'_> {
     }
 
     fn release_at(&mut self, store: &dyn Read, position: Position) -> Result<Option<Release>, StoreError> {
-        if self.known.is_some_and(|known| known.without_releases(self.lane)) {
+        if self.cache.is_some_and(|cache| cache.without_releases(self.lane)) {
             return Ok(None);
         }
         if let Some((from, release)) = self.release
@@ -249,7 +253,7 @@ impl FiredFacts<'_> {
     }
 
     fn entry_at(&mut self, store: &dyn Read, due: Timestamp) -> Result<Fired, StoreError> {
-        if let Some(fired) = self.known.and_then(|known| known.fired(due)) {
+        if let Some(fired) = self.cache.and_then(|cache| cache.fired(due)) {
             return Ok(fired);
         }
         if let Some((from, fired)) = self.entry

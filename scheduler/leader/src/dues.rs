@@ -185,7 +185,7 @@ mod tests {
     /// Fails if `take_in` drops the effect. A dispatcher would then deliver nothing from topics created during its
     /// term.
     #[test]
-    fn a_dispatcher_is_told_what_came_in() {
+    fn inserts_are_passed_to_the_dispatcher() {
         let position = Position { due: DUE, ..Position::default() };
         let inserted = Effect::Inserted { lane: LaneId::new(TopicId(2), Class::Normal), position };
         let fed = Dues::default().take_in(Applied { effects: vec![inserted.clone()], ..Applied::default() }, |_, _| ());
@@ -195,7 +195,7 @@ mod tests {
     /// A snapshot replaces the rows while a slot is being counted. Fails if `finish_split` does not check which wheel
     /// the count was made for.
     #[test]
-    fn a_count_for_a_wheel_that_was_replaced_is_not_believed() {
+    fn a_count_for_a_replaced_wheel_is_ignored() {
         let lane = LaneId::new(TopicId(1), Class::Normal);
         let mut rows = MemoryStore::default();
         rows.write(vec![Write::Add { key: keys::count(Timestamp::MIN, lane).to_vec(), delta: 2 }]);

@@ -29,7 +29,7 @@ const ROWS_PER_COMMAND: usize = 4;
 
 /// The ids of a partition.
 #[derive(Clone, Debug)]
-pub(crate) struct Ids {
+pub(crate) struct IdFilter {
     /// The filter of all ids that have rows. `None` after a start, until all rows have been read.
     whole: Option<Filter>,
     /// The filter being built. It replaces `whole` when it is complete.
@@ -56,17 +56,17 @@ struct Filter {
     enough: usize,
 }
 
-impl Default for Ids {
+impl Default for IdFilter {
     /// Returns the filter of an empty partition.
     fn default() -> Self {
-        Ids { whole: Some(Filter::new(CAPACITY_MIN)), next: None }
+        IdFilter { whole: Some(Filter::new(CAPACITY_MIN)), next: None }
     }
 }
 
-impl Ids {
+impl IdFilter {
     /// Starts to build the filter from a store. Reads the first batch of rows, which may be all of them.
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
-        let mut ids = Ids { whole: None, next: Some(Partial::new(CAPACITY_MIN)) };
+        let mut ids = IdFilter { whole: None, next: Some(Partial::new(CAPACITY_MIN)) };
         ids.read(store)?;
         Ok(ids)
     }
@@ -171,14 +171,14 @@ mod tests {
         IdHash::of("shop", &number.to_string())
     }
 
-    fn write(store: &mut MemoryStore, ids: &mut Ids, number: usize) {
+    fn write(store: &mut MemoryStore, ids: &mut IdFilter, number: usize) {
         store.write(vec![Write::Put { key: keys::id(id(number)).to_vec(), value: Vec::new() }]);
         ids.insert(id(number));
     }
 
     /// Fails if a used id counts as new, which would schedule it twice, or if new ids are not recognised, which would
     /// be slow.
-    fn check(ids: &Ids, used: usize) {
+    fn check(ids: &IdFilter, used: usize) {
         assert_eq!((0..used).find(|&number| ids.is_new(id(number))), None, "{ids:?}");
         let asked = (used..used + 1_000).filter(|&number| !ids.is_new(id(number))).count();
         assert!(asked < 60, "{asked} of 1000 new ids are not recognised: {ids:?}");
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_filter_grows_with_its_partition() {
-        let (mut store, mut ids) = (MemoryStore::default(), Ids::default());
+        let (mut store, mut ids) = (MemoryStore::default(), IdFilter::default());
         check(&ids, 0);
         let mut capacities = Vec::new();
         for number in 0..CAPACITY_MIN * 3 / 2 {
@@ -204,12 +204,12 @@ mod tests {
 
     #[test]
     fn after_a_start_ids_are_known_as_far_as_the_rows_were_read() {
-        let (mut store, mut ids) = (MemoryStore::default(), Ids::default());
+        let (mut store, mut ids) = (MemoryStore::default(), IdFilter::default());
         let used = CAPACITY_MIN + 1_000;
         for number in 0..used {
             write(&mut store, &mut ids, number);
         }
-        let mut ids = Ids::load(&store).unwrap();
+        let mut ids = IdFilter::load(&store).unwrap();
         assert!(ids.whole.is_none());
         let mut number = used;
         while ids.whole.is_none() {
@@ -223,7 +223,7 @@ mod tests {
         // A small partition is read completely at load.
         let mut few = MemoryStore::default();
         write(&mut few, &mut ids, 0);
-        check(&Ids::load(&few).unwrap(), 1);
+        check(&IdFilter::load(&few).unwrap(), 1);
     }
 
     #[test]

@@ -9,7 +9,7 @@ mod ids;
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 
-use self::ids::Ids;
+use self::ids::IdFilter;
 use crate::keys;
 use crate::lane::LaneId;
 use crate::record::corrupt;
@@ -23,38 +23,38 @@ const FIRINGS_MAX: usize = 16_384;
 /// The cache never contradicts the rows, and anything missing from it is read from the store. So replicas reply
 /// identically, whatever their caches hold.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Known {
+pub(crate) struct Cache {
     /// Lanes that may have runs. Other lanes have none.
     runs: BTreeSet<LaneId>,
     /// Lanes that may have releases. Other lanes have none.
     releases: BTreeSet<LaneId>,
     /// The latest entries that advanced the watermark, in order and without gaps.
     firings: VecDeque<Fired>,
-    pub ids: Ids,
+    pub ids: IdFilter,
 }
 
-impl Known {
+impl Cache {
     pub fn load(store: &dyn Read) -> Result<Self, StoreError> {
-        Ok(Known {
+        Ok(Cache {
             runs: lanes(store, keys::RUN)?,
             releases: lanes(store, keys::REL)?,
             firings: VecDeque::new(),
-            ids: Ids::load(store)?,
+            ids: IdFilter::load(store)?,
         })
     }
 
     /// Records that the lane may have runs.
-    pub fn has_runs(&mut self, lane: LaneId) {
+    pub fn record_run(&mut self, lane: LaneId) {
         self.runs.insert(lane);
     }
 
     /// Records that the lane may have releases.
-    pub fn has_releases(&mut self, lane: LaneId) {
+    pub fn record_release(&mut self, lane: LaneId) {
         self.releases.insert(lane);
     }
 
     /// Records an entry that advanced the watermark.
-    pub fn moved(&mut self, fired: Fired) {
+    pub fn record_firing(&mut self, fired: Fired) {
         if self.firings.len() == FIRINGS_MAX {
             self.firings.pop_front();
         }
@@ -108,23 +108,23 @@ mod tests {
 
     #[test]
     fn what_fired_is_the_first_entry_at_or_after_or_not_known() {
-        let mut known = Known::default();
-        let at = |known: &Known, due| known.fired(Timestamp::from_millis(due));
-        assert_eq!(at(&known, 0), None);
+        let mut cache = Cache::default();
+        let at = |cache: &Cache, due| cache.fired(Timestamp::from_millis(due));
+        assert_eq!(at(&cache, 0), None);
         for time in [10, 20, 30] {
-            known.moved(fired(time));
+            cache.record_firing(fired(time));
         }
         // An uncached entry may precede the first cached one.
-        assert_eq!(at(&known, 9), None);
+        assert_eq!(at(&cache, 9), None);
         for (due, time) in [(10, 10), (11, 20), (20, 20), (21, 30), (30, 30)] {
-            assert_eq!(at(&known, due), Some(fired(time)), "{due}");
+            assert_eq!(at(&cache, due), Some(fired(time)), "{due}");
         }
-        assert_eq!(at(&known, 31), None);
+        assert_eq!(at(&cache, 31), None);
         for time in 0..FIRINGS_MAX as u64 - 1 {
-            known.moved(fired(31 + time));
+            cache.record_firing(fired(31 + time));
         }
-        assert_eq!(known.firings.len(), FIRINGS_MAX);
-        assert_eq!((at(&known, 29), at(&known, 30)), (None, Some(fired(30))));
+        assert_eq!(cache.firings.len(), FIRINGS_MAX);
+        assert_eq!((at(&cache, 29), at(&cache, 30)), (None, Some(fired(30))));
     }
 
     #[test]
@@ -136,8 +136,8 @@ mod tests {
         let run = |lane, index| put(keys::run(lane, Timestamp::from_millis(5), index, index).to_vec());
         store.write(vec![run(first, 1), run(first, 2), run(third, 3)]);
         store.write(vec![put(keys::released(second, Position::MIN).to_vec())]);
-        let known = Known::load(&store).expect("readable");
-        assert_eq!([first, second, third].map(|lane| known.without_runs(lane)), [false, true, false]);
-        assert_eq!([first, second, third].map(|lane| known.without_releases(lane)), [true, false, true]);
+        let cache = Cache::load(&store).expect("readable");
+        assert_eq!([first, second, third].map(|lane| cache.without_runs(lane)), [false, true, false]);
+        assert_eq!([first, second, third].map(|lane| cache.without_releases(lane)), [true, false, true]);
     }
 }

@@ -32,7 +32,7 @@ pub(super) struct Member {
     /// Number of shards that it owns.
     pub owned: u32,
     /// The value of `owned` that was last sent to the executor.
-    pub told: Option<u32>,
+    pub announced: Option<u32>,
     /// Since when rows have been waiting for it while it has no credit.
     pub behind_since: Option<Uptime>,
     seed: u64,
@@ -61,7 +61,7 @@ impl Shards {
 
     /// Returns the index of the member that gets an attempt, counted from 1. The shard's owner gets the first attempt,
     /// and then the members take turns. So no executor gets two attempts in a row unless it is the only one.
-    pub fn maker(&self, shard: u16, attempt: u32) -> Option<usize> {
+    pub fn assignee(&self, shard: u16, attempt: u32) -> Option<usize> {
         let owner = self.owner(shard)?;
         let turn = attempt.saturating_sub(1) as usize % self.members.len();
         let Some(turn) = turn.checked_sub(1) else { return Some(owner) };
@@ -88,9 +88,10 @@ impl Shards {
         self.version += 1;
         for (session, name) in executors {
             let before = before.iter().find(|member| member.session == session);
-            let (told, behind_since) = before.map_or((None, None), |member| (member.told, member.behind_since));
+            let (announced, behind_since) =
+                before.map_or((None, None), |member| (member.announced, member.behind_since));
             let seed = fnv(name.as_bytes());
-            self.members.push(Member { session, owned: 0, told, behind_since, seed });
+            self.members.push(Member { session, owned: 0, announced, behind_since, seed });
         }
         if self.members.is_empty() {
             return;
@@ -158,13 +159,13 @@ mod tests {
         let shards = shared(&["a", "b", "c"]);
         let mut seconds = [0; 3];
         for shard in 0..SHARDS {
-            let makers = [1, 2, 3, 4].map(|attempt| shards.maker(shard, attempt).unwrap());
-            assert_eq!((makers[0], makers[0]), (shards.owner(shard).unwrap(), makers[3]));
-            assert_eq!(makers[0] + makers[1] + makers[2], 3, "each has its turn: {makers:?}");
-            seconds[makers[1]] += 1;
+            let assignees = [1, 2, 3, 4].map(|attempt| shards.assignee(shard, attempt).unwrap());
+            assert_eq!((assignees[0], assignees[0]), (shards.owner(shard).unwrap(), assignees[3]));
+            assert_eq!(assignees[0] + assignees[1] + assignees[2], 3, "each has its turn: {assignees:?}");
+            seconds[assignees[1]] += 1;
         }
         assert!(seconds.iter().all(|count| (250..450).contains(count)), "{seconds:?}");
-        assert_eq!(shared(&["a"]).maker(5, 2), Some(0));
+        assert_eq!(shared(&["a"]).assignee(5, 2), Some(0));
     }
 
     /// Executors keep caches by shard, so the hash must stay the same across releases.

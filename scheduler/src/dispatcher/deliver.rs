@@ -81,7 +81,7 @@ impl Dispatcher {
         self.stall_at = None;
         self.graced = false;
         if self.undecided >= self.config.undecided_max {
-            self.blame(Cause::Undecided);
+            self.record_cause(Cause::Undecided);
             return Ok(false);
         }
         self.round += 1;
@@ -207,11 +207,12 @@ impl Dispatcher {
             }
             self.graced |= graced;
             if heads.is_empty() && !read {
-                if visit.now.up < self.grace_end || !topic.relieve(visit.lanes, &rooms, visit.now.up, self.config.stall)
+                if visit.now.up < self.grace_end
+                    || !topic.rebalance(visit.lanes, &rooms, visit.now.up, self.config.stall)
                 {
                     break;
                 }
-                self.untold.insert(id);
+                self.unannounced.insert(id);
                 // Rows of other priorities may have moved too.
                 self.stall_at = Some(visit.now.up);
             }
@@ -309,7 +310,7 @@ impl Dispatcher {
         }
         let mut stalled = Vec::new();
         if taken < max {
-            let behind = topic.look_behind(&rooms, visit.now.up, self.config.stall);
+            let behind = topic.track_waiting(&rooms, visit.now.up, self.config.stall);
             self.stall_at = earlier(self.stall_at, behind);
             for &place in visit.lanes {
                 self.stall_at = earlier(
@@ -345,7 +346,7 @@ impl Dispatcher {
     }
 
     /// Records on every lane why nothing was delivered.
-    fn blame(&mut self, cause: Cause) {
+    fn record_cause(&mut self, cause: Cause) {
         for topic in self.topics.values_mut() {
             for place in 0..topic.lanes.len() {
                 topic.note(place, cause);

@@ -149,11 +149,11 @@ impl Lane {
 
     pub fn pop(&mut self, member: usize) -> Option<Row> {
         let row = self.queues.get_mut(member)?.pop_front()?;
-        self.ready_no_more(&row);
+        self.uncount_ready(&row);
         Some(row)
     }
 
-    fn ready_no_more(&mut self, row: &Row) {
+    fn uncount_ready(&mut self, row: &Row) {
         self.ready -= 1;
         self.ready_bytes -= row.value.len();
         if let Some(hot) = self.hot.get_mut(&row.shard) {
@@ -188,7 +188,7 @@ impl Lane {
             if let Ok(place) = queue.binary_search_by_key(&position, |row| row.position)
                 && let Some(row) = queue.remove(place)
             {
-                self.ready_no_more(&row);
+                self.uncount_ready(&row);
                 return true;
             }
         }
@@ -232,16 +232,16 @@ impl Lane {
             return;
         }
         for row in rows {
-            if let Some(maker) = self.maker(&row, shards) {
-                self.queues[maker].push_back(row);
+            if let Some(assignee) = self.assignee(&row, shards) {
+                self.queues[assignee].push_back(row);
             }
         }
     }
 
     /// Returns the member that gets a row. Retries are not ordered by shard, so they rotate among the members.
-    fn maker(&self, row: &Row, shards: &Shards) -> Option<usize> {
+    fn assignee(&self, row: &Row, shards: &Shards) -> Option<usize> {
         match self.id.class() {
-            Class::Retry => shards.maker(row.shard, row.turn()),
+            Class::Retry => shards.assignee(row.shard, row.turn()),
             _ => shards.owner(row.shard),
         }
     }
@@ -316,7 +316,7 @@ impl Lane {
         if row.position < self.known_until && known() {
             return;
         }
-        let Some(queue) = self.maker(&row, shards).and_then(|maker| self.queues.get_mut(maker)) else {
+        let Some(queue) = self.assignee(&row, shards).and_then(|assignee| self.queues.get_mut(assignee)) else {
             return;
         };
         let (shard, bytes) = (row.shard, row.value.len());

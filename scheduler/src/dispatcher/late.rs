@@ -272,16 +272,16 @@ impl Lateness {
 
 /// Facts about an attempt that are still needed when its outcome is decided. Its lease is gone by then.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct About {
+pub(super) struct AttemptInfo {
     lane: LaneId,
     /// For a first attempt, whether it was dispatched late. `None` for other attempts.
     first: Option<bool>,
 }
 
-impl About {
+impl AttemptInfo {
     pub fn of(held: &Held) -> Self {
         let first = held.attempt == 1 && held.lane.class() != Class::Retry;
-        About { lane: held.lane, first: first.then_some(held.late) }
+        AttemptInfo { lane: held.lane, first: first.then_some(held.late) }
     }
 }
 
@@ -294,8 +294,8 @@ impl Dispatcher {
     /// Returns the events recorded since the last call. Their memory is bounded, so calling this is optional.
     pub fn take_noted(&mut self) -> Option<Noted> {
         let noted = &mut self.lateness.noted;
-        let told = noted.late.is_empty() && noted.leases_expired == 0;
-        if told { None } else { Some(std::mem::take(noted)) }
+        let is_empty = noted.late.is_empty() && noted.leases_expired == 0;
+        if is_empty { None } else { Some(std::mem::take(noted)) }
     }
 
     /// Counts a lease in this namespace that expired or was lost.
@@ -306,35 +306,35 @@ impl Dispatcher {
     }
 
     /// Records the lateness of a trigger that was completed individually, not in a run.
-    pub(super) fn completed_alone(
+    pub(super) fn completed_individually(
         &mut self,
-        about: About,
+        attempt_info: AttemptInfo,
         id: &str,
         generation: Generation,
         due: Timestamp,
         time: Timestamp,
     ) {
         let failed = self.lateness.failed.remove(&generation);
-        let counted = about.first.or(failed.map(|failed| failed.counted)).unwrap_or(false);
+        let counted = attempt_info.first.or(failed.map(|failed| failed.counted)).unwrap_or(false);
         if counted || !self.lateness.is_late(time.since(due)) {
             return;
         }
-        let detail = match (about.first, failed) {
+        let detail = match (attempt_info.first, failed) {
             (Some(_), _) => "slow",
             (None, Some(Failed { expired: true, .. })) => "lease expired",
             (None, _) => "retried",
         };
-        if let Some(topic) = self.topics.get(&about.lane.topic()) {
+        if let Some(topic) = self.topics.get(&attempt_info.lane.topic()) {
             self.lateness.late_completion(&topic.info, id.into(), due, time, detail);
         }
     }
 
-    pub(super) fn attempt_failed(&mut self, about: About, generation: Generation, expired: bool) {
-        self.lateness.attempt_failed(generation, about.first, expired);
+    pub(super) fn attempt_failed(&mut self, attempt_info: AttemptInfo, generation: Generation, expired: bool) {
+        self.lateness.attempt_failed(generation, attempt_info.first, expired);
     }
 
     /// Forgets a trigger that has become a dead letter.
-    pub(super) fn gave_up(&mut self, generation: Generation) {
+    pub(super) fn dead_lettered(&mut self, generation: Generation) {
         self.lateness.failed.remove(&generation);
     }
 }
@@ -364,7 +364,7 @@ mod tests {
 
     /// Fails if `stretches` omits the time without a leader, which would then count as a slow log.
     #[test]
-    fn due_while_nobody_led() {
+    fn due_while_there_was_no_leader() {
         let facts =
             FirstDelivery { silence: (at(9_900), at(12_000)), fired: at(12_010), delivered: at(12_400), ..IN_TIME };
         assert_eq!(cause(facts), ("no_leader", "no leader"));
@@ -409,7 +409,7 @@ mod tests {
 
     /// Fails if a missing executor is attributed to the dispatch queue.
     #[test]
-    fn nobody_took_it() {
+    fn no_executor_took_it() {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
         assert_eq!(cause(FirstDelivery { waited: Some(Cause::NoExecutor), ..facts }), ("no_credit", "no executor"));
         assert_eq!(cause(FirstDelivery { waited: Some(Cause::NoCredit), ..facts }), ("no_credit", "busy"));
@@ -425,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn lateness_records_are_bounded() {
         let term = super::super::Term { epoch: 1, term: 1, first_index: 1, watermark: at(0) };
         let mut lateness = Lateness::new(&super::super::Config::default(), term, at(0));
         let settings = crate::command::TopicSettings::default();

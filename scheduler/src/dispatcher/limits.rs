@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_when_it_holds_a_trigger() {
+    fn ready_at_is_when_the_bucket_holds_a_trigger() {
         let mut bucket = Bucket::new(Uptime::from_millis(5));
         bucket.take(1);
         assert_eq!(bucket.ready_at(3_000), Uptime::from_millis(5 + 334));

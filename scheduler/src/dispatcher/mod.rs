@@ -94,7 +94,7 @@ pub struct Dispatcher {
     undecided: usize,
     results: BTreeMap<Origin, Vec<OutcomeResult>>,
     /// Topics whose executors must be notified of their number of shards.
-    untold: BTreeSet<TopicId>,
+    unannounced: BTreeSet<TopicId>,
     /// Sessions with deliveries in their outbox.
     touched: BTreeSet<SessionId>,
     /// Lanes with successes to be merged.
@@ -216,7 +216,7 @@ impl Dispatcher {
             repeats: VecDeque::new(),
             undecided: 0,
             results: BTreeMap::new(),
-            untold: BTreeSet::new(),
+            unannounced: BTreeSet::new(),
             touched: BTreeSet::new(),
             run_lanes: BTreeSet::new(),
             ended_lanes: BTreeSet::new(),
@@ -318,7 +318,7 @@ impl Dispatcher {
         self.ready_bytes -= topic.lanes.iter().map(|lane| lane.ready_bytes).sum::<usize>();
         self.run_lanes.retain(|lane| lane.topic() != id);
         self.ended_lanes.retain(|lane| lane.topic() != id);
-        self.untold.remove(&id);
+        self.unannounced.remove(&id);
     }
 
     /// Sets the stored marks of a lane. Call it at the start and whenever they change. Lanes of unknown topics are
@@ -399,7 +399,7 @@ impl Dispatcher {
     /// cannot be read, the actions appended so far are still valid, and no row is lost.
     pub fn poll(&mut self, now: Now, source: &dyn RowSource, actions: &mut Vec<Action>) -> Result<bool, StoreError> {
         self.expire(now);
-        self.tell(actions);
+        self.announce_assignments(actions);
         let limited = self.release(now.up, source);
         let delivered = limited.and_then(|()| self.deliver(now, source, actions));
         self.send(actions);
@@ -421,15 +421,15 @@ impl Dispatcher {
     }
 
     /// Notifies executors whose number of shards has changed.
-    fn tell(&mut self, actions: &mut Vec<Action>) {
-        for id in std::mem::take(&mut self.untold) {
+    fn announce_assignments(&mut self, actions: &mut Vec<Action>) {
+        for id in std::mem::take(&mut self.unannounced) {
             let Some(topic) = self.topics.get_mut(&id) else {
                 continue;
             };
             let version = topic.shards.version;
             for member in topic.shards.members_mut() {
-                if member.told != Some(member.owned) {
-                    member.told = Some(member.owned);
+                if member.announced != Some(member.owned) {
+                    member.announced = Some(member.owned);
                     let (session, owned, topic) = (member.session, member.owned, topic.info.name.clone());
                     actions.push(Action::Assigned { session, topic, owned, version });
                 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Dispatcher;
 use super::floors::Removal;
-use super::late::About;
+use super::late::AttemptInfo;
 use super::leases::{Held, Phase};
 use super::types::{Action, Decision, Done, Origin, Outcome, OutcomeResult, Ticket, Verdict};
 use super::withdraw::Withdrawal;
@@ -36,7 +36,12 @@ pub(super) enum Proposal {
     /// Merged successes of a lane, in order.
     Run { lane: LaneId, successes: Vec<Reported> },
     /// One command. `held` is the lease that it concerns, and `to` is the caller that waits for the verdict.
-    Single { command: Box<Kind>, held: Option<(Generation, Token)>, about: Option<About>, to: Option<(Origin, u64)> },
+    Single {
+        command: Box<Kind>,
+        held: Option<(Generation, Token)>,
+        attempt_info: Option<AttemptInfo>,
+        to: Option<(Origin, u64)>,
+    },
     /// A release of rows in a rate-limited lane.
     Release { lane: LaneId, to: Position, count: u64 },
     /// A removal of ended rows.
@@ -133,10 +138,10 @@ impl Dispatcher {
         };
         match proposal {
             Proposal::Run { lane, successes } => self.decided_run(now, lane, successes, index, time, &reply),
-            Proposal::Single { command, held, about, to } => {
+            Proposal::Single { command, held, attempt_info, to } => {
                 self.undecided -= 1;
-                if let (Some(about), Reply::Decided(receipt)) = (about, &reply) {
-                    self.decided_alone(about, &command, receipt);
+                if let (Some(attempt_info), Reply::Decided(receipt)) = (attempt_info, &reply) {
+                    self.decided_individually(attempt_info, &command, receipt);
                 }
                 let ended = matches!(reply, Reply::Decided(_) | Reply::Ended(_));
                 // If the business command of a success was rejected, nothing changed, and the executor decides what to
@@ -169,16 +174,16 @@ impl Dispatcher {
     }
 
     /// Updates the lateness records from the outcome of an attempt.
-    fn decided_alone(&mut self, about: About, command: &Kind, receipt: &Receipt) {
+    fn decided_individually(&mut self, attempt_info: AttemptInfo, command: &Kind, receipt: &Receipt) {
         let generation = receipt.generation;
         match (receipt.outcome, command) {
             (reply::Outcome::Completed, Kind::Complete(Complete { report: Some(report), .. })) => {
-                self.completed_alone(about, &report.id, generation, receipt.due, receipt.decided);
+                self.completed_individually(attempt_info, &report.id, generation, receipt.due, receipt.decided);
             }
             (reply::Outcome::Retrying, Kind::Retry(retry)) => {
-                self.attempt_failed(about, generation, retry.lease_expired);
+                self.attempt_failed(attempt_info, generation, retry.lease_expired);
             }
-            _ => self.gave_up(generation),
+            _ => self.dead_lettered(generation),
         }
     }
 
@@ -324,9 +329,9 @@ impl Dispatcher {
     pub(super) fn propose_single(&mut self, command: Kind, held: Option<Generation>, to: Option<(Origin, u64)>) {
         self.undecided += 1;
         let held = held.and_then(|generation| Some((generation, self.leases.get(generation)?)));
-        let about = held.map(|(_, held)| About::of(held));
+        let attempt_info = held.map(|(_, held)| AttemptInfo::of(held));
         let held = held.map(|(generation, held)| (generation, held.token));
-        self.propose(command.clone(), Proposal::Single { command: Box::new(command), held, about, to });
+        self.propose(command.clone(), Proposal::Single { command: Box::new(command), held, attempt_info, to });
     }
 
     pub(super) fn propose(&mut self, command: Kind, proposal: Proposal) {

@@ -18,7 +18,7 @@ struct Moves {
 impl TopicState {
     /// Records which members have waiting rows but no credit. Returns when the next of them is due for rebalancing, if
     /// any member has credit.
-    pub(super) fn look_behind(&mut self, rooms: &[u32], now: Uptime, stall: Delay) -> Option<Uptime> {
+    pub(super) fn track_waiting(&mut self, rooms: &[u32], now: Uptime, stall: Delay) -> Option<Uptime> {
         let mut next = None;
         for (place, &room) in rooms.iter().enumerate() {
             let behind = room == 0 && self.lanes.iter().any(|lane| lane.head(place).is_some());
@@ -32,7 +32,7 @@ impl TopicState {
 
     /// Moves rows of these lanes from executors that have long been without credit to idle ones. A shard moves as a
     /// whole, once none of its work is in flight. Retries move individually. Returns whether anything moved.
-    pub(super) fn relieve(&mut self, lanes: &[usize], rooms: &[u32], now: Uptime, stall: Delay) -> bool {
+    pub(super) fn rebalance(&mut self, lanes: &[usize], rooms: &[u32], now: Uptime, stall: Delay) -> bool {
         let mut rooms = rooms.to_vec();
         let mut moved = false;
         for from in 0..rooms.len() {
@@ -66,7 +66,7 @@ impl TopicState {
                     return moves;
                 }
                 let to = if lane.id.class() == Class::Retry {
-                    let to = self.other_maker(row, rooms);
+                    let to = self.other_assignee(row, rooms);
                     moves.retries.extend(to.map(|to| (row.position, to)));
                     to
                 } else if let Some(&to) = moves.shards.get(&row.shard) {
@@ -87,8 +87,9 @@ impl TopicState {
     }
 
     /// Returns the next member in the rotation that has credit, excluding the one that made the previous attempt.
-    fn other_maker(&self, row: &Row, rooms: &[u32]) -> Option<usize> {
-        let mut turns = (0..rooms.len() as u32 - 1).filter_map(|turn| self.shards.maker(row.shard, row.turn() + turn));
+    fn other_assignee(&self, row: &Row, rooms: &[u32]) -> Option<usize> {
+        let mut turns =
+            (0..rooms.len() as u32 - 1).filter_map(|turn| self.shards.assignee(row.shard, row.turn() + turn));
         turns.find(|&to| rooms[to] > 0)
     }
 }

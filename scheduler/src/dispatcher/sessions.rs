@@ -324,6 +324,6 @@ impl Dispatcher {
         for lane in topic.lanes.iter_mut().filter(|lane| lane.backlog() && topic.shards.members().is_empty()) {
             lane.cause = Some(Cause::NoExecutor);
         }
-        self.untold.insert(id);
+        self.unannounced.insert(id);
     }
 }

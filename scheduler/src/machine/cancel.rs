@@ -6,13 +6,13 @@ use crate::command::Cancel;
 use crate::planted::{self, Bug};
 use crate::record::IdRecord;
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
-use crate::trigger_state::Standing;
+use crate::trigger_state::TriggerState;
 
 use super::context::Found;
-use super::idempotency::Asked;
-use super::{Step, Stop};
+use super::idempotency::RequestKind;
+use super::{ApplyContext, Stop};
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Cancels a trigger that has not fired. A due trigger in a paused or rate-limited lane has not fired until it is
     /// released.
     pub(crate) fn cancel(&mut self, command: Cancel) -> Result<Reply, Stop> {
@@ -21,7 +21,7 @@ impl Step<'_, '_> {
             &command.id,
             command.expected_generation,
             &command.request,
-            Asked::Cancel,
+            RequestKind::Cancel,
         )? {
             Ok(found) => found,
             Err(answered) => return Ok(Reply::Ended(answered)),
@@ -38,7 +38,7 @@ impl Step<'_, '_> {
             attempt: 0,
             token: None,
         };
-        self.remember(&mut record.tail, &command.request, Asked::Cancel, &receipt);
+        self.remember(&mut record.tail, &command.request, RequestKind::Cancel, &receipt);
         let lane = record.lane;
         self.remove_row(lane, record.position);
         self.end(found.hash, &command.id, record, lane, &receipt)?;
@@ -53,11 +53,11 @@ impl Step<'_, '_> {
         id: &str,
         expected_generation: u64,
         request: &Bytes,
-        asked: Asked,
+        kind: RequestKind,
     ) -> Result<Result<Found, Receipt>, Stop> {
         self.check_request(request)?;
         let found = self.find(namespace, id)?;
-        if let Some(answered) = self.recall(&found.record, request, asked)? {
+        if let Some(answered) = self.recall(&found.record, request, kind)? {
             return Ok(Err(answered));
         }
         expect(&found.record, expected_generation)?;
@@ -66,11 +66,11 @@ impl Step<'_, '_> {
 
     /// Returns the trigger, or a rejection if it has fired or ended.
     pub(super) fn waiting(&self, found: Found) -> Result<Found, Stop> {
-        match found.standing {
-            Standing::Scheduled => Ok(found),
-            Standing::Fired(_) if planted::is(Bug::CancelsFired) => Ok(found),
-            Standing::Fired(_) | Standing::Retrying => Err(Refusal::AlreadyFired(self.receipt(&found)?).into()),
-            Standing::Completed(_) | Standing::Dead | Standing::Ended => {
+        match found.state {
+            TriggerState::Scheduled => Ok(found),
+            TriggerState::Fired(_) if planted::is(Bug::CancelsFired) => Ok(found),
+            TriggerState::Fired(_) | TriggerState::Retrying => Err(Refusal::AlreadyFired(self.receipt(&found)?).into()),
+            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
                 Err(Refusal::AlreadyEnded(self.receipt(&found)?).into())
             }
         }

@@ -9,14 +9,14 @@ use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::record::{Remembered, StoredReceipt};
 use crate::reply::{Refusal, Reply};
-use crate::trigger_state::{Standing, scheduled_receipt};
+use crate::trigger_state::{TriggerState, scheduled_receipt};
 use crate::upgrade::LEVEL_CONTROL;
 
 use super::context::{Found, keep_origin};
-use super::idempotency::Asked;
-use super::{Step, Stop, check};
+use super::idempotency::RequestKind;
+use super::{ApplyContext, Stop, check};
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Creates a trigger, or applies `if_exists` to the existing one.
     pub(super) fn schedule_if(&mut self, found: Option<Found>, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         match (IfExists::try_from(command.if_exists), found) {
@@ -25,7 +25,7 @@ impl Step<'_, '_> {
                 self.create_or_replace(found, command, hash)
             }
             (Ok(IfExists::Keep), Some(found)) => self.keep(&found, &command),
-            (Ok(IfExists::Keep | IfExists::Same), found) => self.schedule_beside(found, command, hash, false),
+            (Ok(IfExists::Keep | IfExists::Same), found) => self.create_or_replay(found, command, hash, false),
             (Ok(IfExists::Restart) | Err(_), _) => {
                 Err(Refusal::Invalid { field: "if_exists", expected: "same, keep or replace" }.into())
             }
@@ -40,8 +40,8 @@ impl Step<'_, '_> {
 
     fn keep(&self, found: &Found, command: &Schedule) -> Result<Reply, Stop> {
         check::schedule(command, self.level)?;
-        let local = match found.standing {
-            Standing::Completed(_) | Standing::Ended => None,
+        let local = match found.state {
+            TriggerState::Completed(_) | TriggerState::Ended => None,
             _ => self.row(&found.record)?.1.local,
         };
         let replayed = found.record.fingerprint == command.fingerprint;
@@ -52,13 +52,13 @@ impl Step<'_, '_> {
         let (request, fingerprint) = (take(&mut command.request), command.fingerprint);
         self.check_request(&request)?;
         let reply = match found {
-            Some(found) => match self.recall_content(&found.record, &request, Asked::Replace, fingerprint)? {
+            Some(found) => match self.recall_content(&found.record, &request, RequestKind::Replace, fingerprint)? {
                 Some(first) => return Ok(first.scheduled_again(command.local)),
                 None => self.replace_found(found, command)?,
             },
-            None => self.schedule_beside(None, command, hash, false)?,
+            None => self.create_or_replay(None, command, hash, false)?,
         };
-        self.remember_content(hash, &request, Asked::Replace, fingerprint, &reply)?;
+        self.remember_content(hash, &request, RequestKind::Replace, fingerprint, &reply)?;
         Ok(reply)
     }
 
@@ -66,7 +66,7 @@ impl Step<'_, '_> {
     /// request may still arrive.
     fn replace_found(&mut self, found: Found, mut command: Schedule) -> Result<Reply, Stop> {
         let (class, when) = check::schedule(&command, self.level)?;
-        let has_ended = matches!(found.standing, Standing::Completed(_) | Standing::Dead | Standing::Ended);
+        let has_ended = matches!(found.state, TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended);
         let restarts = has_ended && command.if_exists() == IfExists::Restart && self.level >= LEVEL_CONTROL;
         let hash = found.hash;
         let mut record = if restarts { self.retire(&command.id, found)? } else { self.waiting(found)?.record };
@@ -85,7 +85,7 @@ impl Step<'_, '_> {
         if !restarts {
             self.remove_row(record.lane, before);
         }
-        self.new_version(hash, &command.id, record, trigger, lane, due, &Bytes::new(), Asked::Replace)?;
+        self.new_version(hash, &command.id, record, trigger, lane, due, &Bytes::new(), RequestKind::Replace)?;
         self.changed(&command.namespace, &command.id);
         Ok(Reply::Existed { receipt, replayed: false, local: command.local })
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::cache::Known;
+use crate::cache::Cache;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::overlay::{self, Overlay};
@@ -13,15 +13,15 @@ use crate::reply::{Effect, Receipt, Refusal};
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
-use crate::trigger_state::{self, Facts, Standing};
+use crate::trigger_state::{self, PartitionState, TriggerState};
 
 use super::Stop;
 
 /// The context of the entry that is being applied.
-pub(crate) struct Step<'s, 'o> {
+pub(crate) struct ApplyContext<'s, 'o> {
     pub overlay: &'s mut Overlay<'o>,
     pub topics: &'s mut Topics,
-    pub known: &'s mut Known,
+    pub cache: &'s mut Cache,
     pub now: Timestamp,
     pub index: u64,
     /// The feature level in force.
@@ -46,20 +46,20 @@ pub(super) struct Savepoint {
 pub(super) struct Found {
     pub hash: IdHash,
     pub record: IdRecord,
-    pub standing: Standing,
+    pub state: TriggerState,
 }
 
-impl<'s, 'o> Step<'s, 'o> {
+impl<'s, 'o> ApplyContext<'s, 'o> {
     pub fn new(
         overlay: &'s mut Overlay<'o>,
         topics: &'s mut Topics,
-        known: &'s mut Known,
+        cache: &'s mut Cache,
         effects: &'s mut Vec<Effect>,
         now: Timestamp,
         index: u64,
         level: u32,
     ) -> Self {
-        Step { overlay, topics, known, now, index, level, effects, place: 0, next_place: 0, reserved: 0 }
+        ApplyContext { overlay, topics, cache, now, index, level, effects, place: 0, next_place: 0, reserved: 0 }
     }
 
     /// Begins the next command. `reserved` is the number of commands that follow it.
@@ -133,7 +133,7 @@ impl<'s, 'o> Step<'s, 'o> {
 
     /// Returns an id's row and its trigger's state, or `None` if the id does not exist or its retention has passed.
     pub(super) fn lookup(&self, hash: IdHash) -> Result<Option<Found>, StoreError> {
-        if self.known.ids.is_new(hash) {
+        if self.cache.ids.is_new(hash) {
             return Ok(None);
         }
         self.found(hash, self.overlay.get(&keys::id(hash))?)
@@ -148,9 +148,10 @@ impl<'s, 'o> Step<'s, 'o> {
     fn found(&self, hash: IdHash, value: Option<Bytes>) -> Result<Option<Found>, StoreError> {
         let Some(value) = value else { return Ok(None) };
         let record = IdRecord::decode(&value)?;
-        let facts = Facts { watermark: self.now, lane: self.topics.lane(record.lane), known: Some(self.known) };
-        let standing = trigger_state::standing(self.overlay, facts, &record)?;
-        Ok(standing.map(|standing| Found { hash, record, standing }))
+        let partition =
+            PartitionState { watermark: self.now, lane: self.topics.lane(record.lane), cache: Some(self.cache) };
+        let state = trigger_state::state_of(self.overlay, partition, &record)?;
+        Ok(state.map(|state| Found { hash, record, state }))
     }
 
     /// Returns the trigger with this id, or rejects the command with `NotFound`.
@@ -161,16 +162,17 @@ impl<'s, 'o> Step<'s, 'o> {
     /// Returns whether a trigger has ended or is a dead letter, or `None` if it does not exist.
     pub(crate) fn has_ended(&self, namespace: &str, id: &str) -> Result<Option<bool>, StoreError> {
         let found = self.lookup(IdHash::of(namespace, id))?;
-        Ok(found.map(|found| matches!(found.standing, Standing::Completed(_) | Standing::Dead | Standing::Ended)))
+        Ok(found
+            .map(|found| matches!(found.state, TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended)))
     }
 
     /// Returns whether a trigger is in the dead lane.
     pub(crate) fn is_dead_letter(&self, namespace: &str, id: &str) -> Result<bool, StoreError> {
-        Ok(self.lookup(IdHash::of(namespace, id))?.is_some_and(|found| matches!(found.standing, Standing::Dead)))
+        Ok(self.lookup(IdHash::of(namespace, id))?.is_some_and(|found| matches!(found.state, TriggerState::Dead)))
     }
 
     pub(super) fn receipt(&self, found: &Found) -> Result<Receipt, StoreError> {
-        trigger_state::receipt(self.overlay, &found.record, &found.standing)
+        trigger_state::receipt(self.overlay, &found.record, &found.state)
     }
 
     pub(super) fn row(&self, record: &IdRecord) -> Result<(String, Trigger), StoreError> {
@@ -205,7 +207,7 @@ impl<'s, 'o> Step<'s, 'o> {
     }
 
     pub(super) fn put_id(&mut self, hash: IdHash, record: &IdRecord) {
-        self.known.ids.insert(hash);
+        self.cache.ids.insert(hash);
         self.overlay.put(&keys::id(hash), record.encode());
     }
 

@@ -6,14 +6,14 @@ use crate::command::{Drop, Requeue};
 use crate::lane::{Class, LaneId};
 use crate::record::{Progress, Trigger, corrupt};
 use crate::reply::{Outcome, Receipt, Refusal, Reply};
-use crate::trigger_state::{self, Standing};
+use crate::trigger_state::{self, TriggerState};
 use crate::upgrade::LEVEL_CONTROL;
 
 use super::cancel::expect;
 use super::context::Found;
-use super::idempotency::Asked;
+use super::idempotency::RequestKind;
 use super::schedule::Due;
-use super::{Step, Stop};
+use super::{ApplyContext, Stop};
 
 /// A dead letter and the contents of its row.
 struct DeadLetter {
@@ -25,7 +25,7 @@ struct DeadLetter {
     lane: LaneId,
 }
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Requeues a dead letter as a new generation that is due now, with its attempt count reset.
     pub(super) fn requeue(&mut self, command: Requeue) -> Result<Reply, Stop> {
         let letter = match self.dead_letter(
@@ -33,7 +33,7 @@ impl Step<'_, '_> {
             &command.id,
             command.expected_generation,
             &command.request,
-            Asked::Requeue,
+            RequestKind::Requeue,
         )? {
             Ok(letter) => letter,
             Err(answered) => return Ok(Reply::Moved(answered)),
@@ -45,8 +45,16 @@ impl Step<'_, '_> {
         }
         self.remove_row(found.record.lane, found.record.position);
         let due = Due { due: self.now, requested_plus_one: 0 };
-        let receipt =
-            self.new_version(found.hash, &id, found.record, trigger, lane, due, &command.request, Asked::Requeue)?;
+        let receipt = self.new_version(
+            found.hash,
+            &id,
+            found.record,
+            trigger,
+            lane,
+            due,
+            &command.request,
+            RequestKind::Requeue,
+        )?;
         self.changed(&command.namespace, &id);
         Ok(Reply::Moved(receipt))
     }
@@ -59,7 +67,7 @@ impl Step<'_, '_> {
             &command.id,
             command.expected_generation,
             &command.request,
-            Asked::Drop,
+            RequestKind::Drop,
         )? {
             Ok(letter) => letter,
             Err(answered) => return Ok(Reply::Ended(answered)),
@@ -68,7 +76,7 @@ impl Step<'_, '_> {
         let mut record = found.record;
         let died = trigger_state::progress_receipt(record.position, &progress, Outcome::DeadLettered);
         let receipt = Receipt { log_index: self.index, decided: self.now, ..died };
-        self.remember(&mut record.tail, &command.request, Asked::Drop, &receipt);
+        self.remember(&mut record.tail, &command.request, RequestKind::Drop, &receipt);
         self.remove_row(record.lane, record.position);
         self.end(found.hash, &id, record, lane, &receipt)?;
         self.changed(&command.namespace, &id);
@@ -81,15 +89,15 @@ impl Step<'_, '_> {
         id: &str,
         expected_generation: u64,
         request: &Bytes,
-        asked: Asked,
+        kind: RequestKind,
     ) -> Result<Result<DeadLetter, Receipt>, Stop> {
         self.check_request(request)?;
         let found = self.find(namespace, id)?;
-        if let Some(answered) = self.recall(&found.record, request, asked)? {
+        if let Some(answered) = self.recall(&found.record, request, kind)? {
             return Ok(Err(answered));
         }
         expect(&found.record, expected_generation)?;
-        if !matches!(found.standing, Standing::Dead) {
+        if !matches!(found.state, TriggerState::Dead) {
             return Err(Refusal::NotDeadLettered(self.receipt(&found)?).into());
         }
         let (id, trigger) = self.row(&found.record)?;

@@ -16,7 +16,7 @@ use crate::reply::Reply;
 use crate::trigger_state::scheduled_receipt;
 use crate::upgrade::LEVEL_CORRECTED;
 
-use super::{Step, check};
+use super::{ApplyContext, check};
 
 /// The difference between the encoded field keys: shard key, payload and labels are fields 4 to 6 of a command, and
 /// fields 1 to 3 of a row.
@@ -85,11 +85,11 @@ impl<'a> Plain<'a> {
     }
 }
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Creates the trigger. Returns `None` and writes nothing if the id may be taken, the topic is new, or the due time
     /// is beyond the horizon.
     pub(super) fn schedule_plain(&mut self, plain: &Plain<'_>) -> Option<Reply> {
-        if !self.known.ids.is_new(plain.hash) {
+        if !self.cache.ids.is_new(plain.hash) {
             return None;
         }
         let lane = LaneId::new(self.topics.find(plain.namespace, plain.topic)?.id, plain.class);

@@ -14,7 +14,7 @@ use crate::store::Read;
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_CORRECTED;
 
-use super::{REQUEST_WINDOW, Step, Stop};
+use super::{ApplyContext, REQUEST_WINDOW, Stop};
 
 /// Maximum number of requests remembered per id. They take about 3 KiB.
 pub(crate) const REMEMBERED_MAX: usize = 32;
@@ -26,7 +26,7 @@ const REQUEST_BYTES: usize = 16;
 
 /// Commands that take a request id, by their number in [`Kind`](crate::command::Kind).
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Asked {
+pub(super) enum RequestKind {
     Replace = 1,
     Cancel = 2,
     Reschedule = 3,
@@ -39,16 +39,16 @@ pub(super) enum Asked {
 }
 
 /// The original reply to a request.
-pub(super) struct FirstAnswer {
+pub(super) struct FirstReply {
     pub receipt: Receipt,
     /// Whether the request was a Schedule that kept or replaced a trigger.
     pub existed: bool,
 }
 
-impl FirstAnswer {
-    pub fn of(remembered: &Remembered) -> Result<FirstAnswer, Stop> {
+impl FirstReply {
+    pub fn of(remembered: &Remembered) -> Result<FirstReply, Stop> {
         let stored = remembered.receipt.as_ref().ok_or_else(|| corrupt("id"))?;
-        Ok(FirstAnswer { receipt: stored.receipt()?, existed: remembered.existed })
+        Ok(FirstReply { receipt: stored.receipt()?, existed: remembered.existed })
     }
 
     /// Returns the reply to a duplicate Schedule.
@@ -78,7 +78,7 @@ fn decided(remembered: &Remembered) -> Timestamp {
     Timestamp::from_millis(remembered.receipt.as_ref().map_or(0, |receipt| receipt.decided).max(remembered.asked_ms))
 }
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Rejects a request id that is malformed, or so old that its reply may have been forgotten.
     pub(super) fn check_request(&self, request: &[u8]) -> Result<(), Stop> {
         match time_of(request) {
@@ -95,8 +95,8 @@ impl Step<'_, '_> {
     }
 
     /// Returns the original receipt if the request is a duplicate.
-    pub(super) fn recall(&self, record: &IdRecord, request: &[u8], asked: Asked) -> Result<Option<Receipt>, Stop> {
-        Ok(self.recall_content(record, request, asked, 0)?.map(|first| first.receipt))
+    pub(super) fn recall(&self, record: &IdRecord, request: &[u8], kind: RequestKind) -> Result<Option<Receipt>, Stop> {
+        Ok(self.recall_content(record, request, kind, 0)?.map(|first| first.receipt))
     }
 
     /// Like [`recall`](Self::recall), for a request with content. Different content under the same request id is
@@ -105,9 +105,9 @@ impl Step<'_, '_> {
         &self,
         record: &IdRecord,
         request: &[u8],
-        asked: Asked,
+        kind: RequestKind,
         fingerprint: u64,
-    ) -> Result<Option<FirstAnswer>, Stop> {
+    ) -> Result<Option<FirstReply>, Stop> {
         if request.is_empty() {
             return Ok(None);
         }
@@ -117,10 +117,10 @@ impl Step<'_, '_> {
             let forgotten = time_of(request).is_some_and(|time| time.as_millis() < record.tail.forgotten_before_ms);
             return if forgotten { Err(too_old()) } else { Ok(None) };
         };
-        if remembered.kind != asked as u32 || remembered.fingerprint != fingerprint {
+        if remembered.kind != kind as u32 || remembered.fingerprint != fingerprint {
             return Err(Refusal::Invalid { field: "request_id", expected: "one that no other command has used" }.into());
         }
-        FirstAnswer::of(remembered).map(Some)
+        FirstReply::of(remembered).map(Some)
     }
 
     /// Stores the reply to a request with content, in the id row that the request has just used.
@@ -128,7 +128,7 @@ impl Step<'_, '_> {
         &mut self,
         hash: IdHash,
         request: &Bytes,
-        asked: Asked,
+        kind: RequestKind,
         fingerprint: u64,
         reply: &Reply,
     ) -> Result<(), Stop> {
@@ -141,7 +141,7 @@ impl Step<'_, '_> {
             other => return Err(Stop::Halt(format!("{other:?} is no answer about one trigger"))),
         };
         let mut record = IdRecord::decode(&self.overlay.get(&keys::id(hash))?.ok_or_else(|| corrupt("id"))?)?;
-        self.remember(&mut record.tail, request, asked, receipt);
+        self.remember(&mut record.tail, request, kind, receipt);
         if let Some(newest) = record.tail.requests.last_mut() {
             (newest.fingerprint, newest.existed) = (fingerprint, existed);
             newest.asked_ms = self.now.as_millis();
@@ -151,7 +151,7 @@ impl Step<'_, '_> {
     }
 
     /// Stores the reply to a request, evicting the oldest one if necessary.
-    pub(super) fn remember(&self, tail: &mut Tail, request: &Bytes, asked: Asked, receipt: &Receipt) {
+    pub(super) fn remember(&self, tail: &mut Tail, request: &Bytes, kind: RequestKind, receipt: &Receipt) {
         if request.is_empty() {
             return;
         }
@@ -169,7 +169,7 @@ impl Step<'_, '_> {
         let receipt = Some(StoredReceipt::from(receipt));
         // Copied, because the command's bytes share the memory of the whole entry.
         let request = Bytes::copy_from_slice(request);
-        tail.requests.push(Remembered { request, kind: asked as u32, receipt, ..Remembered::default() });
+        tail.requests.push(Remembered { request, kind: kind as u32, receipt, ..Remembered::default() });
     }
 
     /// Returns whether the deduplication window of this request has passed.

@@ -29,7 +29,7 @@ mod transact;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::cache::Known;
+use crate::cache::Cache;
 use crate::command::{Command, Kind, Report};
 use crate::domain::{Domain, DomainContext, DomainError, NoDomain};
 use crate::keys::{self, IdHash};
@@ -43,7 +43,7 @@ use crate::time::{Delay, Timestamp};
 use crate::topics::Topics;
 use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED, LEVEL_FIRST};
 
-pub(crate) use context::Step;
+pub(crate) use context::ApplyContext;
 use fast_path::Plain;
 
 /// The highest [`Entry::level`](crate::command::Entry::level) that this build can apply. It writes at this level once
@@ -77,7 +77,7 @@ pub struct Machine<D: Domain = NoDomain> {
     build: u32,
     meta: Meta,
     topics: Topics,
-    known: Known,
+    cache: Cache,
 }
 
 /// The result of applying one entry, apart from the writes in the overlay.
@@ -151,7 +151,7 @@ impl<D: Domain> Machine<D> {
 
     /// Like [`Machine::new`], but acts as a build with this feature level. For tests of clusters with mixed versions.
     pub fn of_build(domain: D, level: u32) -> Self {
-        Machine { domain, build: level, meta: Meta::first(), topics: Topics::default(), known: Known::default() }
+        Machine { domain, build: level, meta: Meta::first(), topics: Topics::default(), cache: Cache::default() }
     }
 
     /// Creates the machine of a partition from its rows.
@@ -171,7 +171,7 @@ impl<D: Domain> Machine<D> {
         }
         self.meta = meta;
         self.topics = Topics::load(store)?;
-        self.known = Known::load(store)?;
+        self.cache = Cache::load(store)?;
         Ok(())
     }
 
@@ -226,7 +226,7 @@ impl<D: Domain> Machine<D> {
         self.meta.feature_level = before.feature_level.max(entry.level);
         if now > before.watermark() || before.applied == 0 {
             overlay.put(&keys::fired(now), encode_fired(index));
-            self.known.moved(Fired { time: now, index });
+            self.cache.record_firing(Fired { time: now, index });
         }
         #[cfg(feature = "next-level")]
         next_level(self.level(), index, overlay);
@@ -237,19 +237,20 @@ impl<D: Domain> Machine<D> {
             replies: Vec::with_capacity(entry.commands.len()),
             ..Applied::default()
         };
-        self.known.ids.applying(entry.commands.len(), &*overlay).map_err(|error| error.to_string())?;
-        let hashes = prefetch(&self.domain, &self.known, &commands, overlay).map_err(|error| error.to_string())?;
+        self.cache.ids.applying(entry.commands.len(), &*overlay).map_err(|error| error.to_string())?;
+        let hashes = prefetch(&self.domain, &self.cache, &commands, overlay).map_err(|error| error.to_string())?;
         let level = self.level();
-        let mut step = Step::new(overlay, &mut self.topics, &mut self.known, &mut applied.effects, now, index, level);
+        let mut context =
+            ApplyContext::new(overlay, &mut self.topics, &mut self.cache, &mut applied.effects, now, index, level);
         let count = entry.commands.len();
-        step.forget(&mut self.meta, before.watermark(), count).map_err(|error| error.to_string())?;
+        context.sweep(&mut self.meta, before.watermark(), count).map_err(|error| error.to_string())?;
         applied.owed = self.meta.sweep.is_some();
         for (number, (command, hash)) in commands.into_iter().zip(hashes).enumerate() {
-            step.begin(count - number - 1);
+            context.begin(count - number - 1);
             let command = match command {
                 Decoded::General(command) => command,
                 Decoded::Plain(plain) => {
-                    if let Some(reply) = step.schedule_plain(&plain) {
+                    if let Some(reply) = context.schedule_plain(&plain) {
                         applied.replies.push(reply);
                         continue;
                     }
@@ -259,14 +260,14 @@ impl<D: Domain> Machine<D> {
             let Some(kind) = command.kind else {
                 return Err(format!("command {number} is of a kind this build does not know"));
             };
-            let savepoint = step.savepoint();
-            let reply = match run(&self.domain, &mut step, kind, hash) {
+            let savepoint = context.savepoint();
+            let reply = match run(&self.domain, &mut context, kind, hash) {
                 Ok(reply) => {
-                    step.release(savepoint);
+                    context.release(savepoint);
                     reply
                 }
                 Err(Stop::Refused(refusal)) => {
-                    step.rollback(savepoint);
+                    context.rollback(savepoint);
                     Reply::Refused(*refusal)
                 }
                 Err(Stop::Halt(reason)) => return Err(format!("command {number}: {reason}")),
@@ -319,7 +320,7 @@ fn next_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
 /// exist and the rows that the domain will read.
 fn prefetch(
     domain: &dyn Domain,
-    known: &Known,
+    cache: &Cache,
     commands: &[Decoded<'_>],
     overlay: &mut Overlay<'_>,
 ) -> Result<Vec<Option<IdHash>>, StoreError> {
@@ -328,7 +329,7 @@ fn prefetch(
         let kind = match command {
             Decoded::General(command) => command.kind.as_ref()?,
             Decoded::Plain(Plain { hash, .. }) => {
-                keys.extend((!known.ids.is_new(*hash)).then(|| keys::id(*hash).to_vec()));
+                keys.extend((!cache.ids.is_new(*hash)).then(|| keys::id(*hash).to_vec()));
                 return Some(*hash);
             }
         };
@@ -347,7 +348,7 @@ fn prefetch(
             }
             _ => return None,
         };
-        if !known.ids.is_new(hash) {
+        if !cache.ids.is_new(hash) {
             keys.push(keys::id(hash).to_vec());
         }
         Some(hash)
@@ -357,58 +358,63 @@ fn prefetch(
     Ok(hashes)
 }
 
-fn run(domain: &dyn Domain, step: &mut Step<'_, '_>, kind: Kind, hash: Option<IdHash>) -> Result<Reply, Stop> {
+fn run(
+    domain: &dyn Domain,
+    context: &mut ApplyContext<'_, '_>,
+    kind: Kind,
+    hash: Option<IdHash>,
+) -> Result<Reply, Stop> {
     match kind {
         Kind::Schedule(command) => {
             let hash = hash.unwrap_or_else(|| IdHash::of(&command.namespace, &command.id));
-            step.schedule(command, hash)
+            context.schedule(command, hash)
         }
-        Kind::Cancel(command) => step.cancel(command),
-        Kind::Reschedule(command) => step.reschedule(command),
-        Kind::RunNow(command) => step.run_now(command),
+        Kind::Cancel(command) => context.cancel(command),
+        Kind::Reschedule(command) => context.reschedule(command),
+        Kind::RunNow(command) => context.run_now(command),
         Kind::Complete(command) => {
             let business =
                 command.report.as_ref().map(|report| report.namespace.clone()).zip(Some(command.business.clone()));
-            let reply = step.complete(command, hash)?;
+            let reply = context.complete(command, hash)?;
             match business {
                 Some((namespace, body)) if !body.is_empty() && matches!(reply, Reply::Decided(_)) => {
-                    domain.apply_reported(&mut DomainContext::new(step), &namespace, &body).map_err(stop)?;
+                    domain.apply_reported(&mut DomainContext::new(context), &namespace, &body).map_err(stop)?;
                 }
                 _ => {}
             }
             Ok(reply)
         }
         Kind::Retry(command) => {
-            let of = named(command.report.as_ref());
-            let reply = step.retry(command)?;
-            given_up(domain, step, of, reply)
+            let of = trigger_of(command.report.as_ref());
+            let reply = context.retry(command)?;
+            notify_if_dead_lettered(domain, context, of, reply)
         }
         Kind::Fail(command) => {
-            let of = named(command.report.as_ref());
-            let reply = step.fail(command)?;
-            given_up(domain, step, of, reply)
+            let of = trigger_of(command.report.as_ref());
+            let reply = context.fail(command)?;
+            notify_if_dead_lettered(domain, context, of, reply)
         }
-        Kind::CompleteRun(command) => step.complete_run(&command),
-        Kind::Release(command) => step.release_lane(command),
+        Kind::CompleteRun(command) => context.complete_run(&command),
+        Kind::Release(command) => context.release_lane(command),
         Kind::SkipLate(command) => {
             let of = Some((command.namespace.clone(), command.id.clone()));
-            let reply = step.skip_late(command)?;
-            given_up(domain, step, of, reply)
+            let reply = context.skip_late(command)?;
+            notify_if_dead_lettered(domain, context, of, reply)
         }
-        Kind::SetTopic(command) => step.set_topic(command),
-        Kind::Requeue(command) => step.requeue(command),
-        Kind::Drop(command) => step.drop_dead(command),
-        Kind::RaiseFloor(command) => step.raise_floor(command),
-        Kind::Clear(command) if step.level >= LEVEL_CORRECTED => step.clear(command),
-        Kind::SetNamespace(command) if step.level >= LEVEL_CORRECTED => step.set_namespace(command),
-        Kind::Skip(command) if step.level >= LEVEL_CORRECTED => {
+        Kind::SetTopic(command) => context.set_topic(command),
+        Kind::Requeue(command) => context.requeue(command),
+        Kind::Drop(command) => context.drop_dead(command),
+        Kind::RaiseFloor(command) => context.raise_floor(command),
+        Kind::Clear(command) if context.level >= LEVEL_CORRECTED => context.clear(command),
+        Kind::SetNamespace(command) if context.level >= LEVEL_CORRECTED => context.set_namespace(command),
+        Kind::Skip(command) if context.level >= LEVEL_CORRECTED => {
             let of = Some((command.namespace.clone(), command.id.clone()));
-            let reply = step.skip(command)?;
-            given_up(domain, step, of, reply)
+            let reply = context.skip(command)?;
+            notify_if_dead_lettered(domain, context, of, reply)
         }
-        Kind::Transact(command) if step.level >= LEVEL_CORRECTED => step.transact(command),
-        Kind::Abort(command) if step.level >= LEVEL_CONTROL => step.abort(command),
-        Kind::RetryNow(command) if step.level >= LEVEL_CONTROL => step.retry_now(command),
+        Kind::Transact(command) if context.level >= LEVEL_CORRECTED => context.transact(command),
+        Kind::Abort(command) if context.level >= LEVEL_CONTROL => context.abort(command),
+        Kind::RetryNow(command) if context.level >= LEVEL_CONTROL => context.retry_now(command),
         // Halt, as a build that supports only this level would.
         Kind::Clear(_)
         | Kind::SetNamespace(_)
@@ -417,21 +423,22 @@ fn run(domain: &dyn Domain, step: &mut Step<'_, '_>, kind: Kind, hash: Option<Id
         | Kind::Abort(_)
         | Kind::RetryNow(_) => Err(Stop::Halt("of a kind that this feature level does not have".into())),
         Kind::Business(command) => {
-            let body = domain.apply(&mut DomainContext::new(step), &command.namespace, &command.body).map_err(stop)?;
+            let body =
+                domain.apply(&mut DomainContext::new(context), &command.namespace, &command.body).map_err(stop)?;
             Ok(Reply::Business(body))
         }
     }
 }
 
 /// Returns the namespace and id of the trigger that a report refers to.
-fn named(report: Option<&Report>) -> Option<(String, String)> {
+fn trigger_of(report: Option<&Report>) -> Option<(String, String)> {
     report.map(|report| (report.namespace.clone(), report.id.clone()))
 }
 
 /// Notifies the domain if the command created a dead letter.
-fn given_up(
+fn notify_if_dead_lettered(
     domain: &dyn Domain,
-    step: &mut Step<'_, '_>,
+    context: &mut ApplyContext<'_, '_>,
     of: Option<(String, String)>,
     reply: Reply,
 ) -> Result<Reply, Stop> {
@@ -440,7 +447,7 @@ fn given_up(
         _ => return Ok(reply),
     };
     if let (Some((namespace, id)), Outcome::DeadLettered) = (of, receipt.outcome) {
-        domain.dead_lettered(&mut DomainContext::new(step), &namespace, &id).map_err(|error| match error {
+        domain.dead_lettered(&mut DomainContext::new(context), &namespace, &id).map_err(|error| match error {
             DomainError::Refused(_) => Stop::Halt(format!("a domain refused that {id} is a dead letter")),
             DomainError::Halt(reason) => Stop::Halt(reason),
         })?;

@@ -9,11 +9,11 @@ use crate::record::{IdRecord, Progress, Stage, Trigger, corrupt};
 use crate::reply::{Fired, Outcome, Receipt, Refusal, Reply};
 use crate::retry;
 use crate::time::{Delay, Timestamp};
-use crate::trigger_state::{self, Standing, first_fired};
+use crate::trigger_state::{self, TriggerState, first_fired};
 use crate::upgrade::LEVEL_CONTROL;
 
 use super::context::{Found, keep_origin};
-use super::{SNOOZES_MAX, Step, Stop, check};
+use super::{ApplyContext, SNOOZES_MAX, Stop, check};
 
 /// The details of a failed attempt.
 struct Failure {
@@ -50,7 +50,7 @@ impl First {
     }
 }
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Completes one trigger. The first success of a generation wins, regardless of its token.
     pub(super) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, Stop> {
         let report = check::report(command.report)?;
@@ -59,17 +59,17 @@ impl Step<'_, '_> {
         if found.record.position.generation.number() != report.generation {
             return Ok(Reply::Superseded);
         }
-        match found.standing {
-            Standing::Scheduled => return Err(not_fired()),
-            Standing::Completed(_) | Standing::Dead | Standing::Ended => {
+        match found.state {
+            TriggerState::Scheduled => return Err(not_fired()),
+            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
                 return Ok(Reply::AlreadyDecided(self.receipt(&found)?));
             }
-            Standing::Fired(_) | Standing::Retrying => {}
+            TriggerState::Fired(_) | TriggerState::Retrying => {}
         }
-        let first = match found.standing {
+        let first = match found.state {
             // The trigger's row is not needed. Skipping the read matters, because this is the most common command under
             // load.
-            Standing::Fired(fired) => First::of(&found.record, fired),
+            TriggerState::Fired(fired) => First::of(&found.record, fired),
             _ => self.attempted(&found)?.first,
         };
         let receipt = Receipt {
@@ -113,14 +113,15 @@ impl Step<'_, '_> {
         let attempt = if snoozes && !planted::is(Bug::SnoozeUsesAttempt) { attempted.failed } else { report.attempt };
         let failure = Failure { error, executor: report.executor, token: report.token, attempt };
         if !snoozes && report.attempt >= policy.max_attempts {
-            return self.give_up(&report.namespace, found, attempted, failure).map(Reply::Decided);
+            return self.move_to_dead_lane(&report.namespace, found, attempted, failure).map(Reply::Decided);
         }
         let delay = match command.retry_after_ms {
             0 => retry::backoff(&policy, found.record.position.generation, report.attempt),
             ms => Delay::from_millis(ms),
         };
         let not_before = self.now.after(delay);
-        self.fail_over(&report.namespace, found, attempted, failure, Stage::Retry, not_before).map(Reply::Decided)
+        self.move_after_failure(&report.namespace, found, attempted, failure, Stage::Retry, not_before)
+            .map(Reply::Decided)
     }
 
     /// Dead-letters a trigger after a permanent failure.
@@ -133,17 +134,17 @@ impl Step<'_, '_> {
         let attempted = self.attempted(&found)?;
         let error = check::kept_error(command.error);
         let failure = Failure { error, executor: report.executor, token: report.token, attempt: report.attempt };
-        self.give_up(&report.namespace, found, attempted, failure).map(Reply::Decided)
+        self.move_to_dead_lane(&report.namespace, found, attempted, failure).map(Reply::Decided)
     }
 
     /// Dead-letters a fired trigger that was not delivered within its late policy.
     pub(super) fn skip_late(&mut self, command: SkipLate) -> Result<Reply, Stop> {
         let found = self.find(&command.namespace, &command.id)?;
         super::cancel::expect(&found.record, command.generation)?;
-        match found.standing {
-            Standing::Fired(_) => {}
-            Standing::Scheduled => return Err(not_fired()),
-            Standing::Retrying => return Err(Refusal::AlreadyFired(self.receipt(&found)?).into()),
+        match found.state {
+            TriggerState::Fired(_) => {}
+            TriggerState::Scheduled => return Err(not_fired()),
+            TriggerState::Retrying => return Err(Refusal::AlreadyFired(self.receipt(&found)?).into()),
             _ => return Err(Refusal::AlreadyEnded(self.receipt(&found)?).into()),
         }
         let attempted = self.attempted(&found)?;
@@ -153,7 +154,7 @@ impl Step<'_, '_> {
             return Err(Refusal::Invalid { field: "generation", expected }.into());
         }
         let failure = Failure { error: "too late".to_owned(), executor: String::new(), token: None, attempt: 0 };
-        self.give_up(&command.namespace, found, attempted, failure).map(Reply::Ended)
+        self.move_to_dead_lane(&command.namespace, found, attempted, failure).map(Reply::Ended)
     }
 
     /// Dead-letters a trigger that is due in a paused topic. If the pause held it back, it counts as fired by this
@@ -161,10 +162,10 @@ impl Step<'_, '_> {
     pub(super) fn skip(&mut self, command: Skip) -> Result<Reply, Stop> {
         let mut found = self.find(&command.namespace, &command.id)?;
         super::cancel::expect(&found.record, command.generation)?;
-        match found.standing {
-            Standing::Fired(_) | Standing::Retrying => {}
-            Standing::Scheduled if found.record.position.due > self.now => return Err(not_fired()),
-            Standing::Scheduled => found.standing = Standing::Fired(Fired { time: self.now, index: self.index }),
+        match found.state {
+            TriggerState::Fired(_) | TriggerState::Retrying => {}
+            TriggerState::Scheduled if found.record.position.due > self.now => return Err(not_fired()),
+            TriggerState::Scheduled => found.state = TriggerState::Fired(Fired { time: self.now, index: self.index }),
             _ => return Err(Refusal::AlreadyEnded(self.receipt(&found)?).into()),
         }
         if !self.topic_of(found.record.lane)?.is_paused() {
@@ -173,7 +174,7 @@ impl Step<'_, '_> {
         let attempted = self.attempted(&found)?;
         let error = "skipped by an operator".to_owned();
         let failure = Failure { error, executor: String::new(), token: None, attempt: 0 };
-        self.give_up(&command.namespace, found, attempted, failure).map(Reply::Ended)
+        self.move_to_dead_lane(&command.namespace, found, attempted, failure).map(Reply::Ended)
     }
 
     /// Finds the trigger if the report is about its current attempt. Otherwise returns the reply as the inner `Err`.
@@ -183,13 +184,13 @@ impl Step<'_, '_> {
         if position.generation.number() != report.generation {
             return Ok(Err(Reply::Superseded));
         }
-        let failed = match &found.standing {
-            Standing::Scheduled => return Err(not_fired()),
-            Standing::Completed(_) | Standing::Dead | Standing::Ended => {
+        let failed = match &found.state {
+            TriggerState::Scheduled => return Err(not_fired()),
+            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
                 return Ok(Err(Reply::AlreadyDecided(self.receipt(&found)?)));
             }
-            Standing::Fired(_) => 0,
-            Standing::Retrying => {
+            TriggerState::Fired(_) => 0,
+            TriggerState::Retrying => {
                 let (_, trigger) = self.row(&found.record)?;
                 let progress = trigger_state::progress(&trigger)?;
                 // After a snooze, several deliveries have the same attempt number, and only the token distinguishes
@@ -219,7 +220,7 @@ impl Step<'_, '_> {
     fn attempted(&self, found: &Found) -> Result<Attempted, Stop> {
         let record = &found.record;
         let (id, trigger) = self.row(record)?;
-        if let Standing::Fired(fired) = found.standing {
+        if let TriggerState::Fired(fired) = found.state {
             return Ok(Attempted {
                 id,
                 trigger,
@@ -240,7 +241,7 @@ impl Step<'_, '_> {
         Ok(Attempted { id, trigger, first, failed, snoozes, expired_leases })
     }
 
-    fn give_up(
+    fn move_to_dead_lane(
         &mut self,
         namespace: &str,
         found: Found,
@@ -248,11 +249,11 @@ impl Step<'_, '_> {
         failure: Failure,
     ) -> Result<Receipt, Stop> {
         let now = self.now;
-        self.fail_over(namespace, found, attempted, failure, Stage::Dead, now)
+        self.move_after_failure(namespace, found, attempted, failure, Stage::Dead, now)
     }
 
     /// Moves a trigger to its topic's retry or dead lane.
-    fn fail_over(
+    fn move_after_failure(
         &mut self,
         namespace: &str,
         found: Found,

@@ -13,7 +13,7 @@ use crate::record::corrupt;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 
-use super::Step;
+use super::ApplyContext;
 
 /// Maximum number of steps per round. Each costs at most three seeks and a range delete.
 const STEPS_MAX: usize = 256;
@@ -22,37 +22,37 @@ const STEPS_MAX: usize = 256;
 /// delete.
 const LONG: Delay = Delay::from_secs(60);
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Runs one round, and returns where the next one starts. Of the records at or after `from`, triggers due before
     /// `from` need only the first.
-    pub(super) fn thin_fired(&mut self, from: Timestamp) -> Result<Timestamp, StoreError> {
+    pub(super) fn prune_fire_records(&mut self, from: Timestamp) -> Result<Timestamp, StoreError> {
         if self.now.since(from) < LONG {
             return Ok(Timestamp::MIN);
         }
-        let mut kept = self.fact_from(from)?;
+        let mut kept = self.fire_record_from(from)?;
         let mut heads: BTreeSet<(Timestamp, LaneId)> = BTreeSet::new();
         for lane in
             self.topics.iter().flat_map(|topic| [Class::High, Class::Normal, Class::Low].map(|class| topic.lane(class)))
         {
-            heads.extend(self.first_due(lane, behind(kept))?.map(|due| (due, lane)));
+            heads.extend(self.first_due(lane, just_after(kept))?.map(|due| (due, lane)));
         }
         for _ in 0..STEPS_MAX {
             let head = heads.pop_first().filter(|(due, _)| *due < self.now);
             let due = head.map_or(self.now, |(due, _)| due);
             if due > kept {
-                if self.fact_from(behind(kept))? < due {
-                    self.overlay.delete_range(&keys::fired(behind(kept)), &keys::fired(due));
+                if self.fire_record_from(just_after(kept))? < due {
+                    self.overlay.delete_range(&keys::fired(just_after(kept)), &keys::fired(due));
                 }
-                kept = self.fact_from(due)?;
+                kept = self.fire_record_from(due)?;
             }
             let Some((_, lane)) = head else { return Ok(Timestamp::MIN) };
-            heads.extend(self.first_due(lane, behind(kept))?.map(|due| (due, lane)));
+            heads.extend(self.first_due(lane, just_after(kept))?.map(|due| (due, lane)));
         }
         Ok(kept)
     }
 
     /// Returns the time of the first fire record at or after `moment`. A record for the current time always exists.
-    fn fact_from(&self, moment: Timestamp) -> Result<Timestamp, StoreError> {
+    fn fire_record_from(&self, moment: Timestamp) -> Result<Timestamp, StoreError> {
         let mut found = Some(self.now);
         self.overlay.scan(&keys::fired(moment), &[keys::FIRED + 1], &mut |key, _| {
             found = keys::fired_time(key);
@@ -62,6 +62,6 @@ impl Step<'_, '_> {
     }
 }
 
-fn behind(moment: Timestamp) -> Timestamp {
+fn just_after(moment: Timestamp) -> Timestamp {
     moment.after(Delay::from_millis(1))
 }

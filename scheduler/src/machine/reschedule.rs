@@ -10,11 +10,11 @@ use crate::reply::{Receipt, Reply};
 use crate::trigger_state::scheduled_receipt;
 
 use super::context::keep_origin;
-use super::idempotency::Asked;
+use super::idempotency::RequestKind;
 use super::schedule::Due;
-use super::{Step, Stop, check};
+use super::{ApplyContext, Stop, check};
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Changes the due time of a trigger that has not fired.
     pub(crate) fn reschedule(&mut self, command: Reschedule) -> Result<Reply, Stop> {
         let when = check::when(command.when)?;
@@ -24,7 +24,7 @@ impl Step<'_, '_> {
             &command.id,
             command.expected_generation,
             &command.request,
-            Asked::Reschedule,
+            RequestKind::Reschedule,
             when,
             command.local,
         )
@@ -37,7 +37,7 @@ impl Step<'_, '_> {
             &command.id,
             command.expected_generation,
             &command.request,
-            Asked::RunNow,
+            RequestKind::RunNow,
             When::After(0),
             None,
         )
@@ -50,11 +50,11 @@ impl Step<'_, '_> {
         id: &str,
         expected_generation: u64,
         request: &Bytes,
-        asked: Asked,
+        kind: RequestKind,
         when: When,
         local: Option<LocalTime>,
     ) -> Result<Reply, Stop> {
-        let found = match self.unfired(namespace, id, expected_generation, request, asked)? {
+        let found = match self.unfired(namespace, id, expected_generation, request, kind)? {
             Ok(found) => found,
             Err(answered) => return Ok(Reply::Moved(answered)),
         };
@@ -65,7 +65,7 @@ impl Step<'_, '_> {
         keep_origin(&mut record, position.due);
         trigger.local = local;
         self.remove_row(lane, position);
-        let receipt = self.new_version(found.hash, &id, record, trigger, lane, due, request, asked)?;
+        let receipt = self.new_version(found.hash, &id, record, trigger, lane, due, request, kind)?;
         self.changed(namespace, &id);
         Ok(Reply::Moved(receipt))
     }
@@ -81,14 +81,14 @@ impl Step<'_, '_> {
         lane: LaneId,
         due: Due,
         request: &Bytes,
-        asked: Asked,
+        kind: RequestKind,
     ) -> Result<Receipt, Stop> {
         let position = Position { due: due.due, generation: self.generation() };
         trigger.requested_due_plus_one = due.requested_plus_one;
         trigger.moved_plus_one = self.now.as_millis() + 1;
         trigger.progress = None;
         let receipt = scheduled_receipt(position, &trigger);
-        self.remember(&mut record.tail, request, asked, &receipt);
+        self.remember(&mut record.tail, request, kind, &receipt);
         record.stage = Stage::Live;
         record.lane = lane;
         record.position = position;

@@ -3,26 +3,26 @@
 use crate::command::RetryNow;
 use crate::reply::{Refusal, Reply};
 use crate::time::Delay;
-use crate::trigger_state::Standing;
+use crate::trigger_state::TriggerState;
 
 use super::cancel::expect;
-use super::idempotency::Asked;
-use super::{Step, Stop};
+use super::idempotency::RequestKind;
+use super::{ApplyContext, Stop};
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Makes the next attempt due in a millisecond, unless it is due by then anyway. The generation stays.
     pub(super) fn retry_now(&mut self, command: RetryNow) -> Result<Reply, Stop> {
         self.check_request(&command.request)?;
         let found = self.find(&command.namespace, &command.id)?;
-        if let Some(first) = self.recall(&found.record, &command.request, Asked::RetryNow)? {
+        if let Some(first) = self.recall(&found.record, &command.request, RequestKind::RetryNow)? {
             return Ok(Reply::Moved(first));
         }
         expect(&found.record, command.expected_generation)?;
         let receipt = self.receipt(&found)?;
-        match found.standing {
-            Standing::Retrying => {}
-            Standing::Scheduled | Standing::Fired(_) => return Err(Refusal::NotRetrying(receipt).into()),
-            Standing::Completed(_) | Standing::Dead | Standing::Ended => {
+        match found.state {
+            TriggerState::Retrying => {}
+            TriggerState::Scheduled | TriggerState::Fired(_) => return Err(Refusal::NotRetrying(receipt).into()),
+            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::Ended => {
                 return Err(Refusal::AlreadyEnded(receipt).into());
             }
         }
@@ -36,7 +36,7 @@ impl Step<'_, '_> {
             self.insert_row(record.lane, record.position, &id, &trigger);
             self.changed(&command.namespace, &id);
         }
-        self.remember(&mut record.tail, &command.request, Asked::RetryNow, &receipt);
+        self.remember(&mut record.tail, &command.request, RequestKind::RetryNow, &receipt);
         self.put_id(found.hash, &record);
         Ok(Reply::Moved(receipt))
     }

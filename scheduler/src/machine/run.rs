@@ -11,9 +11,9 @@ use crate::run_codec::{self, Item};
 use crate::sparse;
 use crate::store::StoreError;
 use crate::time::Timestamp;
-use crate::trigger_state::{self, FiredFacts};
+use crate::trigger_state::{self, FireRecords};
 
-use super::{Step, Stop, check};
+use super::{ApplyContext, Stop, check};
 
 /// Maximum number of positions that one command may complete.
 const POSITIONS_MAX: usize = 65_536;
@@ -28,7 +28,7 @@ fn invalid(field: &'static str, expected: &'static str) -> Stop {
     Refusal::Invalid { field, expected }.into()
 }
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Returns the lane with this number and its marks. Rejects the command if the topic does not exist.
     fn known_lane(&self, number: u32) -> Result<(LaneId, Lane), Stop> {
         let lane = LaneId::from_number(number).filter(|lane| self.topics.topic(lane.topic()).is_some());
@@ -55,7 +55,7 @@ impl Step<'_, '_> {
         let visible_until = trigger_state::visible_until(self.now, topic.settings.retention_ms);
         let namespace = topic.namespace.clone();
 
-        let mut facts = FiredFacts::new(lane);
+        let mut fire_records = FireRecords::new(lane);
         let mut accepted = 0i64;
         let entries: Vec<_> = candidates.chunk_by(|one, next| origin(one) == origin(next)).collect();
         let completed = self.completed_at(lane, &entries)?;
@@ -72,7 +72,7 @@ impl Step<'_, '_> {
                     rejected.push(position);
                     continue;
                 };
-                let fired = facts.at(self.overlay, position)?;
+                let fired = fire_records.at(self.overlay, position)?;
                 if last.is_none_or(|(before, _)| before != fired) {
                     run.groups.push(RunGroup {
                         fired_time: fired.time.as_millis(),
@@ -94,7 +94,7 @@ impl Step<'_, '_> {
             }
             if run.groups.len() > groups_before {
                 self.overlay.put(&keys::run(lane, due, scheduling, self.index), run.encode());
-                self.known.has_runs(lane);
+                self.cache.record_run(lane);
             }
         }
         if accepted > 0 {
@@ -216,7 +216,7 @@ impl Step<'_, '_> {
         if lane.class() != Class::Retry {
             let fired = Fired { time: self.now, index: self.index };
             self.overlay.put(&keys::released(lane, upper), encode_release(lower, fired));
-            self.known.has_releases(lane);
+            self.cache.record_release(lane);
         }
     }
 }

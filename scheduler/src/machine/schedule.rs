@@ -13,8 +13,8 @@ use crate::trigger_state::{first_receipt, scheduled_receipt};
 use crate::upgrade::LEVEL_CORRECTED;
 
 use super::context::Found;
-use super::idempotency::FirstAnswer;
-use super::{HORIZON, Step, Stop, check};
+use super::idempotency::FirstReply;
+use super::{ApplyContext, HORIZON, Stop, check};
 
 /// A resolved due time.
 pub(super) struct Due {
@@ -24,24 +24,24 @@ pub(super) struct Due {
     pub requested_plus_one: u64,
 }
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Creates a trigger. A duplicate request gets the reply of the first one.
     pub(crate) fn schedule(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         let found = self.lookup(hash)?;
         if command.if_exists != IfExists::Same as i32 && self.level >= LEVEL_CORRECTED {
             return self.schedule_if(found, command, hash);
         }
-        self.schedule_beside(found, command, hash, false)
+        self.create_or_replay(found, command, hash, false)
     }
 
     /// Like [`schedule`](Self::schedule), for an id that contains a generation of this entry, so that no older trigger
     /// can have it.
     pub(crate) fn schedule_numbered(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, Stop> {
         let found = self.lookup_written(hash)?;
-        self.schedule_beside(found, command, hash, true)
+        self.create_or_replay(found, command, hash, true)
     }
 
-    pub(super) fn schedule_beside(
+    pub(super) fn create_or_replay(
         &mut self,
         found: Option<Found>,
         mut command: Schedule,
@@ -53,7 +53,7 @@ impl Step<'_, '_> {
             if found.record.fingerprint != command.fingerprint {
                 return match &found.record.tail.replacement {
                     Some(newest) if newest.fingerprint == command.fingerprint => {
-                        Ok(FirstAnswer::of(newest)?.scheduled_again(command.local))
+                        Ok(FirstReply::of(newest)?.scheduled_again(command.local))
                     }
                     _ => Err(Refusal::AlreadyExists(self.receipt(&found)?).into()),
                 };

@@ -13,7 +13,7 @@ use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::LEVEL_CORRECTED;
 
-use super::Step;
+use super::ApplyContext;
 
 /// Number of rows scanned per entry, roughly a millisecond of work.
 const BUDGET: usize = 4_096;
@@ -28,10 +28,10 @@ const IDS_MAX: usize = 256;
 /// Number of ids deleted per command of an entry, if that is more than `IDS_MAX`.
 const IDS_PER_COMMAND: usize = 2;
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Does this entry's share of the sweep. `before` is the previous watermark, and `commands` is the entry's number
     /// of commands.
-    pub(super) fn forget(&mut self, meta: &mut Meta, before: Timestamp, commands: usize) -> Result<(), StoreError> {
+    pub(super) fn sweep(&mut self, meta: &mut Meta, before: Timestamp, commands: usize) -> Result<(), StoreError> {
         let (last, minute) = (keys::minute_of(before), keys::minute_of(self.now));
         if minute > last {
             let first_lane = LaneId::default();
@@ -40,22 +40,22 @@ impl Step<'_, '_> {
         }
         let Some(sweep) = &mut meta.sweep else { return Ok(()) };
         let of_commands = if self.level >= LEVEL_CORRECTED { IDS_PER_COMMAND * commands } else { 0 };
-        let ids_done = self.forget_ids(IDS_MAX.max(of_commands))?;
-        let lanes_done = self.forget_lanes(sweep)?;
+        let ids_done = self.sweep_ids(IDS_MAX.max(of_commands))?;
+        let lanes_done = self.sweep_lanes(sweep)?;
         if lanes_done && ids_done {
             let oldest_due = Timestamp::from_millis(sweep.oldest_due_ms);
             self.overlay.delete_range(&keys::fired(Timestamp::MIN), &keys::fired(oldest_due));
             meta.sweep = None;
             if self.level >= LEVEL_CORRECTED {
                 let from = oldest_due.max(Timestamp::from_millis(meta.thinned_ms));
-                meta.thinned_ms = self.thin_fired(from)?.as_millis();
+                meta.thinned_ms = self.prune_fire_records(from)?.as_millis();
             }
         }
         Ok(())
     }
 
     /// Deletes up to `max` ids that ended individually and are past their retention. Returns whether none is left.
-    fn forget_ids(&mut self, max: usize) -> Result<bool, StoreError> {
+    fn sweep_ids(&mut self, max: usize) -> Result<bool, StoreError> {
         let mut passed: Vec<(Timestamp, IdHash, Vec<u8>)> = Vec::new();
         let mut unreadable = false;
         let end = keys::ended(self.now.after(Delay::from_millis(1)), IdHash([0; 16]));
@@ -87,9 +87,9 @@ impl Step<'_, '_> {
     }
 
     /// Continues the round over the first-attempt lanes. Returns whether it is finished.
-    fn forget_lanes(&mut self, sweep: &mut Sweep) -> Result<bool, StoreError> {
+    fn sweep_lanes(&mut self, sweep: &mut Sweep) -> Result<bool, StoreError> {
         let mut budget = BUDGET;
-        while let Some(lane) = self.sweep_lane(sweep) {
+        while let Some(lane) = self.current_sweep_lane(sweep) {
             if budget == 0 {
                 return Ok(false);
             }
@@ -100,7 +100,7 @@ impl Step<'_, '_> {
             if let Some(due) = self.first_due(lane, Timestamp::MIN)? {
                 sweep.oldest_due_ms = sweep.oldest_due_ms.min(due.as_millis());
             }
-            if !self.forget_runs(lane, &mut budget)? {
+            if !self.sweep_runs(lane, &mut budget)? {
                 return Ok(false);
             }
             sweep.lane = lane.number() + 1;
@@ -109,7 +109,7 @@ impl Step<'_, '_> {
     }
 
     /// Returns the first-attempt lane that the round has reached.
-    fn sweep_lane(&self, sweep: &mut Sweep) -> Option<LaneId> {
+    fn current_sweep_lane(&self, sweep: &mut Sweep) -> Option<LaneId> {
         let lane = loop {
             match LaneId::from_number(sweep.lane) {
                 Some(lane) if lane.class().is_first_attempt() => break lane,
@@ -132,7 +132,7 @@ impl Step<'_, '_> {
 
     /// Deletes the runs at the start of a lane whose retention has passed, never beyond the floor, and moves the
     /// `forgotten` mark past them. Returns whether it finished within the budget.
-    fn forget_runs(&mut self, lane: LaneId, budget: &mut usize) -> Result<bool, StoreError> {
+    fn sweep_runs(&mut self, lane: LaneId, budget: &mut usize) -> Result<bool, StoreError> {
         debug_assert!(lane.class() < Class::Retry);
         let marks = self.topics.lane(lane);
         // A run that spans the floor is kept whole.

@@ -8,12 +8,12 @@ use crate::record::{EVERY_NAMESPACE, Lane, Namespace};
 use crate::reply::{Effect, Refusal, Reply};
 use crate::upgrade::{LEVEL_CONTROL, LEVEL_CORRECTED};
 
-use super::{Step, Stop, check};
+use super::{ApplyContext, Stop, check};
 
 /// The lanes that pauses and rate limits hold back.
 const HELD: [Class; 4] = [Class::High, Class::Normal, Class::Low, Class::Retry];
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Creates or replaces the settings of a topic.
     ///
     /// A pause or a rate limit stops firing at this point of the log. In each lane, later triggers stay scheduled until

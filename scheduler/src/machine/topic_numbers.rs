@@ -11,12 +11,12 @@ use crate::reply::Refusal;
 use crate::store::{Read, StoreError};
 use crate::upgrade::LEVEL_CORRECTED;
 
-use super::{Step, Stop, TOPICS_MAX, TOPICS_PER_NAMESPACE_MAX};
+use super::{ApplyContext, Stop, TOPICS_MAX, TOPICS_PER_NAMESPACE_MAX};
 
 /// Maximum number of idle topics checked for one new topic. Some may be in use again.
 const LOOKED_INTO_MAX: usize = 16;
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Returns the topic with this name, creating it if necessary. With `of_domain`, the limit per namespace does not
     /// apply, because the business domains need only a few topics.
     pub(super) fn topic_named(&mut self, namespace: &str, name: &str, of_domain: bool) -> Result<TopicId, Stop> {

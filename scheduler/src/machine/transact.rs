@@ -9,8 +9,8 @@ use crate::command::{Change, IfExists, Transact};
 use crate::keys::IdHash;
 use crate::reply::{Refusal, Reply};
 
-use super::idempotency::{Asked, FirstAnswer, too_old};
-use super::{Step, Stop};
+use super::idempotency::{FirstReply, RequestKind, too_old};
+use super::{ApplyContext, Stop};
 
 /// An operation and the hash of its id.
 struct Located {
@@ -18,7 +18,7 @@ struct Located {
     hash: IdHash,
 }
 
-impl Step<'_, '_> {
+impl ApplyContext<'_, '_> {
     /// Applies the operations in order. The first rejection rejects the whole command, and rolls back all of them.
     pub(super) fn transact(&mut self, command: Transact) -> Result<Reply, Stop> {
         let request = command.request;
@@ -37,7 +37,7 @@ impl Step<'_, '_> {
                 return Err(Refusal::Invalid { field: "entry", expected: "a place for each operation" }.into());
             }
             let reply = self.change(change, hash).map_err(|stop| of_operation(index, stop))?;
-            self.remember_content(hash, &request, Asked::Transact, fingerprint, &reply)?;
+            self.remember_content(hash, &request, RequestKind::Transact, fingerprint, &reply)?;
             replies.push(reply);
         }
         Ok(Reply::Transacted { replies, replayed: false })
@@ -65,7 +65,7 @@ impl Step<'_, '_> {
         let mut replies = Vec::new();
         for Located { change, hash } in operations {
             if let Some(found) = self.lookup(*hash)?
-                && let Some(first) = self.recall_content(&found.record, request, Asked::Transact, fingerprint)?
+                && let Some(first) = self.recall_content(&found.record, request, RequestKind::Transact, fingerprint)?
             {
                 replies.push(again(change, first));
             }
@@ -125,7 +125,7 @@ fn fingerprint(operations: &[Located]) -> u64 {
     u64::from_be_bytes(first)
 }
 
-fn again(change: &Change, first: FirstAnswer) -> Reply {
+fn again(change: &Change, first: FirstReply) -> Reply {
     match change {
         Change::Schedule(command) => {
             // A trigger that was kept is not due at this request's local time.

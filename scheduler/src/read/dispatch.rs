@@ -12,7 +12,7 @@ use crate::reply::Fired;
 use crate::sparse;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
-use crate::trigger_state::{self, FiredFacts};
+use crate::trigger_state::{self, FireRecords};
 
 use super::{lane as lane_marks, status, topics};
 
@@ -72,13 +72,13 @@ pub fn due_rows(
     let positions: Vec<_> = found.iter().map(|&(position, _)| position).collect();
     let completed = completed(store, lane, &positions)?;
     let last = found.last().map(|&(position, _)| position);
-    let mut facts = FiredFacts::new(lane);
+    let mut fire_records = FireRecords::new(lane);
     let mut rows = Vec::with_capacity(found.len());
     for ((position, value), completed) in found.into_iter().zip(completed) {
         if completed {
             continue;
         }
-        rows.push(due_row(store, &mut facts, lane, position, &value)?);
+        rows.push(due_row(store, &mut fire_records, lane, position, &value)?);
     }
     Ok(DueRows { rows, last, next })
 }
@@ -86,7 +86,7 @@ pub fn due_rows(
 /// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
 pub(super) fn due_row(
     store: &dyn Read,
-    facts: &mut FiredFacts<'_>,
+    fire_records: &mut FireRecords<'_>,
     lane: LaneId,
     position: Position,
     value: &Bytes,
@@ -97,7 +97,7 @@ pub(super) fn due_row(
         Some(progress) => {
             (Timestamp::from_millis(progress.due), trigger_state::first_fired(progress), progress.attempt)
         }
-        None => (position.due, facts.at(store, position)?, 0),
+        None => (position.due, fire_records.at(store, position)?, 0),
     };
     Ok(DueRow { lane, position, id, due, fired, attempt, trigger, value })
 }

@@ -5,7 +5,7 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::record::{IdRecord, Stage, corrupt};
 use crate::sparse;
 use crate::store::{Read, StoreError};
-use crate::trigger_state::FiredFacts;
+use crate::trigger_state::FireRecords;
 
 use super::dispatch::{DueRow, completed, due_row};
 use super::{lane as lane_marks, status};
@@ -82,6 +82,9 @@ fn rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<Du
     if values.len() != live.len() {
         return Err(corrupt("trigger"));
     }
-    let mut facts = FiredFacts::new(lane);
-    live.into_iter().zip(values).map(|(position, value)| due_row(store, &mut facts, lane, position, &value)).collect()
+    let mut fire_records = FireRecords::new(lane);
+    live.into_iter()
+        .zip(values)
+        .map(|(position, value)| due_row(store, &mut fire_records, lane, position, &value))
+        .collect()
 }

@@ -13,7 +13,7 @@ use crate::reply::{Outcome, Receipt};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 use crate::topics::Topics;
-use crate::trigger_state::{self, FiredFacts};
+use crate::trigger_state::{self, FireRecords};
 
 use super::dispatch::positions_of;
 use super::status;
@@ -278,13 +278,15 @@ impl Chunk {
         let end = ends.into_iter().min();
         let rows = found.len();
         let marks = topic.lanes[lane.class() as usize];
-        let mut facts = FiredFacts::new(lane);
+        let mut fire_records = FireRecords::new(lane);
         let mut views = BTreeMap::new();
         for (position, found) in found {
             if end.is_some_and(|end| position > end) {
                 break;
             }
-            if let Some(view) = found.view(store, topic, lane, marks, watermark, present, position, &mut facts)? {
+            if let Some(view) =
+                found.view(store, topic, lane, marks, watermark, present, position, &mut fire_records)?
+            {
                 views.insert(position, view);
             }
         }
@@ -303,7 +305,7 @@ impl Found {
         watermark: Timestamp,
         present: Timestamp,
         position: Position,
-        facts: &mut FiredFacts<'_>,
+        fire_records: &mut FireRecords<'_>,
     ) -> Result<Option<TriggerView>, StoreError> {
         match self {
             Found::Row(value) => {
@@ -316,7 +318,7 @@ impl Found {
                 } else if position < marks.floor {
                     return Ok(None);
                 } else {
-                    trigger_state::fired_receipt(position, facts.at(store, position)?)
+                    trigger_state::fired_receipt(position, fire_records.at(store, position)?)
                 };
                 let created = Timestamp::from_millis(trigger.created);
                 assemble(topic, &id, lane, position, created, Some(trigger), receipt).map(Some)

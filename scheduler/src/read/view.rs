@@ -6,7 +6,7 @@ use crate::record::{IdRecord, Trigger, corrupt};
 use crate::reply::{Outcome, Receipt, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
-use crate::trigger_state::{self, Facts, Standing};
+use crate::trigger_state::{self, PartitionState, TriggerState};
 
 use super::{lane, status, topic};
 
@@ -71,16 +71,17 @@ pub fn get_at(
 ) -> Result<Option<TriggerView>, StoreError> {
     let Some(value) = store.get(&keys::id(IdHash::of(namespace, id)))? else { return Ok(None) };
     let record = IdRecord::decode(&value)?;
-    let facts = Facts { watermark: status(store)?.watermark(), lane: lane(store, record.lane)?, known: None };
-    let Some(standing) = trigger_state::standing(store, facts, &record)? else { return Ok(None) };
-    if matches!(standing, Standing::Completed(_) | Standing::Ended)
-        && present > facts.watermark
-        && trigger_state::standing(store, Facts { watermark: present, ..facts }, &record)?.is_none()
+    let partition =
+        PartitionState { watermark: status(store)?.watermark(), lane: lane(store, record.lane)?, cache: None };
+    let Some(state) = trigger_state::state_of(store, partition, &record)? else { return Ok(None) };
+    if matches!(state, TriggerState::Completed(_) | TriggerState::Ended)
+        && present > partition.watermark
+        && trigger_state::state_of(store, PartitionState { watermark: present, ..partition }, &record)?.is_none()
     {
         return Ok(None);
     }
     let Some(topic) = topic(store, record.lane.topic())? else { return Err(corrupt("topic")) };
-    view(store, &topic, id, &record, &standing).map(Some)
+    view(store, &topic, id, &record, &state).map(Some)
 }
 
 /// Returns the fingerprint of the request that created an id, and the reply to a duplicate of that request.
@@ -112,19 +113,20 @@ pub(super) fn view(
     topic: &crate::record::Topic,
     id: &str,
     record: &IdRecord,
-    standing: &Standing,
+    state: &TriggerState,
 ) -> Result<TriggerView, StoreError> {
-    let waits = matches!(standing, Standing::Scheduled | Standing::Fired(_) | Standing::Retrying | Standing::Dead);
+    let waits =
+        matches!(state, TriggerState::Scheduled | TriggerState::Fired(_) | TriggerState::Retrying | TriggerState::Dead);
     let content = if waits { Some(trigger_state::row(store, record.lane, record.position)?.1) } else { None };
-    let receipt = match (standing, &content) {
-        (Standing::Scheduled, Some(trigger)) => trigger_state::scheduled_receipt(record.position, trigger),
-        (Standing::Retrying, Some(trigger)) => {
+    let receipt = match (state, &content) {
+        (TriggerState::Scheduled, Some(trigger)) => trigger_state::scheduled_receipt(record.position, trigger),
+        (TriggerState::Retrying, Some(trigger)) => {
             trigger_state::progress_receipt(record.position, trigger_state::progress(trigger)?, Outcome::Retrying)
         }
-        (Standing::Dead, Some(trigger)) => {
+        (TriggerState::Dead, Some(trigger)) => {
             trigger_state::progress_receipt(record.position, trigger_state::progress(trigger)?, Outcome::DeadLettered)
         }
-        _ => trigger_state::receipt(store, record, standing)?,
+        _ => trigger_state::receipt(store, record, state)?,
     };
     assemble(topic, id, record.lane, record.position, record.created, content, receipt)
 }

@@ -7,7 +7,7 @@ use crate::reply::Fired;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::{FORMAT, Fields, behind_format, corrupt};
+use super::{FORMAT, Fields, corrupt, strip_format};
 
 /// The partition's metadata.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -61,7 +61,7 @@ impl Meta {
     }
 
     pub fn from_value(value: &[u8]) -> Result<Self, StoreError> {
-        Message::decode(behind_format("meta", value)?).map_err(|_| corrupt("meta"))
+        Message::decode(strip_format("meta", value)?).map_err(|_| corrupt("meta"))
     }
 }
 

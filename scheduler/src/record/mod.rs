@@ -35,7 +35,7 @@ pub(crate) fn corrupt(row: &'static str) -> StoreError {
 }
 
 /// Checks and strips the format byte.
-fn behind_format<'a>(row: &'static str, value: &'a [u8]) -> Result<&'a [u8], StoreError> {
+fn strip_format<'a>(row: &'static str, value: &'a [u8]) -> Result<&'a [u8], StoreError> {
     match value {
         [FORMAT, rest @ ..] => Ok(rest),
         _ => Err(corrupt(row)),
@@ -50,7 +50,7 @@ struct Fields<'a> {
 
 impl<'a> Fields<'a> {
     fn new(row: &'static str, value: &'a [u8]) -> Result<Self, StoreError> {
-        Ok(Fields { row, rest: behind_format(row, value)? })
+        Ok(Fields { row, rest: strip_format(row, value)? })
     }
 
     fn bytes(&mut self, count: usize) -> Result<&'a [u8], StoreError> {

@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-use super::{FORMAT, behind_format, corrupt};
+use super::{FORMAT, corrupt, strip_format};
 use crate::command::{NamespaceSettings, Pause, SetNamespace};
 use crate::store::StoreError;
 
@@ -44,7 +44,7 @@ impl Namespace {
     }
 
     pub fn from_value(value: &[u8]) -> Result<Self, StoreError> {
-        Namespace::decode(behind_format("namespace", value)?).map_err(|_| corrupt("namespace"))
+        Namespace::decode(strip_format("namespace", value)?).map_err(|_| corrupt("namespace"))
     }
 }
 

@@ -8,7 +8,7 @@ use crate::planted;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::{FORMAT, Fields, behind_format, corrupt};
+use super::{FORMAT, Fields, corrupt, strip_format};
 
 /// A topic of this partition.
 #[derive(Clone, Debug, PartialEq)]
@@ -112,7 +112,7 @@ impl Topic {
 
     /// Decodes a topic. Its lanes get the initial marks.
     pub fn decode(id: TopicId, value: &[u8]) -> Result<Self, StoreError> {
-        let row = TopicRow::decode(behind_format("topic", value)?).map_err(|_| corrupt("topic"))?;
+        let row = TopicRow::decode(strip_format("topic", value)?).map_err(|_| corrupt("topic"))?;
         Ok(Topic {
             id,
             namespace: row.namespace,

@@ -14,7 +14,7 @@ impl Check<'_> {
             self.table(tag, |check, key, value| {
                 let known = check.lane_in(key).is_some();
                 if known && (key.len() != 5 || value.len() != 8) {
-                    check.tell(key, format!("of what is {what} has {} bytes", value.len()), describe::HALTS);
+                    check.report(key, format!("of what is {what} has {} bytes", value.len()), describe::HALTS);
                 }
                 Ok(())
             })?;
@@ -37,14 +37,14 @@ impl Check<'_> {
                 "is {live}, and the lane has {} rows of which {} are completed: {waiting}",
                 tally.rows, tally.completed
             );
-            self.tell(&key, wrong, describe::MISCOUNT);
+            self.report(&key, wrong, describe::MISCOUNT);
         }
         // Old completions leave no row, so only a lower bound can be checked.
         let key = keys::done(lane);
         let done = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
-        let known = (tally.items + tally.completed_alone) as i64;
+        let known = (tally.items + tally.completed_individually) as i64;
         if done < known {
-            self.tell(&key, format!("is {done}, and {known} completions are still kept"), describe::MISCOUNT);
+            self.report(&key, format!("is {done}, and {known} completions are still kept"), describe::MISCOUNT);
         }
         Ok(())
     }
@@ -56,28 +56,28 @@ impl Check<'_> {
         self.table(keys::COUNT, |check, key, value| {
             check.summary.minutes += 1;
             let Some((minute, lane)) = keys::count_fields(key).filter(|_| key.len() == 13) else {
-                check.tell(key, "is not the key of a minute", describe::HALTS);
+                check.report(key, "is not the key of a minute", describe::HALTS);
                 return Ok(());
             };
             if value.len() != 8 {
-                check.tell(key, format!("has {} bytes", value.len()), describe::HALTS);
+                check.report(key, format!("has {} bytes", value.len()), describe::HALTS);
             }
             if check.topic(lane).is_none() || !is_counted(lane) || keys::minute_of(minute) != minute {
-                check.tell(key, "is not of a minute of a lane that is delivered", describe::MISCOUNT);
+                check.report(key, "is not of a minute of a lane that is delivered", describe::MISCOUNT);
                 return Ok(());
             }
             if minute < now {
-                check.tell(key, format!("is of a minute before that of the watermark, {now}"), describe::MISCOUNT);
+                check.report(key, format!("is of a minute before that of the watermark, {now}"), describe::MISCOUNT);
                 return Ok(());
             }
             let count = decode_counter(value);
             if count < 0 {
-                check.tell(key, format!("is {count}"), describe::MISCOUNT);
+                check.report(key, format!("is {count}"), describe::MISCOUNT);
             } else if count > 0 && minute > now {
                 let at = |due| keys::due(lane, Position { due, ..Position::MIN });
                 let end = minute.after(crate::time::Delay::from_millis(60_000));
                 if !read::any_between(check.store, &at(minute), &at(end))? {
-                    check.tell(key, format!("is {count}, and no trigger is due in it"), describe::MISCOUNT);
+                    check.report(key, format!("is {count}, and no trigger is due in it"), describe::MISCOUNT);
                 }
             }
             Ok(())

@@ -12,12 +12,12 @@ impl Check<'_> {
         self.table(keys::ENDED, |check, key, history| {
             check.summary.ended += 1;
             let Some((visible_until, hash)) = keys::ended_fields(key).filter(|_| key.len() == 25) else {
-                check.tell(key, "is not the key of an end", describe::HALTS);
+                check.report(key, "is not the key of an end", describe::HALTS);
                 return Ok(());
             };
             let place = keys::lane_of(history).zip(keys::position_of(history));
             let Some((lane, position)) = place.filter(|_| history.first() == Some(&keys::HISTORY)) else {
-                check.tell(key, "names no row of the history", describe::MISLISTED);
+                check.report(key, "names no row of the history", describe::MISLISTED);
                 return Ok(());
             };
             match check.store.get(history)?.map(|value| trigger_id(&value).map(str::to_owned)) {
@@ -25,7 +25,7 @@ impl Check<'_> {
                     listed += 1;
                     let topic = check.topic(lane);
                     if topic.is_some_and(|topic| IdHash::of(&topic.namespace, &id) != hash) {
-                        check.tell(
+                        check.report(
                             key,
                             format!("names the history of {id:?}, which is another id"),
                             describe::MISLISTED,
@@ -36,7 +36,7 @@ impl Check<'_> {
                 Some(Err(_)) => listed += 1,
                 None => {
                     let row = describe::of(history, &check.topics);
-                    check.tell(key, format!("names a row that is missing: {row}"), describe::MISLISTED);
+                    check.report(key, format!("names a row that is missing: {row}"), describe::MISLISTED);
                 }
             }
             // This history row hides a run item of a restarted id. The run may be swept a few milliseconds earlier.
@@ -48,7 +48,7 @@ impl Check<'_> {
             }
             let Some(Ok(record)) = check.store.get(&keys::id(hash))?.map(|value| IdRecord::decode(&value)) else {
                 if visible_until > check.watermark() {
-                    check.tell(key, "is of an id without a readable row", describe::DIVERGES);
+                    check.report(key, "is of an id without a readable row", describe::DIVERGES);
                 }
                 return Ok(());
             };
@@ -56,10 +56,10 @@ impl Check<'_> {
                 && record.visible_until == visible_until
                 && (record.lane, record.position) == (lane, position);
             if same {
-                check.pointed.ended += 1;
+                check.references.ended += 1;
             } else if visible_until > check.watermark() {
                 let at = describe::position(record.position);
-                check.tell(key, format!("is of an id whose row says {:?} at {at}", record.stage), describe::DIVERGES);
+                check.report(key, format!("is of an id whose row says {:?} at {at}", record.stage), describe::DIVERGES);
             }
             Ok(())
         })?;
@@ -79,10 +79,10 @@ impl Check<'_> {
             rows += 1;
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             if keys::position_of(key).is_none() {
-                check.tell(key, "is not a position", describe::HALTS);
+                check.report(key, "is not a position", describe::HALTS);
             }
             if !lane.class().is_first_attempt() {
-                check.tell(key, "is not of the lane the trigger had first", describe::MISLISTED);
+                check.report(key, "is not of the lane the trigger had first", describe::MISLISTED);
             }
             if let Err(error) = trigger_id(value) {
                 check.unreadable(key, error);
@@ -94,7 +94,7 @@ impl Check<'_> {
 
     /// Reports the history rows that no expiry row refers to, as far as they can be identified.
     fn unlisted(&mut self) -> Result<(), StoreError> {
-        let mut told = false;
+        let mut reported = false;
         let mut suspect = None;
         self.table(keys::HISTORY, |check, key, value| {
             check.summary.rows -= 1;
@@ -113,14 +113,14 @@ impl Check<'_> {
             };
             let end = check.store.get(&keys::ended(record.visible_until, hash))?;
             if end.as_deref() != Some(key) {
-                check.tell(key, format!("of {id:?} has no row that it is swept by"), describe::MISLISTED);
-                told = true;
+                check.report(key, format!("of {id:?} has no row that it is swept by"), describe::MISLISTED);
+                reported = true;
             }
             Ok(())
         })?;
         // If ids were reused, the exact row cannot be identified, so report the first candidate.
-        if let Some(key) = suspect.filter(|_| !told) {
-            self.tell(&key, "or another like it is named by no end and by no id", describe::MISLISTED);
+        if let Some(key) = suspect.filter(|_| !reported) {
+            self.report(&key, "or another like it is named by no end and by no id", describe::MISLISTED);
         }
         Ok(())
     }

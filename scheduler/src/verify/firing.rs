@@ -12,7 +12,7 @@ impl Check<'_> {
         let mut last: Option<(Timestamp, u64)> = None;
         self.table(keys::FIRED, |check, key, value| {
             let Some(time) = keys::fired_time(key).filter(|_| key.len() == 9) else {
-                check.tell(key, "is not a moment", describe::HALTS);
+                check.report(key, "is not a moment", describe::HALTS);
                 return Ok(());
             };
             let index = match decode_fired(value) {
@@ -24,10 +24,10 @@ impl Check<'_> {
             };
             if time > watermark || index > applied {
                 let wrong = format!("says entry {index}, after the newest, {applied} at {watermark}");
-                check.tell(key, wrong, describe::DIVERGES);
+                check.report(key, wrong, describe::DIVERGES);
             }
             if let Some((before, at)) = last.filter(|(_, before)| *before >= index) {
-                check.tell(
+                check.report(
                     key,
                     format!("says entry {index}, and the moment before, {before}, says {at}"),
                     describe::DIVERGES,
@@ -37,7 +37,7 @@ impl Check<'_> {
             Ok(())
         })?;
         if applied > 0 && last.is_none_or(|(time, _)| time < watermark) {
-            self.tell(&keys::fired(watermark), "is missing, though the watermark is there", describe::HALTS);
+            self.report(&keys::fired(watermark), "is missing, though the watermark is there", describe::HALTS);
         }
         Ok(())
     }
@@ -47,13 +47,13 @@ impl Check<'_> {
         self.table(keys::REL, |check, key, value| {
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some(upper) = keys::position_of(key) else {
-                check.tell(key, "is not a position", describe::HALTS);
+                check.report(key, "is not a position", describe::HALTS);
                 return Ok(());
             };
             match decode_release(value) {
                 Ok((lower, fired)) => {
                     if lower >= upper {
-                        check.tell(
+                        check.report(
                             key,
                             format!("begins after {}, where it ends", describe::position(lower)),
                             describe::DIVERGES,
@@ -61,10 +61,10 @@ impl Check<'_> {
                     }
                     if upper.due > watermark || fired.time > watermark || fired.index > applied {
                         let wrong = format!("was made by entry {} at {}, after the newest", fired.index, fired.time);
-                        check.tell(key, wrong, describe::DIVERGES);
+                        check.report(key, wrong, describe::DIVERGES);
                     }
                     if !lane.class().is_first_attempt() {
-                        check.tell(key, "is of a lane that keeps no releases", describe::UNREACHABLE);
+                        check.report(key, "is of a lane that keeps no releases", describe::UNREACHABLE);
                     }
                 }
                 Err(error) => check.unreadable(key, error),

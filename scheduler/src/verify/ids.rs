@@ -1,6 +1,6 @@
 //! Checks each id row, and checks by counting that the rows it refers to exist.
 
-use super::{Check, Pointed, describe};
+use super::{Check, References, describe};
 use crate::keys::{self, IdHash};
 use crate::lane::{LaneId, Position};
 use crate::machine::idempotency::REMEMBERED_MAX;
@@ -10,7 +10,7 @@ use crate::store::StoreError;
 
 /// What an id row refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Names {
+enum Target {
     /// A trigger row. If the feature level allows Clear, it may be an item of a run instead.
     Row,
     /// An item of a run, whose trigger row is deleted.
@@ -23,13 +23,13 @@ enum Names {
 
 impl Check<'_> {
     pub(super) fn ids(&mut self) -> Result<(), StoreError> {
-        let mut named = Pointed::default();
+        let mut counted = References::default();
         self.table(keys::ID, |check, key, value| {
             check.summary.ids += 1;
             let record = match IdRecord::decode(value) {
                 Ok(record) if key.len() == 17 => record,
                 Ok(_) => {
-                    check.tell(key, "has a malformed key", describe::UNREACHABLE);
+                    check.report(key, "has a malformed key", describe::UNREACHABLE);
                     return Ok(());
                 }
                 Err(error) => {
@@ -38,42 +38,42 @@ impl Check<'_> {
                 }
             };
             if check.topic(record.lane).is_none() {
-                check.tell(
+                check.report(
                     key,
                     format!("names {}, which is not there", describe::lane(record.lane, &check.topics)),
                     describe::HALTS,
                 );
                 return Ok(());
             }
-            check.id_facts(key, &record);
-            match check.named(&record) {
-                Names::Row => named.rows += 1,
-                Names::Item => named.items += 1,
-                Names::End => named.ended += 1,
-                Names::Nothing => {}
+            check.id_fields(key, &record);
+            match check.target(&record) {
+                Target::Row => counted.rows += 1,
+                Target::Item => counted.items += 1,
+                Target::End => counted.ended += 1,
+                Target::Nothing => {}
             }
             Ok(())
         })?;
         // The earlier scans counted each referenced row that exists, so equal counts mean that none is missing.
-        if named == self.pointed { Ok(()) } else { self.name_ids() }
+        if counted == self.references { Ok(()) } else { self.report_dangling_ids() }
     }
 
-    fn named(&self, record: &IdRecord) -> Names {
+    fn target(&self, record: &IdRecord) -> Target {
         let marks = self.marks(record.lane);
         match record.stage {
-            Stage::Retry | Stage::Dead => Names::Row,
-            Stage::Ended => Names::End,
-            Stage::Live if record.position >= marks.floor => Names::Row,
-            Stage::Live if record.position >= marks.forgotten => Names::Item,
-            Stage::Live => Names::Nothing,
+            Stage::Retry | Stage::Dead => Target::Row,
+            Stage::Ended => Target::End,
+            Stage::Live if record.position >= marks.floor => Target::Row,
+            Stage::Live if record.position >= marks.forgotten => Target::Item,
+            Stage::Live => Target::Nothing,
         }
     }
 
-    fn id_facts(&mut self, key: &[u8], record: &IdRecord) {
+    fn id_fields(&mut self, key: &[u8], record: &IdRecord) {
         let (watermark, applied) = (self.watermark(), self.meta.applied);
         if record.created > watermark || record.position.generation.index() > applied {
             let at = describe::position(record.position);
-            self.tell(
+            self.report(
                 key,
                 format!("names {at}, made at {}: after the newest entry", record.created),
                 describe::DIVERGES,
@@ -82,7 +82,7 @@ impl Check<'_> {
         let tail = &record.tail;
         if tail.requests.len() > REMEMBERED_MAX {
             let wrong = format!("remembers {} requests, at most {REMEMBERED_MAX} can be", tail.requests.len());
-            self.tell(key, wrong, describe::DIVERGES);
+            self.report(key, wrong, describe::DIVERGES);
         }
         let answers = tail.requests.iter().map(|remembered| remembered.receipt.as_ref());
         let readable = |receipt: Option<&StoredReceipt>| receipt.is_some_and(|receipt| receipt.receipt().is_ok());
@@ -94,10 +94,10 @@ impl Check<'_> {
                 Some(Ok(receipt)) => {
                     let end = Position { due: receipt.due, generation: receipt.generation };
                     if end != record.position || receipt.decided > watermark || receipt.log_index > applied {
-                        self.tell(key, format!("has the receipt of {}", describe::position(end)), describe::DIVERGES);
+                        self.report(key, format!("has the receipt of {}", describe::position(end)), describe::DIVERGES);
                     }
                     if receipt.outcome == Outcome::Completed {
-                        self.tally(record.lane).completed_alone += 1;
+                        self.tally(record.lane).completed_individually += 1;
                     }
                 }
                 _ => self.unreadable(key, "how it ended"),
@@ -106,7 +106,7 @@ impl Check<'_> {
     }
 
     /// Reports the ids that refer to missing rows.
-    fn name_ids(&mut self) -> Result<(), StoreError> {
+    fn report_dangling_ids(&mut self) -> Result<(), StoreError> {
         self.table(keys::ID, |check, key, value| {
             check.summary.rows -= 1;
             let Ok(record) = IdRecord::decode(value) else { return Ok(()) };
@@ -115,8 +115,8 @@ impl Check<'_> {
             };
             let (lane, position) = (record.lane, record.position);
             let at = format!("{}, {}", describe::lane(lane, &check.topics), describe::position(position));
-            match check.named(&record) {
-                Names::Row => {
+            match check.target(&record) {
+                Target::Row => {
                     let row = check.store.get(&keys::due(lane, position))?;
                     let id = row.as_ref().map(|row| check.hash_of(lane, row));
                     let cleared = record.stage == Stage::Live && check.may_be_cleared();
@@ -124,25 +124,25 @@ impl Check<'_> {
                         return Ok(());
                     }
                     if id.is_none() {
-                        check.tell(key, format!("names a trigger that is not there: {at}"), describe::LOST);
+                        check.report(key, format!("names a trigger that is not there: {at}"), describe::LOST);
                     } else if id.flatten().is_some_and(|other| other.0 != hash) {
-                        check.tell(key, format!("names the trigger of another id: {at}"), describe::LOST);
+                        check.report(key, format!("names the trigger of another id: {at}"), describe::LOST);
                     }
                 }
-                Names::Item => {
+                Target::Item => {
                     if !check.is_in_a_run(lane, position, IdHash(hash))? {
-                        check.tell(key, format!("names a trigger that no run has completed: {at}"), describe::LOST);
+                        check.report(key, format!("names a trigger that no run has completed: {at}"), describe::LOST);
                     }
                 }
-                Names::End => {
+                Target::End => {
                     let end = check.store.get(&keys::ended(record.visible_until, IdHash(hash)))?;
                     let history = keys::history(lane, position);
                     if end.as_deref() != Some(&history[..]) || check.store.get(&history)?.is_none() {
                         let wrong = format!("ended, and the rows it is listed and swept by do not say so: {at}");
-                        check.tell(key, wrong, describe::MISLISTED);
+                        check.report(key, wrong, describe::MISLISTED);
                     }
                 }
-                Names::Nothing => {}
+                Target::Nothing => {}
             }
             Ok(())
         })

@@ -81,7 +81,7 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
         meta: Meta::first(),
         topics: Vec::new(),
         tallies: BTreeMap::new(),
-        pointed: Pointed::default(),
+        references: References::default(),
     };
     check.meta()?;
     let (level, build) = (check.meta.feature_level, FEATURE_LEVEL);
@@ -96,12 +96,12 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
     check.lanes()?;
     check.fired()?;
     check.releases()?;
-    check.waiting()?;
+    check.triggers()?;
     check.runs()?;
     check.ended()?;
     check.ids()?;
     check.counters()?;
-    check.strangers()?;
+    check.unknown_rows()?;
     Ok(check.summary)
 }
 
@@ -115,13 +115,13 @@ struct Tally {
     /// Items of runs.
     items: u64,
     /// Ids that were completed individually.
-    completed_alone: u64,
+    completed_individually: u64,
 }
 
 /// Counts of references from id rows. They are counted once from the referenced rows and once from the id rows, and
 /// then compared.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Pointed {
+struct References {
     /// Trigger rows.
     rows: u64,
     /// Run items before the floor.
@@ -138,11 +138,11 @@ struct Check<'a> {
     /// Indexed by topic number. `None` for a topic that cannot be read.
     topics: Vec<Option<Topic>>,
     tallies: BTreeMap<LaneId, Tally>,
-    pointed: Pointed,
+    references: References,
 }
 
 impl Check<'_> {
-    fn tell(&mut self, key: &[u8], wrong: impl Into<String>, means: &'static str) {
+    fn report(&mut self, key: &[u8], wrong: impl Into<String>, means: &'static str) {
         self.summary.problems += 1;
         let row = describe::of(key, &self.topics);
         (self.problem)(Problem { key: key.to_vec(), row, wrong: wrong.into(), means });
@@ -150,7 +150,7 @@ impl Check<'_> {
 
     /// Reports a row that cannot be decoded.
     fn unreadable(&mut self, key: &[u8], why: impl std::fmt::Display) {
-        self.tell(key, format!("cannot be read: {why}"), describe::HALTS);
+        self.report(key, format!("cannot be read: {why}"), describe::HALTS);
     }
 
     /// Visits the rows of a table. The visitor may read other rows.
@@ -195,7 +195,7 @@ impl Check<'_> {
         let lane = keys::lane_of(key);
         let known = lane.filter(|lane| self.topic(*lane).is_some());
         if known.is_none() {
-            self.tell(key, "is of a lane that no topic has", describe::UNREACHABLE);
+            self.report(key, "is of a lane that no topic has", describe::UNREACHABLE);
         }
         known
     }
@@ -208,7 +208,7 @@ impl Check<'_> {
             Some(Err(error)) => self.unreadable(&keys::meta(), error),
             None => {
                 if read::any_between(self.store, &[keys::META], &[0xff])? {
-                    self.tell(&keys::meta(), "is missing, though other rows are there", describe::HALTS);
+                    self.report(&keys::meta(), "is missing, though other rows are there", describe::HALTS);
                 }
             }
         }
@@ -216,7 +216,7 @@ impl Check<'_> {
         (self.summary.applied, self.summary.watermark) = (self.meta.applied, self.meta.watermark());
         if self.meta.applied >= 1 << 52 || self.meta.epoch == 0 {
             let wrong = format!("says applied {}, epoch {}: neither can be", self.meta.applied, self.meta.epoch);
-            self.tell(&keys::meta(), wrong, describe::HALTS);
+            self.report(&keys::meta(), wrong, describe::HALTS);
         }
         if let Some(sweep) = self.meta.sweep
             && sweep.oldest_due_ms > self.meta.watermark_ms
@@ -225,18 +225,18 @@ impl Check<'_> {
                 "says that the round of forgetting has met nothing due before {} ms, after the watermark of {} ms",
                 sweep.oldest_due_ms, self.meta.watermark_ms
             );
-            self.tell(&keys::meta(), wrong, describe::DIVERGES);
+            self.report(&keys::meta(), wrong, describe::DIVERGES);
         }
         Ok(())
     }
 
     /// Reports rows that belong to no known table, and counts the domain rows.
-    fn strangers(&mut self) -> Result<(), StoreError> {
+    fn unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
         for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::DUE), (keys::NAMESPACE + 1, keys::DOMAIN_FIRST)] {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;
-                self.tell(
+                self.report(
                     key,
                     format!("has the unknown tag {:#04x}", key.first().unwrap_or(&0)),
                     describe::UNREACHABLE,
@@ -248,7 +248,7 @@ impl Check<'_> {
         store.scan(&[keys::META], &[keys::META + 1], &mut |key, _| {
             if key.len() > 1 {
                 longer += 1;
-                self.tell(key, "has a key longer than one byte", describe::UNREACHABLE);
+                self.report(key, "has a key longer than one byte", describe::UNREACHABLE);
             }
             ControlFlow::Continue(())
         })?;

@@ -18,7 +18,7 @@ impl Check<'_> {
         self.table(keys::RUN, |check, key, value| {
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some((due, scheduling, completing)) = keys::run_fields(key) else {
-                check.tell(key, "is not the key of a run", describe::HALTS);
+                check.report(key, "is not the key of a run", describe::HALTS);
                 return Ok(());
             };
             let run = match Run::decode(value) {
@@ -28,19 +28,19 @@ impl Check<'_> {
                     return Ok(());
                 }
             };
-            check.run_facts(key, lane, due, scheduling, completing, &run);
+            check.run_fields(key, lane, due, scheduling, completing, &run);
             if origin.replace((lane, due, scheduling)) != Some((lane, due, scheduling)) {
                 places.clear();
             }
             for group in &run.groups {
                 for (&place, id) in group.places.iter().zip(&group.ids) {
                     if place as usize >= Generation::COMMANDS_PER_ENTRY_MAX {
-                        check.tell(key, format!("has the place {place}, which no entry has"), describe::HALTS);
+                        check.report(key, format!("has the place {place}, which no entry has"), describe::HALTS);
                         continue;
                     }
                     let position = Position { due, generation: Generation::new(scheduling, place as usize) };
                     if !places.insert(place) {
-                        check.tell(
+                        check.report(
                             key,
                             format!("completes {} a second time", describe::position(position)),
                             describe::DIVERGES,
@@ -54,27 +54,27 @@ impl Check<'_> {
         })
     }
 
-    fn run_facts(&mut self, key: &[u8], lane: LaneId, due: Timestamp, scheduling: u64, completing: u64, run: &Run) {
+    fn run_fields(&mut self, key: &[u8], lane: LaneId, due: Timestamp, scheduling: u64, completing: u64, run: &Run) {
         if !lane.class().is_first_attempt() {
-            self.tell(key, "is of a lane whose triggers end one by one", describe::DIVERGES);
+            self.report(key, "is of a lane whose triggers end one by one", describe::DIVERGES);
         }
         if scheduling > completing || completing > self.meta.applied || run.decided > self.watermark() {
             let wrong =
                 format!("was decided at {}, which does not fit the newest entry, {}", run.decided, self.meta.applied);
-            self.tell(key, wrong, describe::DIVERGES);
+            self.report(key, wrong, describe::DIVERGES);
         }
         if run.visible_until < run.decided || run.groups.is_empty() {
             let wrong = format!("has {} groups and is visible until {}", run.groups.len(), run.visible_until);
-            self.tell(key, wrong, describe::DIVERGES);
+            self.report(key, wrong, describe::DIVERGES);
         }
         let forgotten = self.marks(lane).forgotten;
         if (Position { due, generation: Generation::new(scheduling, 0) }) < forgotten {
             let wrong = format!("lies before {}, where all runs are forgotten", describe::position(forgotten));
-            self.tell(key, wrong, describe::UNREACHABLE);
+            self.report(key, wrong, describe::UNREACHABLE);
         }
         for group in &run.groups {
             if group.fired_index > completing || group.fired_time > run.decided.as_millis() {
-                self.tell(
+                self.report(
                     key,
                     format!("was fired by entry {}, after it was completed", group.fired_index),
                     describe::DIVERGES,
@@ -83,7 +83,7 @@ impl Check<'_> {
             let executors: u64 = group.executor_counts.iter().map(|&count| u64::from(count)).sum();
             if executors != group.places.len() as u64 {
                 let wrong = format!("names executors of {executors} successes and has {}", group.places.len());
-                self.tell(key, wrong, describe::DIVERGES);
+                self.report(key, wrong, describe::DIVERGES);
             }
         }
     }
@@ -107,7 +107,7 @@ impl Check<'_> {
         self.tally(lane).items += 1;
         let marks = self.marks(lane);
         if !marks.has_fired(position, self.watermark()) {
-            self.tell(
+            self.report(
                 key,
                 format!("completes {}, which has not fired", describe::position(position)),
                 describe::DIVERGES,
@@ -121,7 +121,7 @@ impl Check<'_> {
             if same != Some(true) {
                 let what = if same.is_none() { "has no row" } else { "has another id" };
                 let wrong = format!("completes {id:?} at {}, where the trigger {what}", describe::position(position));
-                self.tell(key, wrong, describe::DIVERGES);
+                self.report(key, wrong, describe::DIVERGES);
             }
             return Ok(());
         }
@@ -133,11 +133,11 @@ impl Check<'_> {
             None => None,
         };
         if place == Some((Stage::Live, lane, position)) {
-            *(if above { &mut self.pointed.rows } else { &mut self.pointed.items }) += 1;
+            *(if above { &mut self.references.rows } else { &mut self.references.items }) += 1;
         } else if visible_until > self.watermark() && !self.is_retired(lane, position)? {
             let what = if place.is_some() { "says something else" } else { "is missing" };
             let wrong = format!("completes {id:?} at {}, and the row of that id {what}", describe::position(position));
-            self.tell(key, wrong, describe::DIVERGES);
+            self.report(key, wrong, describe::DIVERGES);
         }
         Ok(())
     }

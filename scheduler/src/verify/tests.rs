@@ -168,7 +168,7 @@ fn a_partition_with_rows_of_every_kind_has_no_problem() {
 }
 
 #[test]
-fn a_row_that_is_missing_is_missed() {
+fn missing_rows_are_reported() {
     let whole = partition();
     for (key, value) in whole.rows() {
         let mut store = whole.clone();
@@ -192,7 +192,7 @@ fn a_row_that_is_missing_is_missed() {
 }
 
 #[test]
-fn a_row_that_cannot_be_read_is_told_of() {
+fn unreadable_rows_are_reported() {
     let whole = partition();
     for key in whole.rows().keys() {
         for value in [&b""[..], b"\x07", b"\x01", b"\x01\xff\xff"] {
@@ -206,7 +206,7 @@ fn a_row_that_cannot_be_read_is_told_of() {
 
 /// Each case must be reported with the given words.
 #[test]
-fn what_disagrees_is_told_of() {
+fn inconsistent_rows_are_reported() {
     let whole = partition();
     let normal = mail(Class::Normal);
     let trigger = |id: &str| encode_trigger(id, &crate::record::Trigger::default());
@@ -326,16 +326,16 @@ fn what_disagrees_is_told_of() {
     for (number, (write, words)) in cases.into_iter().enumerate() {
         let mut store = whole.clone();
         store.write(vec![write.clone()]);
-        let told = problems(&store);
+        let reported = problems(&store);
         assert!(
-            told.iter().any(|problem| problem.wrong.contains(words)),
-            "case {number}, {words:?}: {write:?}: {told:#?}"
+            reported.iter().any(|problem| problem.wrong.contains(words)),
+            "case {number}, {words:?}: {write:?}: {reported:#?}"
         );
     }
 }
 
 #[test]
-fn keys_are_told_in_words() {
+fn keys_are_described() {
     let mut store = partition();
     store.write(vec![put(&keys::due(mail(Class::Normal), at(1_000, 1, 1)), encode_trigger("x", &Default::default()))]);
     let row = "trigger of shop/mail, normal, due 1000 ms, generation 4097 (entry 1, place 1)";
@@ -370,7 +370,7 @@ fn a_store_that_cannot_be_read_is_an_error() {
 
 /// Fails if this build checks rows of a newer build. It would report false problems.
 #[test]
-fn rows_of_a_newer_level_are_not_judged() {
+fn rows_of_a_newer_level_are_not_checked() {
     let mut store = MemoryStore::default();
     let meta = Meta { feature_level: FEATURE_LEVEL + 1, ..Meta::first() };
     store.write(vec![Write::Put { key: keys::meta().to_vec(), value: meta.to_value() }]);

@@ -12,7 +12,7 @@ impl Check<'_> {
         self.table(keys::NAMESPACE, |check, key, value| {
             match Namespace::from_value(value) {
                 Ok(found) if keys::namespace(&found.namespace) == key => {}
-                Ok(_) => check.tell(key, "are those of another namespace", describe::DIVERGES),
+                Ok(_) => check.report(key, "are those of another namespace", describe::DIVERGES),
                 Err(error) => check.unreadable(key, error),
             }
             Ok(())
@@ -20,7 +20,11 @@ impl Check<'_> {
         for topic in self.topics.clone().into_iter().flatten() {
             let paused = crate::read::paused_namespace(self.store, &topic.namespace, &topic.name);
             if paused.is_ok_and(|paused| paused.is_some() != topic.namespace_paused) {
-                self.tell(&keys::topic(topic.id), "does not agree with the pause of its namespace", describe::DIVERGES);
+                self.report(
+                    &keys::topic(topic.id),
+                    "does not agree with the pause of its namespace",
+                    describe::DIVERGES,
+                );
             }
         }
         Ok(())
@@ -30,11 +34,11 @@ impl Check<'_> {
         self.table(keys::TOPIC, |check, key, value| {
             let expected = check.topics.len() as u32;
             let Some(number) = describe::topic_number(key).filter(|number| *number < crate::machine::TOPICS_MAX) else {
-                check.tell(key, "is not the key of a topic", describe::HALTS);
+                check.report(key, "is not the key of a topic", describe::HALTS);
                 return Ok(());
             };
             if number != expected {
-                check.tell(key, format!("comes where topic number {expected} is expected"), describe::HALTS);
+                check.report(key, format!("comes where topic number {expected} is expected"), describe::HALTS);
             }
             // The gap was reported. Later topics are still checked under their own numbers.
             check.topics.resize_with((number as usize).max(check.topics.len()), || None);
@@ -61,7 +65,7 @@ impl Check<'_> {
                     if same {
                         names += 1;
                     } else {
-                        check.tell(
+                        check.report(
                             key,
                             format!("names topic number {}, which has another name", number.0),
                             describe::DIVERGES,
@@ -78,7 +82,7 @@ impl Check<'_> {
         for topic in self.topics.clone().into_iter().flatten() {
             let key = keys::topic_name(&topic.namespace, &topic.name);
             if self.store.get(&key)?.is_none() {
-                self.tell(
+                self.report(
                     &key,
                     format!("is missing, though topic number {} has this name", topic.id.0),
                     describe::DIVERGES,
@@ -97,9 +101,11 @@ impl Check<'_> {
                         topic.lanes[lane.class() as usize] = marks;
                     }
                 }
-                Ok(_) => {
-                    check.tell(key, format!("has {} bytes, which is no number of marks", value.len()), describe::HALTS)
-                }
+                Ok(_) => check.report(
+                    key,
+                    format!("has {} bytes, which is no number of marks", value.len()),
+                    describe::HALTS,
+                ),
                 Err(error) => check.unreadable(key, error),
             }
             Ok(())
@@ -121,22 +127,22 @@ impl Check<'_> {
         if floor > watermark {
             let wrong =
                 format!("have the floor at {}, after the watermark of {}", describe::position(floor), watermark.due);
-            self.tell(&key, wrong, describe::LOST);
+            self.report(&key, wrong, describe::LOST);
         }
         if forgotten > floor {
             let (forgotten, floor) = (describe::position(forgotten), describe::position(floor));
             let wrong = format!("have everything before {forgotten} forgotten, beyond the floor at {floor}");
-            self.tell(&key, wrong, describe::LOST);
+            self.report(&key, wrong, describe::LOST);
         }
         if class == Class::Dead && floor > Position::MIN {
-            self.tell(&key, "have a floor, which dead letters never get", describe::LOST);
+            self.report(&key, "have a floor, which dead letters never get", describe::LOST);
         }
         if class >= Class::Retry && forgotten > Position::MIN {
-            self.tell(&key, "have something forgotten, which only first attempts are", describe::DIVERGES);
+            self.report(&key, "have something forgotten, which only first attempts are", describe::DIVERGES);
         }
         if released.is_some_and(|released| released > watermark) {
             let wrong = format!("have released more than was due at the watermark of {}", watermark.due);
-            self.tell(&key, wrong, describe::DIVERGES);
+            self.report(&key, wrong, describe::DIVERGES);
         }
 
         let held = class != Class::Dead && topic.is_held();
@@ -145,7 +151,7 @@ impl Check<'_> {
                 true => "have no released position, though the topic is paused or rate-limited",
                 false => "have a released position, though nothing holds the lane back",
             };
-            self.tell(&key, wrong, describe::DIVERGES);
+            self.report(&key, wrong, describe::DIVERGES);
         }
     }
 }

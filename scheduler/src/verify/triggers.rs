@@ -58,14 +58,14 @@ struct Minute {
 }
 
 impl Check<'_> {
-    pub(super) fn waiting(&mut self) -> Result<(), StoreError> {
+    pub(super) fn triggers(&mut self) -> Result<(), StoreError> {
         let mut origin = Origin::default();
         let mut minute = Minute::default();
         self.table(keys::DUE, |check, key, value| {
             check.summary.triggers += 1;
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some(position) = keys::position_of(key) else {
-                check.tell(key, "is not a position", describe::HALTS);
+                check.report(key, "is not a position", describe::HALTS);
                 return Ok(());
             };
             check.tally(lane).rows += 1;
@@ -78,12 +78,16 @@ impl Check<'_> {
             minute.to_come += i64::from(position.due > check.watermark());
 
             if position.generation.index() > check.meta.applied {
-                check.tell(key, format!("was made after the newest entry, {}", check.meta.applied), describe::DIVERGES);
+                check.report(
+                    key,
+                    format!("was made after the newest entry, {}", check.meta.applied),
+                    describe::DIVERGES,
+                );
             }
             let marks = check.marks(lane);
             if position < marks.floor {
                 let wrong = format!("lies before the floor of its lane at {}", describe::position(marks.floor));
-                check.tell(key, wrong, describe::LOST);
+                check.report(key, wrong, describe::LOST);
             }
             let (id, trigger) = match decode_trigger(&bytes::Bytes::copy_from_slice(value)) {
                 Ok(row) => row,
@@ -98,7 +102,7 @@ impl Check<'_> {
                 run = origin.find(check.store, lane, position)?;
             }
             if let Some((_, other)) = run.filter(|(_, other)| *other != id) {
-                check.tell(
+                check.report(
                     key,
                     format!("has the id {id:?}, and the run that has it the id {other:?}"),
                     describe::DIVERGES,
@@ -120,11 +124,11 @@ impl Check<'_> {
         let watermark = self.meta.watermark_ms;
         match (&trigger.progress, lane.class().is_first_attempt()) {
             (None, true) => {}
-            (None, false) => self.tell(key, "has no failed attempt, which its lane is for", describe::HALTS),
-            (Some(_), true) => self.tell(key, "has a failed attempt in a lane of first attempts", describe::DIVERGES),
+            (None, false) => self.report(key, "has no failed attempt, which its lane is for", describe::HALTS),
+            (Some(_), true) => self.report(key, "has a failed attempt in a lane of first attempts", describe::DIVERGES),
             (Some(progress), false) => {
                 if Class::first_attempt(progress.class).is_none() {
-                    self.tell(
+                    self.report(
                         key,
                         format!("had the class number {} first, which is none", progress.class),
                         describe::HALTS,
@@ -134,12 +138,12 @@ impl Check<'_> {
                     || progress.decided > watermark
                     || progress.log_index > self.meta.applied
                 {
-                    self.tell(key, "failed after the newest entry", describe::DIVERGES);
+                    self.report(key, "failed after the newest entry", describe::DIVERGES);
                 }
             }
         }
         if trigger.created > watermark {
-            self.tell(key, format!("was made at {} ms, after the watermark", trigger.created), describe::DIVERGES);
+            self.report(key, format!("was made at {} ms, after the watermark", trigger.created), describe::DIVERGES);
         }
     }
 
@@ -156,7 +160,7 @@ impl Check<'_> {
             // The scan of ids reports unreadable id rows.
             Some(Err(_)) => return Ok(()),
             Some(Ok(place)) if place == (stage, lane, position) => {
-                self.pointed.rows += 1;
+                self.references.rows += 1;
                 return Ok(());
             }
             _ if !must => return Ok(()),
@@ -167,7 +171,7 @@ impl Check<'_> {
             ),
             None => format!("has the id {id:?}, which has no row"),
         };
-        self.tell(key, wrong, describe::ORPHAN);
+        self.report(key, wrong, describe::ORPHAN);
         Ok(())
     }
 
@@ -182,10 +186,10 @@ impl Check<'_> {
         let key = keys::count(start, lane);
         let count = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
         if start > now && count != minute.rows {
-            self.tell(&key, format!("is {count}, and {} triggers are due in it", minute.rows), describe::MISCOUNT);
+            self.report(&key, format!("is {count}, and {} triggers are due in it", minute.rows), describe::MISCOUNT);
         } else if start == now && count < minute.to_come {
             let wrong = format!("is {count}, and {} triggers are still to come in it", minute.to_come);
-            self.tell(&key, wrong, describe::MISCOUNT);
+            self.report(&key, wrong, describe::MISCOUNT);
         }
         Ok(())
     }

@@ -40,7 +40,7 @@ fn an_executor_that_hangs_holds_up_the_others_for_a_second_at_most() {
 
 /// Fails if `make_room` frees nothing. No other user is then served until the first user's triggers are done.
 #[test]
-fn one_user_with_very_many_holds_up_nobody_else() {
+fn a_hot_shard_delays_no_other_shard() {
     let mut w = world();
     let topic = w.topic("shop", "send");
     for n in 0..20_000 {
@@ -114,7 +114,7 @@ fn what_waits_for_a_busy_executor_moves_to_an_idle_one_by_shards() {
 
 /// Fails if a retry goes to the owner of its shard. All work of the failing executor would end as dead letters.
 #[test]
-fn one_sick_executor_among_two_loses_nothing() {
+fn one_failing_executor_of_two_loses_nothing() {
     let mut w = world();
     let topic = w.topic("shop", "send");
     for n in 0..200 {

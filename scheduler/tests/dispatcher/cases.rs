@@ -168,7 +168,7 @@ fn a_rate_is_kept_and_what_waits_can_still_be_cancelled() {
 /// Fails if `released_ahead` is a running sum of releases minus reads. In the second order of events, it would never
 /// return to zero, and the topic would stall.
 #[test]
-fn every_rate_is_kept_in_whatever_order_things_are_told() {
+fn every_rate_is_kept_in_any_order_of_events() {
     for (rate, decided_late) in [1, 10, 100, 1_000].into_iter().flat_map(|rate| [(rate, false), (rate, true)]) {
         let mut w = world();
         let settings = TopicSettings { rate_milli_per_second: rate * 1_000, ..TopicSettings::default() };
@@ -181,11 +181,11 @@ fn every_rate_is_kept_in_whatever_order_things_are_told() {
         let mut count = 0;
         for _ in 0..=3_000 {
             count += w.poll().len() as u64;
-            w.apply_untold();
+            w.apply_without_replies();
             if decided_late {
                 count += w.poll().len() as u64;
             }
-            w.tell();
+            w.send_replies();
             count += w.poll().len() as u64;
             w.wait(1);
         }

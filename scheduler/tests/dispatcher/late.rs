@@ -43,7 +43,7 @@ fn what_is_in_time_is_not_noted() {
 /// Fails if `newly_due` does not record the missing executor, if a delivery is not checked for lateness, or if a late
 /// delivery is counted again at completion.
 #[test]
-fn nobody_there_nobody_free_and_not_its_turn() {
+fn late_without_an_executor_or_without_credit() {
     let mut w = world();
     let topic = w.topic("shop", "send");
     for id in ["a", "b"] {
@@ -70,7 +70,7 @@ fn nobody_there_nobody_free_and_not_its_turn() {
 
 /// Fails if the start of the term is not recorded.
 #[test]
-fn due_while_nobody_led() {
+fn due_while_there_was_no_leader() {
     let mut w = world();
     let topic = w.topic("shop", "send");
     w.schedule(topic, Class::Normal, 3_000, "a", "");

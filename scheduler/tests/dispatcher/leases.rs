@@ -147,7 +147,7 @@ fn a_trigger_whose_executor_dies_every_time_reaches_the_dead_letters() {
 /// Fails if `deadline`, `grace_end` or `again` uses replicated time. Leases would expire when that time jumps, and a
 /// new leader would dispatch nothing while it stands still.
 #[test]
-fn whatever_lasts_follows_no_clock_that_is_set() {
+fn durations_follow_the_monotonic_clock() {
     let mut w = world();
     let topic = w.topic("shop", "send");
     w.schedule(topic, Class::Normal, 2_000, "x", "");
@@ -185,7 +185,7 @@ fn whatever_lasts_follows_no_clock_that_is_set() {
 ///
 /// Fails if that report ends the trigger although the executor no longer holds the lease.
 #[test]
-fn that_nothing_was_done_counts_from_who_has_the_trigger() {
+fn a_report_of_no_effect_counts_only_from_the_lease_holder() {
     for adopted in [false, true] {
         let mut w = world();
         let topic = w.topic("shop", "send");
@@ -292,7 +292,7 @@ fn a_success_with_a_business_command_is_a_command_of_its_own() {
 /// Fails if `decided` does not check which attempt a reply is for. The undecided second attempt would be dispatched
 /// twice.
 #[test]
-fn an_answer_to_the_first_attempt_says_nothing_of_the_second() {
+fn a_reply_to_the_first_attempt_does_not_affect_the_second() {
     let mut w = world();
     let topic = w.topic("shop", "send");
     w.schedule(topic, Class::Normal, 2_000, "x", "");
@@ -453,7 +453,7 @@ fn a_success_whose_business_command_is_refused_stays_with_its_executor() {
 
 /// Fails if `take_back` does not move the cursor back.
 #[test]
-fn what_the_log_left_alive_is_delivered_again() {
+fn a_row_that_the_log_did_not_end_is_delivered_again() {
     let mut w = world();
     let topic = w.topic("shop", "send");
     w.schedule(topic, Class::Normal, 2_000, "x", "");
@@ -470,7 +470,7 @@ fn what_the_log_left_alive_is_delivered_again() {
 
 /// Fails if work counts as unattended while its session is open, or is forgotten when the session closes.
 #[test]
-fn what_nobody_is_seen_at_is_told_apart() {
+fn work_without_a_session_is_counted_as_unattended() {
     let mut w = world();
     for (name, count) in [("stays", 1), ("goes", 1), ("polls", 2)] {
         let topic = w.topic("shop", name);

@@ -77,10 +77,10 @@ enum Event {
     Poll,
     Apply,
     /// The proposals are applied, but their replies are delayed.
-    ApplyUntold,
+    ApplyWithoutReplies,
     /// The proposals are applied, but their replies are lost.
     ApplyUnknown,
-    Tell,
+    SendReplies,
     Refuse,
     Floors,
     Set {
@@ -114,9 +114,9 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (executor, any::<usize>()).prop_map(|(executor, place)| Event::Extend { executor, place }),
         8 => Just(Event::Poll),
         6 => Just(Event::Apply),
-        3 => Just(Event::ApplyUntold),
+        3 => Just(Event::ApplyWithoutReplies),
         1 => Just(Event::ApplyUnknown),
-        3 => Just(Event::Tell),
+        3 => Just(Event::SendReplies),
         1 => Just(Event::Refuse),
         1 => Just(Event::Floors),
         3 => (topic, prop::bool::weighted(0.3), 0..RATES.len(), 0..4u32).prop_map(
@@ -304,12 +304,12 @@ impl Run {
             }
             Event::Poll => self.poll(),
             Event::Apply => self.w.apply(),
-            Event::ApplyUntold => self.w.apply_untold(),
+            Event::ApplyWithoutReplies => self.w.apply_without_replies(),
             Event::ApplyUnknown => {
-                self.w.tell();
+                self.w.send_replies();
                 self.w.apply_unknown();
             }
-            Event::Tell => self.w.tell(),
+            Event::SendReplies => self.w.send_replies(),
             Event::Refuse => self.w.refuse(),
             Event::Floors => self.w.d.raise_floors(),
             Event::Set { topic, paused, rate, concurrency_max } => {
@@ -362,7 +362,7 @@ impl Run {
         for topic in 0..TOPICS.len() {
             self.w.pause(TopicId(topic as u32), false);
         }
-        self.w.tell();
+        self.w.send_replies();
         let shop = self.w.open("last", "shop", &["a", "limited", "narrow"], 10_000);
         let other = self.w.open("last", "other", &["b"], 10_000);
         let mut rounds = 0;

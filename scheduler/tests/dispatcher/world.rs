@@ -550,12 +550,12 @@ impl World {
 
     /// Applies all proposals in one entry, without advancing the watermark.
     pub fn apply(&mut self) {
-        self.apply_untold();
-        self.tell();
+        self.apply_without_replies();
+        self.send_replies();
     }
 
     /// Like [`Self::apply`], but passes only the effects to the dispatcher, and holds back the replies.
-    pub fn apply_untold(&mut self) {
+    pub fn apply_without_replies(&mut self) {
         self.store.index += 1;
         for (ticket, kind) in std::mem::take(&mut self.proposals) {
             let mut effects = Vec::new();
@@ -572,7 +572,7 @@ impl World {
     }
 
     /// Passes the held-back replies to the dispatcher.
-    pub fn tell(&mut self) {
+    pub fn send_replies(&mut self) {
         for (ticket, decision) in std::mem::take(&mut self.decisions) {
             self.d.decided(self.now(), ticket, decision);
         }
@@ -587,11 +587,11 @@ impl World {
 
     /// Applies all proposals, but loses their replies.
     pub fn apply_unknown(&mut self) {
-        self.apply_untold();
+        self.apply_without_replies();
         for (_, decision) in &mut self.decisions {
             *decision = Decision::Again;
         }
-        self.tell();
+        self.send_replies();
     }
 
     /// Polls and applies until nothing more happens at this time. Returns the deliveries.

@@ -17,7 +17,7 @@ use scheduler::upgrade::{LEVEL_CORRECTED, LEVEL_FIRST};
 use crate::machine::harness::{
     NAMESPACE, Replica, at, cancel, complete, entry, entry_at_level, receipt, report, request, retry, run, schedule,
 };
-use crate::machine::stock::{COUNTED, GIVEN_UP, Stock};
+use crate::machine::stock::{COUNTED, DEAD_LETTERED, Stock};
 
 fn business(body: String) -> Kind {
     Kind::Business(Business { namespace: NAMESPACE.into(), body: body.into() })
@@ -367,7 +367,7 @@ fn a_damaged_row_halts() {
 ///
 /// Fails if `sweep_ids` has no limit.
 #[test]
-fn forgetting_does_a_bounded_amount_per_entry() {
+fn the_sweep_does_a_bounded_amount_per_entry() {
     let mut replica = Replica::default();
     replica.one(1_000, set_topic(1, settings(false, 5_000)));
     let ids: Vec<String> = (0..1_000).map(|number| format!("id-{number}")).collect();
@@ -396,7 +396,7 @@ fn forgetting_does_a_bounded_amount_per_entry() {
 
 /// The sweep of many runs before the floor is also spread over several entries.
 #[test]
-fn forgetting_runs_goes_on_where_it_stopped() {
+fn the_sweep_of_runs_continues_where_it_stopped() {
     let mut replica = Replica::default();
     replica.one(1_000, set_topic(1, settings(false, 5_000)));
     let mut positions = Vec::new();
@@ -557,8 +557,8 @@ fn ids_of_an_entry_are_read_at_once() {
     assert_eq!(many.1.get(), 1);
 }
 
-fn given_up(replica: &Replica) -> usize {
-    replica.store.rows().keys().filter(|key| key[0] == GIVEN_UP).count()
+fn dead_lettered(replica: &Replica) -> usize {
+    replica.store.rows().keys().filter(|key| key[0] == DEAD_LETTERED).count()
 }
 
 /// Returns a replica in which the user's `hold-` trigger has fired.
@@ -575,14 +575,14 @@ fn held(user: &str) -> (Replica, Generation) {
 ///
 /// Fails if `notify_if_dead_lettered` is not called for `Fail`, or notifies of every failed attempt.
 #[test]
-fn a_domain_is_told_of_dead_letters() {
+fn a_domain_is_notified_of_dead_letters() {
     let (mut replica, generation) = held("a");
     replica.one(4_000, retry("hold-a", generation, 1));
-    assert_eq!(given_up(&replica), 0, "one attempt of several");
+    assert_eq!(dead_lettered(&replica), 0, "one attempt of several");
     replica.at(100_000, vec![]);
     let fail = || Kind::Fail(Fail { report: report("hold-a", generation, 2), error: "never".into() });
     assert_eq!(receipt(&replica.one(100_001, fail())).outcome, Outcome::DeadLettered);
-    assert_eq!(given_up(&replica), 1);
+    assert_eq!(dead_lettered(&replica), 1);
     let after = replica.get("after-a").unwrap();
     assert_eq!((after.state, after.due), (Outcome::Scheduled, Timestamp::from_millis(101_001)));
     // A duplicate report is already decided, and the domain is not notified again.
@@ -592,7 +592,7 @@ fn a_domain_is_told_of_dead_letters() {
     // A success causes no notification. The last failed attempt does.
     let (mut replica, generation) = held("b");
     replica.one(4_000, complete("hold-b", generation, 1));
-    assert_eq!(given_up(&replica), 0);
+    assert_eq!(dead_lettered(&replica), 0);
     let (mut replica, generation) = held("c");
     let mut time = 4_000;
     for attempt in 1.. {
@@ -600,10 +600,10 @@ fn a_domain_is_told_of_dead_letters() {
         if receipt(&reply).outcome == Outcome::DeadLettered {
             break;
         }
-        assert_eq!(given_up(&replica), 0, "attempt {attempt}");
+        assert_eq!(dead_lettered(&replica), 0, "attempt {attempt}");
         time = replica.get("hold-c").unwrap().retry_at.unwrap().as_millis();
     }
-    assert_eq!(given_up(&replica), 1);
+    assert_eq!(dead_lettered(&replica), 1);
 }
 
 /// A domain that rejects a dead letter halts the replica, with a reason that names the trigger.
@@ -644,7 +644,7 @@ fn a_domain_moves_a_trigger_until_it_fires() {
 ///
 /// Fails if `rollback` keeps effects, or if `add` overwrites.
 #[test]
-fn a_domain_counts_and_tells_watchers() {
+fn a_domain_counts_and_notifies_watchers() {
     let mut replica = Replica::default();
     let count = |delta: i64| business(format!("count tea {delta}"));
     replica.at(1_000, vec![count(5), count(-7)]);
@@ -691,7 +691,7 @@ fn requests_that_are_remembered_stay_bounded() {
 ///
 /// Fails if `sweep` ignores the number of commands.
 #[test]
-fn ids_do_not_end_faster_than_they_are_forgotten() {
+fn ids_do_not_end_faster_than_they_are_swept() {
     let mut replica = Replica::default();
     replica.one(1_000, set_topic(1, settings(false, 1_000)));
     for minute in 1..20 {
@@ -705,7 +705,7 @@ fn ids_do_not_end_faster_than_they_are_forgotten() {
 
 /// Triggers without an executor keep their own fire records alive, but no others.
 #[test]
-fn waiting_triggers_keep_only_their_own_firing_facts() {
+fn waiting_triggers_keep_only_their_own_fire_records() {
     let mut replica = Replica::default();
     // More triggers than one round handles, in two lanes.
     let ids: Vec<String> = (0..600).map(|number| format!("id-{number}")).collect();

@@ -10,7 +10,7 @@ const BOUGHT: u8 = 0x81;
 /// The table of counters.
 pub const COUNTED: u8 = 0x82;
 /// The table of users whose trigger became a dead letter.
-pub const GIVEN_UP: u8 = 0x83;
+pub const DEAD_LETTERED: u8 = 0x83;
 
 /// The commands are text:
 ///
@@ -97,7 +97,7 @@ impl Domain for Stock {
 
     fn dead_lettered(&self, cx: &mut DomainContext<'_, '_, '_>, namespace: &str, id: &str) -> Result<(), DomainError> {
         let Some(user) = id.strip_prefix("hold-") else { return Ok(()) };
-        cx.put(&key(GIVEN_UP, &[user]), vec![1])?;
+        cx.put(&key(DEAD_LETTERED, &[user]), vec![1])?;
         if user == "stubborn" {
             return refused("never");
         }

@@ -33,7 +33,7 @@ fn settle(wheel: &mut Wheel, rows: &[Timestamp]) {
 ///
 /// Fails if `next_due` asks to wake at the start of the slot (`wake: at`). The split would come too late.
 #[test]
-fn a_lonely_trigger_is_found_in_two_looks() {
+fn a_distant_trigger_needs_two_wake_ups() {
     let due = at(20, 37, 25, 123);
     let mut wheel = Wheel::new(at(0, 0, 5, 0));
     wheel.insert(gift(), due);
@@ -113,7 +113,7 @@ fn a_loaded_wheel_sorts_out_what_has_fired() {
 
 /// A recount reports and corrects counts that differ from the rows, including negative ones.
 #[test]
-fn a_recount_mends_a_drift_and_tells() {
+fn a_recount_corrects_and_reports_a_drift() {
     let mut wheel = Wheel::new(at(0, 0, 0, 0));
     wheel.remove(gift(), at(0, 0, 30, 0));
     assert_eq!(wheel.pending(), 0);

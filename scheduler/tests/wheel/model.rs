@@ -37,14 +37,14 @@ enum Step {
     /// Advance to the wake time that the wheel asks for.
     Wake,
     Begin(Index),
-    Finish(Index, Told),
+    Finish(Index, CountForm),
     FinishAll,
 }
 
 /// The form in which `finish_split` gets the counts of a minute or a second. An hour is always counted from the stored
 /// minute counters, which have no finer times and include fired rows.
 #[derive(Clone, Copy, Debug)]
-enum Told {
+enum CountForm {
     /// Every row at its due time, whether fired or not.
     Rows,
     /// Only the rows that had not fired when the split began.
@@ -144,9 +144,9 @@ impl World {
                     self.begin(*which.get(&owed));
                 }
             }
-            Step::Finish(which, told) => {
+            Step::Finish(which, form) => {
                 if !self.splits.is_empty() {
-                    self.finish(which.index(self.splits.len()), *told);
+                    self.finish(which.index(self.splits.len()), *form);
                 }
             }
             Step::FinishAll => self.settle(),
@@ -177,20 +177,20 @@ impl World {
         self.splits.push((split, self.now, self.rows.clone()));
     }
 
-    fn finish(&mut self, which: usize, told: Told) {
+    fn finish(&mut self, which: usize, form: CountForm) {
         let (split, began, mut rows) = self.splits.swap_remove(which);
-        let width = match (split.level, told) {
+        let width = match (split.level, form) {
             (Level::Hour, _) => MINUTE,
-            (Level::Minute, Told::Starts) => SECOND,
+            (Level::Minute, CountForm::Starts) => SECOND,
             _ => 1,
         };
-        if matches!(told, Told::Scheduled) && split.level != Level::Hour {
+        if matches!(form, CountForm::Scheduled) && split.level != Level::Hour {
             rows.retain(|(due, _), _| *due > began);
         }
         let counted = per(width, &rows);
         let range = counted.range((split.from.as_millis(), lane_min())..(split.to.as_millis(), lane_min()));
         let counts = range.map(|((at, lane), count)| (*lane, Timestamp::from_millis(*at), *count));
-        let drift = if matches!(told, Told::Recount) {
+        let drift = if matches!(form, CountForm::Recount) {
             let mut recount = Recount::new(split);
             let mut keys: Vec<_> = counts.collect();
             keys.sort_unstable();
@@ -205,7 +205,7 @@ impl World {
     fn settle(&mut self) {
         for _ in 0..10_000 {
             if !self.splits.is_empty() {
-                self.finish(0, Told::Rows);
+                self.finish(0, CountForm::Rows);
             }
             match self.wheel.splits_owed().next() {
                 Some(split) => self.begin(split),
@@ -396,8 +396,8 @@ fn step() -> impl Strategy<Value = Step> {
         2 => when().prop_map(Step::Advance),
         2 => Just(Step::Wake),
         4 => any::<Index>().prop_map(Step::Begin),
-        2 => (any::<Index>(), prop::sample::select(vec![Told::Rows, Told::Scheduled, Told::Starts, Told::Recount]))
-            .prop_map(|(which, told)| Step::Finish(which, told)),
+        2 => (any::<Index>(), prop::sample::select(vec![CountForm::Rows, CountForm::Scheduled, CountForm::Starts, CountForm::Recount]))
+            .prop_map(|(which, form)| Step::Finish(which, form)),
         1 => Just(Step::FinishAll),
     ]
 }

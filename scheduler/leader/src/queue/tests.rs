@@ -58,7 +58,7 @@ fn an_entry_has_room_for_what_its_commands_schedule() {
 
 /// Fails if a command that should be proposed does not wake the proposer, or if every command wakes it.
 #[test]
-fn the_proposer_is_woken_once_for_what_it_lacks() {
+fn the_proposer_is_woken_once_when_enough_commands_wait() {
     let mut queue = queue(1 << 20);
     assert_eq!((next(&mut queue, 0, 0), push(&mut queue, 2)), (None, vec![1]));
     assert_eq!((next(&mut queue, 0, 1), push(&mut queue, 130)), (None, vec![126]));
@@ -94,7 +94,7 @@ fn lingering_ends_when_the_callers_are_back_or_time_needs_an_entry() {
 
 /// Fails if, after lingering has ended, the proposer still waits for a full batch.
 #[test]
-fn after_lingering_for_nobody_the_first_command_wakes_the_proposer() {
+fn after_lingering_in_vain_the_first_command_wakes_the_proposer() {
     let mut queue = queue(1 << 20);
     queue.decided(ms(100), ms(90), 50);
     assert_eq!((next(&mut queue, 100, 0), queue.lingers_until()), (None, Some(ms(105))));
