@@ -1,0 +1,112 @@
+//! Commands that record the outcomes of fired triggers.
+
+use bytes::Bytes;
+
+/// A fencing token. It increases with every delivery of a partition, and is compared field by field.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub struct Token {
+    /// The cluster epoch, which changes when the cluster is restored from a backup.
+    #[prost(uint64, tag = "1")]
+    pub epoch: u64,
+    /// The term of the leader that made the delivery.
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    /// The number of the delivery within that term.
+    #[prost(uint64, tag = "3")]
+    pub counter: u64,
+}
+
+/// Identifies the delivery that an outcome refers to, and the executor that reports it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Report {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+    #[prost(message, optional, tag = "4")]
+    pub token: Option<Token>,
+    /// The attempt number of the delivery, counted from 1.
+    #[prost(uint32, tag = "5")]
+    pub attempt: u32,
+    #[prost(string, tag = "6")]
+    pub executor: String,
+}
+
+/// Completes one trigger. The first success of a generation wins, regardless of its token.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Complete {
+    #[prost(message, optional, tag = "1")]
+    pub report: Option<Report>,
+    /// A business command that is applied atomically with the completion, or empty.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub business: Bytes,
+}
+
+/// Completes many first attempts in one lane, in order of position. None of them carries a business command.
+///
+/// [`run_codec`](crate::run_codec) encodes and decodes it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct CompleteRun {
+    #[prost(uint32, tag = "1")]
+    pub lane: u32,
+    /// Each due time as the difference from the previous one. The first is relative to 0.
+    #[prost(uint64, repeated, tag = "2")]
+    pub due_deltas: Vec<u64>,
+    /// Each generation as the zigzag-coded difference from the previous one. The differences are small, because
+    /// neighbours were usually scheduled together.
+    #[prost(sint64, repeated, tag = "3")]
+    pub generation_deltas: Vec<i64>,
+    /// Run-length coded: `executors[i]` completed the next `executor_counts[i]` positions.
+    #[prost(string, repeated, tag = "4")]
+    pub executors: Vec<String>,
+    #[prost(uint32, repeated, tag = "5")]
+    pub executor_counts: Vec<u32>,
+    /// The token of the first position.
+    #[prost(message, optional, tag = "6")]
+    pub token: Option<Token>,
+    /// For each further position, the difference between its token counter and the previous one.
+    #[prost(sint64, repeated, tag = "7")]
+    pub counter_deltas: Vec<i64>,
+}
+
+/// Records a failed attempt. It counts only if it is the trigger's current attempt.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Retry {
+    #[prost(message, optional, tag = "1")]
+    pub report: Option<Report>,
+    /// At most 1,024 characters.
+    #[prost(string, tag = "2")]
+    pub error: String,
+    /// Overrides the policy's backoff unless 0.
+    #[prost(uint64, tag = "3")]
+    pub retry_after_ms: u64,
+    /// True if the lease expired, false if the executor reported the failure.
+    #[prost(bool, tag = "4")]
+    pub lease_expired: bool,
+    /// The handler postpones the work, which uses no attempt. Ignored below feature level 3.
+    #[prost(bool, tag = "5")]
+    pub snooze: bool,
+}
+
+/// Records a permanent failure. It counts only if it is the trigger's current attempt.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Fail {
+    #[prost(message, optional, tag = "1")]
+    pub report: Option<Report>,
+    /// At most 1,024 characters.
+    #[prost(string, tag = "2")]
+    pub error: String,
+}
+
+/// Dead-letters a fired trigger that is later than its late policy allows.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SkipLate {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+}

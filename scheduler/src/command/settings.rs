@@ -1,0 +1,117 @@
+//! Commands that change the settings of topics and namespaces.
+
+/// Replaces all settings of a topic.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SetTopic {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub topic: String,
+    /// A version older than the stored one is rejected.
+    #[prost(uint64, tag = "3")]
+    pub version: u64,
+    #[prost(message, optional, tag = "4")]
+    pub settings: Option<TopicSettings>,
+}
+
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct TopicSettings {
+    /// While set, nothing fires after the point in the log where the pause was applied.
+    #[prost(bool, tag = "1")]
+    pub paused: bool,
+    /// The lease of each delivery.
+    #[prost(uint64, tag = "2")]
+    pub lease_ms: u64,
+    /// Every field must be set.
+    #[prost(message, optional, tag = "3")]
+    pub retry: Option<RetryPolicy>,
+    /// This partition's share of the rate limit, in thousandths of a trigger per second. 0 means unlimited.
+    #[prost(uint64, tag = "4")]
+    pub rate_milli_per_second: u64,
+    /// This partition's share of the concurrency limit. 0 means unlimited.
+    #[prost(uint32, tag = "5")]
+    pub concurrency_max: u32,
+    /// How long an ended trigger stays visible.
+    #[prost(uint64, tag = "6")]
+    pub retention_ms: u64,
+    /// The rate limit of all partitions together. Stored only for display.
+    #[prost(uint32, tag = "7")]
+    pub rate_per_second_total: u32,
+    /// The concurrency limit of all partitions together. Stored only for display.
+    #[prost(uint32, tag = "8")]
+    pub concurrency_total: u32,
+    /// The details of the pause, if there is one. Since feature level 2.
+    #[prost(message, optional, tag = "9")]
+    pub pause: Option<Pause>,
+    /// The lateness target for deliveries. 0 means the server's default. Since feature level 2.
+    #[prost(uint64, tag = "10")]
+    pub target_ms: u64,
+    /// The longest that one attempt may take; 0 is unlimited. Since feature level 3.
+    #[prost(uint64, tag = "11")]
+    pub max_run_ms: u64,
+}
+
+/// How failed attempts are retried. A field that is 0 takes its value from the topic.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct RetryPolicy {
+    /// Total number of attempts, including the first.
+    #[prost(uint32, tag = "1")]
+    pub max_attempts: u32,
+    /// Delay before the second attempt.
+    #[prost(uint64, tag = "2")]
+    pub initial_backoff_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub max_backoff_ms: u64,
+    /// Growth of the delay per attempt: 200 doubles it.
+    #[prost(uint32, tag = "4")]
+    pub multiplier_percent: u32,
+    /// Maximum percentage subtracted from the delay, plus one. So 0 means the topic's value, and 1 means no jitter.
+    #[prost(uint32, tag = "5")]
+    pub jitter_percent_plus_one: u32,
+}
+
+/// The details of a pause: its reason, time and operator.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Pause {
+    /// The operator's reason.
+    #[prost(string, tag = "1")]
+    pub reason: String,
+    /// Milliseconds since 1970.
+    #[prost(uint64, tag = "2")]
+    pub since: u64,
+    /// The id of the operator's API key. Empty if authentication is off.
+    #[prost(string, tag = "3")]
+    pub key: String,
+}
+
+/// Replaces the settings of a namespace.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SetNamespace {
+    /// A namespace, or `*` for all namespaces.
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// Counted from 1. A version that is not newer than the stored one changes nothing.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// Set while the namespace is paused.
+    #[prost(message, optional, tag = "3")]
+    pub pause: Option<Pause>,
+    /// Absent if the namespace has no quota and no payload encryption.
+    #[prost(message, optional, tag = "4")]
+    pub settings: Option<NamespaceSettings>,
+}
+
+/// Quotas and encryption, which leaders enforce on new triggers before proposing them. Apply only stores these
+/// settings.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct NamespaceSettings {
+    /// Maximum number of pending triggers in all partitions together. 0 means unlimited.
+    #[prost(uint64, tag = "1")]
+    pub pending_max: u64,
+    /// Maximum number of new triggers per second in all partitions together. 0 means unlimited.
+    #[prost(uint32, tag = "2")]
+    pub schedules_per_second: u32,
+    /// A hash of the key that encrypts new payloads. If empty, they are stored unencrypted.
+    #[prost(bytes = "vec", tag = "3")]
+    pub key_hash: Vec<u8>,
+}

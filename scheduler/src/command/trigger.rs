@@ -1,0 +1,262 @@
+//! Commands with which callers and operators create and change triggers.
+
+use bytes::Bytes;
+
+use super::settings::RetryPolicy;
+
+/// Creates a trigger.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Schedule {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    /// Unique within the namespace.
+    #[prost(string, tag = "2")]
+    pub id: String,
+    #[prost(string, tag = "3")]
+    pub topic: String,
+    #[prost(oneof = "When", tags = "20, 21")]
+    pub when: Option<When>,
+    /// If empty, the id is used.
+    #[prost(string, tag = "4")]
+    pub shard_key: String,
+    #[prost(bytes = "bytes", tag = "5")]
+    pub payload: Bytes,
+    /// Sorted by key.
+    #[prost(message, repeated, tag = "6")]
+    pub labels: Vec<Label>,
+    /// Number of [`Class`](crate::lane::Class): high, normal or low.
+    #[prost(uint32, tag = "7")]
+    pub priority: u32,
+    /// If absent, the topic's policy applies.
+    #[prost(message, optional, tag = "8")]
+    pub retry: Option<RetryPolicy>,
+    /// If the first delivery would be more than this late, the trigger is dead-lettered instead. 0 means no limit.
+    #[prost(uint64, tag = "9")]
+    pub skip_when_later_ms: u64,
+    /// Hash of the request as it was sent.
+    #[prost(fixed64, tag = "10")]
+    pub fingerprint: u64,
+    /// The local time that `when` was resolved from, if any.
+    #[prost(message, optional, tag = "11")]
+    pub local: Option<LocalTime>,
+    /// What to do if the id is taken. This field and the next two are ignored below feature level 2.
+    #[prost(enumeration = "IfExists", tag = "12")]
+    pub if_exists: i32,
+    /// The request id of a replacement: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "13")]
+    pub request: Bytes,
+    /// W3C trace context, or empty.
+    #[prost(string, tag = "14")]
+    pub traceparent: String,
+}
+
+/// A due time as requested, before apply resolves it.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Oneof)]
+pub enum When {
+    /// A timestamp in milliseconds.
+    #[prost(uint64, tag = "20")]
+    At(u64),
+    /// Milliseconds after the entry's time.
+    #[prost(uint64, tag = "21")]
+    After(u64),
+}
+
+/// A local time as the caller gave it. The leader resolves it to a timestamp before proposing, and both are stored.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct LocalTime {
+    /// For example `2027-02-14T00:00:00`.
+    #[prost(string, tag = "1")]
+    pub date_time: String,
+    /// IANA time zone name.
+    #[prost(string, tag = "2")]
+    pub zone: String,
+    /// Number of the public `LocalTimePolicy`.
+    #[prost(uint32, tag = "3")]
+    pub policy: u32,
+    /// Version of the time zone database.
+    #[prost(string, tag = "4")]
+    pub tzdb: String,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
+pub struct Label {
+    #[prost(string, tag = "1")]
+    pub key: String,
+    #[prost(string, tag = "2")]
+    pub value: String,
+}
+
+/// What [`Schedule`] does if a trigger with the id already exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+pub enum IfExists {
+    /// Replies to a duplicate request as to the first, and rejects different content.
+    Same = 0,
+    /// Leaves the existing trigger unchanged, and returns it.
+    Keep = 1,
+    /// Writes a new version, unless the trigger has fired or ended.
+    Replace = 2,
+    /// As `Replace`, and also after the trigger has ended. Since feature level 3.
+    Restart = 3,
+}
+
+/// Cancels a trigger that has not fired.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Cancel {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0 matches any generation.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+}
+
+/// Changes the due time of a trigger that has not fired.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Reschedule {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0 matches any generation.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+    /// The new due time.
+    #[prost(oneof = "When", tags = "20, 21")]
+    pub when: Option<When>,
+    /// The local time that `when` was resolved from, if any.
+    #[prost(message, optional, tag = "5")]
+    pub local: Option<LocalTime>,
+}
+
+/// Makes a scheduled trigger due at the entry's time.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RunNow {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0 matches any generation.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+}
+
+/// Changes several triggers of a partition, all or none.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Transact {
+    /// The operations have no request ids of their own, and no trigger occurs twice. Each uses one generation number of
+    /// the entry.
+    #[prost(message, repeated, tag = "1")]
+    pub operations: Vec<Operation>,
+    /// The request id for all operations: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub request: Bytes,
+}
+
+impl Transact {
+    pub const OPERATIONS_MAX: usize = 32;
+}
+
+/// One operation of a [`Transact`]. After decoding, `change` is `None` if this build does not know the kind.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Operation {
+    #[prost(oneof = "Change", tags = "1, 2, 3, 4")]
+    pub change: Option<Change>,
+}
+
+/// The commands that can be part of a [`Transact`], with the numbers they have in [`Kind`](super::Kind).
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub enum Change {
+    #[prost(message, tag = "1")]
+    Schedule(Schedule),
+    #[prost(message, tag = "2")]
+    Cancel(Cancel),
+    #[prost(message, tag = "3")]
+    Reschedule(Reschedule),
+    #[prost(message, tag = "4")]
+    RunNow(RunNow),
+}
+
+/// Stops a trigger that has fired, or cancels one that has not.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Abort {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0 matches any generation.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+    /// A generation that no leader has dispatched, and that the proposing leader withholds; 0 if there is none.
+    #[prost(uint64, tag = "5")]
+    pub undelivered_generation: u64,
+}
+
+/// Makes the next attempt of a trigger due at once.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RetryNow {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0 matches any generation.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+}
+
+/// Requeues a dead letter for delivery, as a new generation.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Requeue {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0 matches any generation.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+}
+
+/// Discards a dead letter. It leaves the list of dead letters, and its outcome stays dead-lettered.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Drop {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// 0 matches any generation.
+    #[prost(uint64, tag = "3")]
+    pub expected_generation: u64,
+    /// The request id: 16 bytes, or empty.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub request: Bytes,
+}
+
+/// Dead-letters a trigger that is due in a paused topic.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Skip {
+    #[prost(string, tag = "1")]
+    pub namespace: String,
+    #[prost(string, tag = "2")]
+    pub id: String,
+    /// The generation that the operator saw.
+    #[prost(uint64, tag = "3")]
+    pub generation: u64,
+}
