@@ -219,7 +219,7 @@ fn no_place() -> Refusal {
 fn own(key: &[u8]) -> Result<(), DomainError> {
     match key.first() {
         Some(&tag) if tag >= keys::DOMAIN_FIRST => Ok(()),
-        tag => Err(DomainError::Halt(format!("a domain used the table tag {tag:?}"))),
+        tag => Err(DomainError::Halt(format!("a business domain used the reserved table tag {tag:?}"))),
     }
 }
 

@@ -23,10 +23,10 @@ pub struct Grid {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The step is not whole seconds (below a minute), whole minutes (below an hour), or whole hours.
-    #[error("step of {step} is not a whole number of seconds, of minutes from 1 min on, or of hours from 1 h on")]
+    #[error("step must be whole seconds below a minute, whole minutes below an hour, or whole hours, but is {step}")]
     Step { step: Delay },
     /// The span is zero, or too long for this step.
-    #[error("span of {span} is not above zero and at most {span_max} for a step of {step}")]
+    #[error("span must be above zero and at most {span_max} for a step of {step}, but is {span}")]
     Span { span: Delay, step: Delay, span_max: Delay },
 }
 

@@ -32,7 +32,7 @@ pub struct Item<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
     /// The number is not that of a first-attempt lane.
-    #[error("lane: {0} is no lane of first attempts")]
+    #[error("lane: {0} is not a first-attempt lane")]
     Lane(u32),
     /// The length of a list does not match the number of positions.
     #[error("{field}: {found} given, {expected} expected")]

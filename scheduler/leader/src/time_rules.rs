@@ -84,7 +84,7 @@ impl std::fmt::Display for Alarm {
                 write!(f, "this node's clock was set back by {behind} and no majority of voters confirms it")
             }
             Alarm::Outvoted { wall, majority } => {
-                write!(f, "this node's clock says {wall}, the majority of voters {majority}")
+                write!(f, "this node's clock reads {wall}, but a majority of voters agrees on {majority}")
             }
             Alarm::Waiting { until_caught_up } => {
                 write!(f, "clocks were set back; replicated time stands still for {until_caught_up}")

@@ -138,7 +138,7 @@ impl ApplyContext<'_, '_> {
         let (receipt, existed) = match reply {
             Reply::Existed { receipt, .. } => (receipt, true),
             Reply::Scheduled { receipt, .. } | Reply::Moved(receipt) | Reply::Ended(receipt) => (receipt, false),
-            other => return Err(Stop::Halt(format!("{other:?} is no answer about one trigger"))),
+            other => return Err(Stop::Halt(format!("{other:?} is not a reply about one trigger"))),
         };
         let mut record = IdRecord::decode(&self.overlay.get(&keys::id(hash))?.ok_or_else(|| corrupt("id"))?)?;
         self.remember(&mut record.tail, request, kind, receipt);

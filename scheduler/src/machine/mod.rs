@@ -295,7 +295,7 @@ impl<D: Domain> Machine<D> {
         }
         if entry.commands.len() > Generation::COMMANDS_PER_ENTRY_MAX {
             return Err(format!(
-                "entry has {} commands, at most {} can be numbered",
+                "entry has {} commands, but the limit is {}",
                 entry.commands.len(),
                 Generation::COMMANDS_PER_ENTRY_MAX
             ));
@@ -421,7 +421,7 @@ fn run(
         | Kind::Skip(_)
         | Kind::Transact(_)
         | Kind::Abort(_)
-        | Kind::RetryNow(_) => Err(Stop::Halt("of a kind that this feature level does not have".into())),
+        | Kind::RetryNow(_) => Err(Stop::Halt("this kind of command needs a higher feature level".into())),
         Kind::Business(command) => {
             let body =
                 domain.apply(&mut DomainContext::new(context), &command.namespace, &command.body).map_err(stop)?;
@@ -448,7 +448,7 @@ fn notify_if_dead_lettered(
     };
     if let (Some((namespace, id)), Outcome::DeadLettered) = (of, receipt.outcome) {
         domain.dead_lettered(&mut DomainContext::new(context), &namespace, &id).map_err(|error| match error {
-            DomainError::Refused(_) => Stop::Halt(format!("a domain refused that {id} is a dead letter")),
+            DomainError::Refused(_) => Stop::Halt(format!("a business domain rejected the dead letter {id}")),
             DomainError::Halt(reason) => Stop::Halt(reason),
         })?;
     }

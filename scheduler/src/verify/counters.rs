@@ -10,11 +10,11 @@ use crate::store::StoreError;
 impl Check<'_> {
     pub(super) fn counters(&mut self) -> Result<(), StoreError> {
         self.minutes()?;
-        for (tag, what) in [(keys::LIVE, "waiting"), (keys::DONE, "completed")] {
+        for tag in [keys::LIVE, keys::DONE] {
             self.table(tag, |check, key, value| {
                 let known = check.lane_in(key).is_some();
                 if known && (key.len() != 5 || value.len() != 8) {
-                    check.report(key, format!("of what is {what} has {} bytes", value.len()), describe::HALTS);
+                    check.report(key, format!("is malformed: its value has {} bytes", value.len()), describe::HALTS);
                 }
                 Ok(())
             })?;
@@ -34,7 +34,7 @@ impl Check<'_> {
         let waiting = tally.rows as i64 - tally.completed as i64;
         if live != waiting {
             let wrong = format!(
-                "is {live}, and the lane has {} rows of which {} are completed: {waiting}",
+                "is {live} but should be {waiting}: the lane has {} rows, of which {} are completed",
                 tally.rows, tally.completed
             );
             self.report(&key, wrong, describe::MISCOUNT);
@@ -44,7 +44,7 @@ impl Check<'_> {
         let done = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
         let known = (tally.items + tally.completed_individually) as i64;
         if done < known {
-            self.report(&key, format!("is {done}, and {known} completions are still kept"), describe::MISCOUNT);
+            self.report(&key, format!("is {done}, but {known} completions are still stored"), describe::MISCOUNT);
         }
         Ok(())
     }
@@ -56,28 +56,36 @@ impl Check<'_> {
         self.table(keys::COUNT, |check, key, value| {
             check.summary.minutes += 1;
             let Some((minute, lane)) = keys::count_fields(key).filter(|_| key.len() == 13) else {
-                check.report(key, "is not the key of a minute", describe::HALTS);
+                check.report(key, "has a malformed key", describe::HALTS);
                 return Ok(());
             };
             if value.len() != 8 {
-                check.report(key, format!("has {} bytes", value.len()), describe::HALTS);
+                check.report(key, format!("is malformed: its value has {} bytes", value.len()), describe::HALTS);
             }
             if check.topic(lane).is_none() || !is_counted(lane) || keys::minute_of(minute) != minute {
-                check.report(key, "is not of a minute of a lane that is delivered", describe::MISCOUNT);
+                check.report(
+                    key,
+                    "belongs to an unknown topic or a dead lane, or does not start at a whole minute",
+                    describe::MISCOUNT,
+                );
                 return Ok(());
             }
             if minute < now {
-                check.report(key, format!("is of a minute before that of the watermark, {now}"), describe::MISCOUNT);
+                check.report(
+                    key,
+                    format!("is older than the watermark's minute, which starts at {now}"),
+                    describe::MISCOUNT,
+                );
                 return Ok(());
             }
             let count = decode_counter(value);
             if count < 0 {
-                check.report(key, format!("is {count}"), describe::MISCOUNT);
+                check.report(key, format!("is negative: {count}"), describe::MISCOUNT);
             } else if count > 0 && minute > now {
                 let at = |due| keys::due(lane, Position { due, ..Position::MIN });
                 let end = minute.after(crate::time::Delay::from_millis(60_000));
                 if !read::any_between(check.store, &at(minute), &at(end))? {
-                    check.report(key, format!("is {count}, and no trigger is due in it"), describe::MISCOUNT);
+                    check.report(key, format!("is {count}, but no trigger is due in that minute"), describe::MISCOUNT);
                 }
             }
             Ok(())

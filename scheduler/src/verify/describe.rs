@@ -6,15 +6,14 @@ use crate::keys;
 use crate::lane::{Class, LaneId, Position};
 use crate::record::Topic;
 
-pub const HALTS: &str = "a replica that reads it halts";
+pub const HALTS: &str = "a replica halts when it reads this row";
 pub const UNREACHABLE: &str =
-    "nothing leads to it: it takes room, and shows that rows were lost or are of another version";
-pub const DIVERGES: &str = "this replica can answer or decide otherwise than the others";
-pub const LOST: &str = "a trigger is lost on this replica: as leader it would not deliver it";
-pub const ORPHAN: &str = "as leader this replica would deliver a trigger that its id does not know";
-pub const MISCOUNT: &str =
-    "the forecast and the figures of the topic are wrong; delivery is not affected by more than a recount";
-pub const MISLISTED: &str = "a list or a sweep of what has ended misses it or shows it twice";
+    "nothing refers to this row: it wastes space, and shows that rows were lost or come from another version";
+pub const DIVERGES: &str = "this replica may reply or decide differently from the others";
+pub const LOST: &str = "a trigger is lost on this replica: as leader, the replica would not deliver it";
+pub const ORPHAN: &str = "as leader, this replica would deliver a trigger that cannot be found by its id";
+pub const MISCOUNT: &str = "the topic's forecast and counts are wrong; the only effect on delivery is a recount";
+pub const MISLISTED: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
 
 /// Describes a key.
 pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
@@ -47,8 +46,8 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
             _ => "run with a malformed key".to_owned(),
         },
         Some(&keys::FIRED) => match keys::fired_time(key).filter(|_| key.len() == 9) {
-            Some(time) => format!("entry that moved the watermark to {time}"),
-            None => "entry of the watermark with a malformed key".to_owned(),
+            Some(time) => format!("fire record for {time}"),
+            None => "fire record with a malformed key".to_owned(),
         },
         Some(&keys::REL) => format!("release{}", place()),
         Some(&keys::COUNT) => match keys::count_fields(key).filter(|_| key.len() == 13) {
@@ -59,8 +58,8 @@ pub fn of(key: &[u8], topics: &[Option<Topic>]) -> String {
         Some(&keys::NAMESPACE) => format!("settings of namespace {:?}", String::from_utf8_lossy(&key[1..])),
         Some(&keys::DONE) => format!("counter of completions{}", lane()),
         Some(&keys::ENDED) => match keys::ended_fields(key).filter(|_| key.len() == 25) {
-            Some((until, hash)) => format!("end of the id with the hash {}, visible until {until}", hex(&hash.0)),
-            None => "end of an id with a malformed key".to_owned(),
+            Some((until, hash)) => format!("expiry of the id with the hash {}, visible until {until}", hex(&hash.0)),
+            None => "expiry of an id with a malformed key".to_owned(),
         },
         Some(&keys::HISTORY) => format!("history{}", place()),
         Some(tag) => format!("row with the tag {tag:#04x}"),

@@ -12,12 +12,12 @@ impl Check<'_> {
         self.table(keys::ENDED, |check, key, history| {
             check.summary.ended += 1;
             let Some((visible_until, hash)) = keys::ended_fields(key).filter(|_| key.len() == 25) else {
-                check.report(key, "is not the key of an end", describe::HALTS);
+                check.report(key, "has a malformed key", describe::HALTS);
                 return Ok(());
             };
             let place = keys::lane_of(history).zip(keys::position_of(history));
             let Some((lane, position)) = place.filter(|_| history.first() == Some(&keys::HISTORY)) else {
-                check.report(key, "names no row of the history", describe::MISLISTED);
+                check.report(key, "does not contain the key of a history row", describe::MISLISTED);
                 return Ok(());
             };
             match check.store.get(history)?.map(|value| trigger_id(&value).map(str::to_owned)) {
@@ -27,7 +27,7 @@ impl Check<'_> {
                     if topic.is_some_and(|topic| IdHash::of(&topic.namespace, &id) != hash) {
                         check.report(
                             key,
-                            format!("names the history of {id:?}, which is another id"),
+                            format!("refers to the history of a different id, {id:?}"),
                             describe::MISLISTED,
                         );
                     }
@@ -36,7 +36,7 @@ impl Check<'_> {
                 Some(Err(_)) => listed += 1,
                 None => {
                     let row = describe::of(history, &check.topics);
-                    check.report(key, format!("names a row that is missing: {row}"), describe::MISLISTED);
+                    check.report(key, format!("refers to a missing row: {row}"), describe::MISLISTED);
                 }
             }
             // This history row hides a run item of a restarted id. The run may be swept a few milliseconds earlier.
@@ -48,7 +48,7 @@ impl Check<'_> {
             }
             let Some(Ok(record)) = check.store.get(&keys::id(hash))?.map(|value| IdRecord::decode(&value)) else {
                 if visible_until > check.watermark() {
-                    check.report(key, "is of an id without a readable row", describe::DIVERGES);
+                    check.report(key, "belongs to an id whose row is missing or unreadable", describe::DIVERGES);
                 }
                 return Ok(());
             };
@@ -59,7 +59,11 @@ impl Check<'_> {
                 check.references.ended += 1;
             } else if visible_until > check.watermark() {
                 let at = describe::position(record.position);
-                check.report(key, format!("is of an id whose row says {:?} at {at}", record.stage), describe::DIVERGES);
+                check.report(
+                    key,
+                    format!("does not match its id row, which has the stage {:?} at {at}", record.stage),
+                    describe::DIVERGES,
+                );
             }
             Ok(())
         })?;
@@ -79,10 +83,10 @@ impl Check<'_> {
             rows += 1;
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             if keys::position_of(key).is_none() {
-                check.report(key, "is not a position", describe::HALTS);
+                check.report(key, "has a malformed key", describe::HALTS);
             }
             if !lane.class().is_first_attempt() {
-                check.report(key, "is not of the lane the trigger had first", describe::MISLISTED);
+                check.report(key, "is not in a first-attempt lane", describe::MISLISTED);
             }
             if let Err(error) = trigger_id(value) {
                 check.unreadable(key, error);
@@ -113,14 +117,18 @@ impl Check<'_> {
             };
             let end = check.store.get(&keys::ended(record.visible_until, hash))?;
             if end.as_deref() != Some(key) {
-                check.report(key, format!("of {id:?} has no row that it is swept by"), describe::MISLISTED);
+                check.report(key, format!("has no expiry row (id {id:?})"), describe::MISLISTED);
                 reported = true;
             }
             Ok(())
         })?;
         // If ids were reused, the exact row cannot be identified, so report the first candidate.
         if let Some(key) = suspect.filter(|_| !reported) {
-            self.report(&key, "or another like it is named by no end and by no id", describe::MISLISTED);
+            self.report(
+                &key,
+                "this or another history row has neither an expiry row nor an id row",
+                describe::MISLISTED,
+            );
         }
         Ok(())
     }

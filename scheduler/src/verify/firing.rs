@@ -12,7 +12,7 @@ impl Check<'_> {
         let mut last: Option<(Timestamp, u64)> = None;
         self.table(keys::FIRED, |check, key, value| {
             let Some(time) = keys::fired_time(key).filter(|_| key.len() == 9) else {
-                check.report(key, "is not a moment", describe::HALTS);
+                check.report(key, "has a malformed key", describe::HALTS);
                 return Ok(());
             };
             let index = match decode_fired(value) {
@@ -23,13 +23,15 @@ impl Check<'_> {
                 }
             };
             if time > watermark || index > applied {
-                let wrong = format!("says entry {index}, after the newest, {applied} at {watermark}");
+                let wrong = format!(
+                    "refers to entry {index}, and is newer than the last applied entry ({applied} at {watermark})"
+                );
                 check.report(key, wrong, describe::DIVERGES);
             }
             if let Some((before, at)) = last.filter(|(_, before)| *before >= index) {
                 check.report(
                     key,
-                    format!("says entry {index}, and the moment before, {before}, says {at}"),
+                    format!("refers to entry {index}, but the earlier record for {before} refers to entry {at}"),
                     describe::DIVERGES,
                 );
             }
@@ -37,7 +39,7 @@ impl Check<'_> {
             Ok(())
         })?;
         if applied > 0 && last.is_none_or(|(time, _)| time < watermark) {
-            self.report(&keys::fired(watermark), "is missing, though the watermark is there", describe::HALTS);
+            self.report(&keys::fired(watermark), "is missing, although the watermark is at that time", describe::HALTS);
         }
         Ok(())
     }
@@ -47,7 +49,7 @@ impl Check<'_> {
         self.table(keys::REL, |check, key, value| {
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some(upper) = keys::position_of(key) else {
-                check.report(key, "is not a position", describe::HALTS);
+                check.report(key, "has a malformed key", describe::HALTS);
                 return Ok(());
             };
             match decode_release(value) {
@@ -55,16 +57,23 @@ impl Check<'_> {
                     if lower >= upper {
                         check.report(
                             key,
-                            format!("begins after {}, where it ends", describe::position(lower)),
+                            format!("has an empty range: it starts after {}", describe::position(lower)),
                             describe::DIVERGES,
                         );
                     }
                     if upper.due > watermark || fired.time > watermark || fired.index > applied {
-                        let wrong = format!("was made by entry {} at {}, after the newest", fired.index, fired.time);
+                        let wrong = format!(
+                            "is newer than the last applied entry: it was written by entry {} at {}",
+                            fired.index, fired.time
+                        );
                         check.report(key, wrong, describe::DIVERGES);
                     }
                     if !lane.class().is_first_attempt() {
-                        check.report(key, "is of a lane that keeps no releases", describe::UNREACHABLE);
+                        check.report(
+                            key,
+                            "is in a retry or dead lane, which stores no releases",
+                            describe::UNREACHABLE,
+                        );
                     }
                 }
                 Err(error) => check.unreadable(key, error),

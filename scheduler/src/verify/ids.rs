@@ -40,7 +40,7 @@ impl Check<'_> {
             if check.topic(record.lane).is_none() {
                 check.report(
                     key,
-                    format!("names {}, which is not there", describe::lane(record.lane, &check.topics)),
+                    format!("refers to a lane of an unknown topic: {}", describe::lane(record.lane, &check.topics)),
                     describe::HALTS,
                 );
                 return Ok(());
@@ -75,32 +75,39 @@ impl Check<'_> {
             let at = describe::position(record.position);
             self.report(
                 key,
-                format!("names {at}, made at {}: after the newest entry", record.created),
+                format!("is newer than the last applied entry: {at}, created at {}", record.created),
                 describe::DIVERGES,
             );
         }
         let tail = &record.tail;
         if tail.requests.len() > REMEMBERED_MAX {
-            let wrong = format!("remembers {} requests, at most {REMEMBERED_MAX} can be", tail.requests.len());
+            let wrong = format!("stores {} requests, but the limit is {REMEMBERED_MAX}", tail.requests.len());
             self.report(key, wrong, describe::DIVERGES);
         }
         let answers = tail.requests.iter().map(|remembered| remembered.receipt.as_ref());
         let readable = |receipt: Option<&StoredReceipt>| receipt.is_some_and(|receipt| receipt.receipt().is_ok());
         if !answers.into_iter().all(readable) {
-            self.unreadable(key, "an answer it remembers");
+            self.unreadable(key, "a stored reply is invalid");
         }
         if record.stage == Stage::Ended {
             match tail.ended.as_ref().map(StoredReceipt::receipt) {
                 Some(Ok(receipt)) => {
                     let end = Position { due: receipt.due, generation: receipt.generation };
                     if end != record.position || receipt.decided > watermark || receipt.log_index > applied {
-                        self.report(key, format!("has the receipt of {}", describe::position(end)), describe::DIVERGES);
+                        self.report(
+                            key,
+                            format!(
+                                "has a receipt that does not match its position or the last applied entry: {}",
+                                describe::position(end)
+                            ),
+                            describe::DIVERGES,
+                        );
                     }
                     if receipt.outcome == Outcome::Completed {
                         self.tally(record.lane).completed_individually += 1;
                     }
                 }
-                _ => self.unreadable(key, "how it ended"),
+                _ => self.unreadable(key, "its final receipt is missing or invalid"),
             }
         }
     }
@@ -124,21 +131,25 @@ impl Check<'_> {
                         return Ok(());
                     }
                     if id.is_none() {
-                        check.report(key, format!("names a trigger that is not there: {at}"), describe::LOST);
+                        check.report(key, format!("refers to a missing trigger: {at}"), describe::LOST);
                     } else if id.flatten().is_some_and(|other| other.0 != hash) {
-                        check.report(key, format!("names the trigger of another id: {at}"), describe::LOST);
+                        check.report(key, format!("refers to the trigger of another id: {at}"), describe::LOST);
                     }
                 }
                 Target::Item => {
                     if !check.is_in_a_run(lane, position, IdHash(hash))? {
-                        check.report(key, format!("names a trigger that no run has completed: {at}"), describe::LOST);
+                        check.report(
+                            key,
+                            format!("refers to a trigger before the floor that no run has completed: {at}"),
+                            describe::LOST,
+                        );
                     }
                 }
                 Target::End => {
                     let end = check.store.get(&keys::ended(record.visible_until, IdHash(hash)))?;
                     let history = keys::history(lane, position);
                     if end.as_deref() != Some(&history[..]) || check.store.get(&history)?.is_none() {
-                        let wrong = format!("ended, and the rows it is listed and swept by do not say so: {at}");
+                        let wrong = format!("has ended, but its history row or expiry row is missing or wrong: {at}");
                         check.report(key, wrong, describe::MISLISTED);
                     }
                 }

@@ -88,7 +88,7 @@ pub fn rows(store: &dyn Read, problem: &mut dyn FnMut(Problem)) -> Result<Summar
     if level > build {
         // This build cannot interpret such rows, so any result would be a guess.
         return Err(StoreError(format!(
-            "the rows need feature level {level}, this build has {build}: use the newer one"
+            "the rows need feature level {level}, this build has {build}: use a newer build"
         )));
     }
     check.topics()?;
@@ -195,7 +195,7 @@ impl Check<'_> {
         let lane = keys::lane_of(key);
         let known = lane.filter(|lane| self.topic(*lane).is_some());
         if known.is_none() {
-            self.report(key, "is of a lane that no topic has", describe::UNREACHABLE);
+            self.report(key, "belongs to an unknown topic or lane", describe::UNREACHABLE);
         }
         known
     }
@@ -208,21 +208,24 @@ impl Check<'_> {
             Some(Err(error)) => self.unreadable(&keys::meta(), error),
             None => {
                 if read::any_between(self.store, &[keys::META], &[0xff])? {
-                    self.report(&keys::meta(), "is missing, though other rows are there", describe::HALTS);
+                    self.report(&keys::meta(), "is missing, although other rows exist", describe::HALTS);
                 }
             }
         }
         self.summary.rows += u64::from(value.is_some());
         (self.summary.applied, self.summary.watermark) = (self.meta.applied, self.meta.watermark());
         if self.meta.applied >= 1 << 52 || self.meta.epoch == 0 {
-            let wrong = format!("says applied {}, epoch {}: neither can be", self.meta.applied, self.meta.epoch);
+            let wrong = format!(
+                "has an impossible applied index or epoch: index {}, epoch {}",
+                self.meta.applied, self.meta.epoch
+            );
             self.report(&keys::meta(), wrong, describe::HALTS);
         }
         if let Some(sweep) = self.meta.sweep
             && sweep.oldest_due_ms > self.meta.watermark_ms
         {
             let wrong = format!(
-                "says that the round of forgetting has met nothing due before {} ms, after the watermark of {} ms",
+                "has a sweep whose oldest due time, {} ms, is after the watermark of {} ms",
                 sweep.oldest_due_ms, self.meta.watermark_ms
             );
             self.report(&keys::meta(), wrong, describe::DIVERGES);

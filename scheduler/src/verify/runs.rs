@@ -18,7 +18,7 @@ impl Check<'_> {
         self.table(keys::RUN, |check, key, value| {
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some((due, scheduling, completing)) = keys::run_fields(key) else {
-                check.report(key, "is not the key of a run", describe::HALTS);
+                check.report(key, "has a malformed key", describe::HALTS);
                 return Ok(());
             };
             let run = match Run::decode(value) {
@@ -35,7 +35,11 @@ impl Check<'_> {
             for group in &run.groups {
                 for (&place, id) in group.places.iter().zip(&group.ids) {
                     if place as usize >= Generation::COMMANDS_PER_ENTRY_MAX {
-                        check.report(key, format!("has the place {place}, which no entry has"), describe::HALTS);
+                        check.report(
+                            key,
+                            format!("has the place {place}, which is beyond the limit of an entry"),
+                            describe::HALTS,
+                        );
                         continue;
                     }
                     let position = Position { due, generation: Generation::new(scheduling, place as usize) };
@@ -56,20 +60,29 @@ impl Check<'_> {
 
     fn run_fields(&mut self, key: &[u8], lane: LaneId, due: Timestamp, scheduling: u64, completing: u64, run: &Run) {
         if !lane.class().is_first_attempt() {
-            self.report(key, "is of a lane whose triggers end one by one", describe::DIVERGES);
+            self.report(key, "is in a retry or dead lane, which stores no runs", describe::DIVERGES);
         }
         if scheduling > completing || completing > self.meta.applied || run.decided > self.watermark() {
-            let wrong =
-                format!("was decided at {}, which does not fit the newest entry, {}", run.decided, self.meta.applied);
+            let wrong = format!(
+                "has an impossible time or entry index: decided at {}, last applied entry {}",
+                run.decided, self.meta.applied
+            );
             self.report(key, wrong, describe::DIVERGES);
         }
         if run.visible_until < run.decided || run.groups.is_empty() {
-            let wrong = format!("has {} groups and is visible until {}", run.groups.len(), run.visible_until);
+            let wrong = format!(
+                "is empty or expires before it was decided: {} groups, visible until {}",
+                run.groups.len(),
+                run.visible_until
+            );
             self.report(key, wrong, describe::DIVERGES);
         }
         let forgotten = self.marks(lane).forgotten;
         if (Position { due, generation: Generation::new(scheduling, 0) }) < forgotten {
-            let wrong = format!("lies before {}, where all runs are forgotten", describe::position(forgotten));
+            let wrong = format!(
+                "should have been deleted: it lies before the forgotten mark at {}",
+                describe::position(forgotten)
+            );
             self.report(key, wrong, describe::UNREACHABLE);
         }
         for group in &run.groups {
@@ -82,7 +95,7 @@ impl Check<'_> {
             }
             let executors: u64 = group.executor_counts.iter().map(|&count| u64::from(count)).sum();
             if executors != group.places.len() as u64 {
-                let wrong = format!("names executors of {executors} successes and has {}", group.places.len());
+                let wrong = format!("has executors for {executors} successes, but contains {}", group.places.len());
                 self.report(key, wrong, describe::DIVERGES);
             }
         }
@@ -135,8 +148,8 @@ impl Check<'_> {
         if place == Some((Stage::Live, lane, position)) {
             *(if above { &mut self.references.rows } else { &mut self.references.items }) += 1;
         } else if visible_until > self.watermark() && !self.is_retired(lane, position)? {
-            let what = if place.is_some() { "says something else" } else { "is missing" };
-            let wrong = format!("completes {id:?} at {}, and the row of that id {what}", describe::position(position));
+            let what = if place.is_some() { "does not match" } else { "is missing" };
+            let wrong = format!("completes {id:?} at {}, but the row of that id {what}", describe::position(position));
             self.report(key, wrong, describe::DIVERGES);
         }
         Ok(())

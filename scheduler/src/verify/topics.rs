@@ -12,7 +12,7 @@ impl Check<'_> {
         self.table(keys::NAMESPACE, |check, key, value| {
             match Namespace::from_value(value) {
                 Ok(found) if keys::namespace(&found.namespace) == key => {}
-                Ok(_) => check.report(key, "are those of another namespace", describe::DIVERGES),
+                Ok(_) => check.report(key, "the row contains the settings of another namespace", describe::DIVERGES),
                 Err(error) => check.unreadable(key, error),
             }
             Ok(())
@@ -22,7 +22,7 @@ impl Check<'_> {
             if paused.is_ok_and(|paused| paused.is_some() != topic.namespace_paused) {
                 self.report(
                     &keys::topic(topic.id),
-                    "does not agree with the pause of its namespace",
+                    "the pause flag does not match the pause of the namespace",
                     describe::DIVERGES,
                 );
             }
@@ -34,11 +34,15 @@ impl Check<'_> {
         self.table(keys::TOPIC, |check, key, value| {
             let expected = check.topics.len() as u32;
             let Some(number) = describe::topic_number(key).filter(|number| *number < crate::machine::TOPICS_MAX) else {
-                check.report(key, "is not the key of a topic", describe::HALTS);
+                check.report(key, "the key is malformed, or the topic number is too large", describe::HALTS);
                 return Ok(());
             };
             if number != expected {
-                check.report(key, format!("comes where topic number {expected} is expected"), describe::HALTS);
+                check.report(
+                    key,
+                    format!("the topic numbers have a gap: topic number {expected} is missing"),
+                    describe::HALTS,
+                );
             }
             // The gap was reported. Later topics are still checked under their own numbers.
             check.topics.resize_with((number as usize).max(check.topics.len()), || None);
@@ -67,7 +71,7 @@ impl Check<'_> {
                     } else {
                         check.report(
                             key,
-                            format!("names topic number {}, which has another name", number.0),
+                            format!("refers to topic number {}, which is missing or has another name", number.0),
                             describe::DIVERGES,
                         );
                     }
@@ -84,7 +88,7 @@ impl Check<'_> {
             if self.store.get(&key)?.is_none() {
                 self.report(
                     &key,
-                    format!("is missing, though topic number {} has this name", topic.id.0),
+                    format!("is missing, although topic number {} has this name", topic.id.0),
                     describe::DIVERGES,
                 );
             }
@@ -103,7 +107,7 @@ impl Check<'_> {
                 }
                 Ok(_) => check.report(
                     key,
-                    format!("has {} bytes, which is no number of marks", value.len()),
+                    format!("the value has an invalid length of {} bytes", value.len()),
                     describe::HALTS,
                 ),
                 Err(error) => check.unreadable(key, error),
@@ -126,30 +130,30 @@ impl Check<'_> {
         let watermark = Position::end_of(self.watermark());
         if floor > watermark {
             let wrong =
-                format!("have the floor at {}, after the watermark of {}", describe::position(floor), watermark.due);
+                format!("the floor at {} is after the watermark of {}", describe::position(floor), watermark.due);
             self.report(&key, wrong, describe::LOST);
         }
         if forgotten > floor {
             let (forgotten, floor) = (describe::position(forgotten), describe::position(floor));
-            let wrong = format!("have everything before {forgotten} forgotten, beyond the floor at {floor}");
+            let wrong = format!("the forgotten mark at {forgotten} is beyond the floor at {floor}");
             self.report(&key, wrong, describe::LOST);
         }
         if class == Class::Dead && floor > Position::MIN {
-            self.report(&key, "have a floor, which dead letters never get", describe::LOST);
+            self.report(&key, "a dead lane must not have a floor", describe::LOST);
         }
         if class >= Class::Retry && forgotten > Position::MIN {
-            self.report(&key, "have something forgotten, which only first attempts are", describe::DIVERGES);
+            self.report(&key, "only a first-attempt lane may have a forgotten mark", describe::DIVERGES);
         }
         if released.is_some_and(|released| released > watermark) {
-            let wrong = format!("have released more than was due at the watermark of {}", watermark.due);
+            let wrong = format!("the released mark is after the watermark of {}", watermark.due);
             self.report(&key, wrong, describe::DIVERGES);
         }
 
         let held = class != Class::Dead && topic.is_held();
         if held != released.is_some() {
             let wrong = match held {
-                true => "have no released position, though the topic is paused or rate-limited",
-                false => "have a released position, though nothing holds the lane back",
+                true => "the released mark is missing, although the topic is paused or rate-limited",
+                false => "the released mark is set, although the lane is neither paused nor rate-limited",
             };
             self.report(&key, wrong, describe::DIVERGES);
         }

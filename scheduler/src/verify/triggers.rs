@@ -65,7 +65,7 @@ impl Check<'_> {
             check.summary.triggers += 1;
             let Some(lane) = check.lane_in(key) else { return Ok(()) };
             let Some(position) = keys::position_of(key) else {
-                check.report(key, "is not a position", describe::HALTS);
+                check.report(key, "has a malformed key", describe::HALTS);
                 return Ok(());
             };
             check.tally(lane).rows += 1;
@@ -80,7 +80,7 @@ impl Check<'_> {
             if position.generation.index() > check.meta.applied {
                 check.report(
                     key,
-                    format!("was made after the newest entry, {}", check.meta.applied),
+                    format!("was created after the last applied entry, {}", check.meta.applied),
                     describe::DIVERGES,
                 );
             }
@@ -102,11 +102,7 @@ impl Check<'_> {
                 run = origin.find(check.store, lane, position)?;
             }
             if let Some((_, other)) = run.filter(|(_, other)| *other != id) {
-                check.report(
-                    key,
-                    format!("has the id {id:?}, and the run that has it the id {other:?}"),
-                    describe::DIVERGES,
-                );
+                check.report(key, format!("has the id {id:?}, but its run has the id {other:?}"), describe::DIVERGES);
             }
             check.tally(lane).completed += u64::from(run.is_some());
             // The id of a completed trigger may have been reused after its retention, or restarted.
@@ -124,26 +120,28 @@ impl Check<'_> {
         let watermark = self.meta.watermark_ms;
         match (&trigger.progress, lane.class().is_first_attempt()) {
             (None, true) => {}
-            (None, false) => self.report(key, "has no failed attempt, which its lane is for", describe::HALTS),
-            (Some(_), true) => self.report(key, "has a failed attempt in a lane of first attempts", describe::DIVERGES),
+            (None, false) => self.report(key, "is in a retry or dead lane, but has no failed attempt", describe::HALTS),
+            (Some(_), true) => {
+                self.report(key, "is in a first-attempt lane, but has a failed attempt", describe::DIVERGES)
+            }
             (Some(progress), false) => {
                 if Class::first_attempt(progress.class).is_none() {
-                    self.report(
-                        key,
-                        format!("had the class number {} first, which is none", progress.class),
-                        describe::HALTS,
-                    );
+                    self.report(key, format!("has the invalid original class {}", progress.class), describe::HALTS);
                 }
                 if progress.fired_time > watermark
                     || progress.decided > watermark
                     || progress.log_index > self.meta.applied
                 {
-                    self.report(key, "failed after the newest entry", describe::DIVERGES);
+                    self.report(
+                        key,
+                        "has a failed attempt that is newer than the last applied entry",
+                        describe::DIVERGES,
+                    );
                 }
             }
         }
         if trigger.created > watermark {
-            self.report(key, format!("was made at {} ms, after the watermark", trigger.created), describe::DIVERGES);
+            self.report(key, format!("was created at {} ms, after the watermark", trigger.created), describe::DIVERGES);
         }
     }
 
@@ -165,11 +163,11 @@ impl Check<'_> {
             }
             _ if !must => return Ok(()),
             Some(Ok((stage, other, at))) => format!(
-                "has the id {id:?}, whose row says {stage:?} in {}, {}",
+                "has the id {id:?}, but the row of that id has the stage {stage:?} in {}, {}",
                 describe::lane(other, &self.topics),
                 describe::position(at)
             ),
-            None => format!("has the id {id:?}, which has no row"),
+            None => format!("has the id {id:?}, but the row of that id is missing"),
         };
         self.report(key, wrong, describe::ORPHAN);
         Ok(())
@@ -186,9 +184,13 @@ impl Check<'_> {
         let key = keys::count(start, lane);
         let count = self.store.get(&key)?.map_or(0, |value| decode_counter(&value));
         if start > now && count != minute.rows {
-            self.report(&key, format!("is {count}, and {} triggers are due in it", minute.rows), describe::MISCOUNT);
+            self.report(
+                &key,
+                format!("is {count}, but {} triggers are due in that minute", minute.rows),
+                describe::MISCOUNT,
+            );
         } else if start == now && count < minute.to_come {
-            let wrong = format!("is {count}, and {} triggers are still to come in it", minute.to_come);
+            let wrong = format!("is {count}, but {} triggers are still pending in that minute", minute.to_come);
             self.report(&key, wrong, describe::MISCOUNT);
         }
         Ok(())

@@ -615,7 +615,7 @@ fn a_domain_that_refuses_a_dead_letter_halts() {
     let fail = Kind::Fail(Fail { report: report("hold-stubborn", generation, 1), error: "never".into() });
     let index = replica.machine.applied() + 1;
     let halt = replica.apply_bytes(index, entry(4_000, vec![fail])).unwrap_err();
-    assert!(halt.reason.contains("a domain refused that hold-stubborn is a dead letter"), "{}", halt.reason);
+    assert!(halt.reason.contains("a business domain rejected the dead letter hold-stubborn"), "{}", halt.reason);
 }
 
 /// A domain can reschedule a trigger only until it fires, as the command can.
