@@ -17,12 +17,12 @@
 //!
 //! # Modules, in reading order
 //!
-//! 1. [`entry`]: encodes commands into a log entry.
-//! 2. [`queue`]: batches waiting commands, and decides when to propose the next entry.
-//! 3. [`time_rules`]: chooses the time of an entry, and guards against wrong clocks.
-//! 4. [`dues`]: updates the timing wheel from applied entries, and finds the next due time.
-//! 5. [`driver`]: passes applied entries and replies to the dispatcher.
-//! 6. [`rows`]: gives the dispatcher read access to the store.
+//! 1. [`entry`] encodes commands into a log entry.
+//! 2. [`queue`] batches waiting commands, and decides when to propose the next entry.
+//! 3. [`time_rules`] chooses the time of an entry, and guards against wrong clocks.
+//! 4. [`dues`] updates the timing wheel from applied entries, and finds the next due time.
+//! 5. [`driver`] passes applied entries and replies to the dispatcher.
+//! 6. [`rows`] gives the dispatcher read access to the store.
 
 pub mod driver;
 pub mod dues;
