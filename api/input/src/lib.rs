@@ -3,10 +3,10 @@
 //! Input is changed only where it has one meaning. Apply never calls this crate: its Unicode and zone tables change from build to build.
 
 pub mod contact;
+pub mod date_formats;
 pub mod duration;
 pub mod file;
 pub mod link;
 pub mod number;
 pub mod text;
 pub mod time;
-pub mod written;

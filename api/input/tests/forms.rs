@@ -1,6 +1,6 @@
 //! Forms of input, and what each is read as. The server's tests have those that reach a call.
 
-use input::{contact, file, link, number, text, time, written};
+use input::{contact, date_formats, file, link, number, text, time};
 use proptest::prelude::*;
 
 #[test]
@@ -15,8 +15,8 @@ fn numbers_are_read_where_they_have_one_meaning() {
     }
 }
 
-fn written_as(given: &str, order: Option<written::Order>) -> Result<String, written::Error> {
-    let (day, time) = written::day_and_time(given, order)?;
+fn written_as(given: &str, order: Option<date_formats::Order>) -> Result<String, date_formats::Error> {
+    let (day, time) = date_formats::day_and_time(given, order)?;
     Ok(time.map_or(day.to_string(), |time| (jiff::civil::DateTime::from(day) + time).to_string()))
 }
 
@@ -57,14 +57,14 @@ fn days_are_read_as_they_are_written() {
     ] {
         assert_eq!(written_as(given, None).as_deref(), Ok(expected), "{given}");
     }
-    assert_eq!(written::time_of_day("0.375"), written::time_of_day("9시"));
-    assert_eq!(["9", "9.30", "0.30", "930", "9:60", "25:00", "오전 13시"].map(written::time_of_day), [None; 7]);
+    assert_eq!(date_formats::time_of_day("0.375"), date_formats::time_of_day("9시"));
+    assert_eq!(["9", "9.30", "0.30", "930", "9:60", "25:00", "오전 13시"].map(date_formats::time_of_day), [None; 7]);
 }
 
 #[test]
 fn a_day_is_never_guessed() {
-    use written::Error::{Ambiguous, Unreadable, Weekday};
-    use written::Order::{DayMonthYear, MonthDayYear, YearMonthDay};
+    use date_formats::Error::{Ambiguous, Unreadable, Weekday};
+    use date_formats::Order::{DayMonthYear, MonthDayYear, YearMonthDay};
     for (given, order, expected) in [
         ("03/04/2027", None, Err(Ambiguous)),
         ("03/04/2027", Some(DayMonthYear), Ok("2027-04-03")),
@@ -102,7 +102,7 @@ fn a_mobile_number_gets_back_what_a_spreadsheet_dropped() {
 proptest! {
     #[test]
     fn no_date_makes_it_panic(given in "[0-9]{0,9}([ ./:,년월일시반(-]{1,2}([0-9]{1,5}|feb|pm|é)){0,7}") {
-        let _ = (written::day_and_time(&given, None), written::time_of_day(&given));
+        let _ = (date_formats::day_and_time(&given, None), date_formats::time_of_day(&given));
     }
 }
 

@@ -18,7 +18,7 @@ impl Client {
     /// All dead letters, page by page as they are consumed. Ends after the first error.
     pub fn list_all_dead_letters(&self, request: ListDeadLettersRequest) -> impl Stream<Item = Result<Trigger, Error>> {
         let client = self.clone();
-        crate::pages::items(request, move |request| {
+        crate::pagination::items(request, move |request| {
             let client = client.clone();
             async move {
                 let page = client.list_dead_letters(request.clone()).await?;

@@ -32,7 +32,7 @@ impl Client {
     /// All gifts of a sender, page by page as they are consumed. Ends after the first error.
     pub fn list_all_gifts(&self, request: ListGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
         let client = self.clone();
-        crate::pages::items(request, move |request| {
+        crate::pagination::items(request, move |request| {
             let client = client.clone();
             async move {
                 let page = client.list_gifts(request.clone()).await?;
@@ -46,7 +46,7 @@ impl Client {
     /// All gifts that meet the conditions, over all pages.
     pub fn search_all_gifts(&self, request: SearchGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
         let client = self.clone();
-        crate::pages::items(request, move |request| {
+        crate::pagination::items(request, move |request| {
             let client = client.clone();
             async move {
                 let page = client.send(request.clone()).await?;
@@ -102,7 +102,7 @@ impl Client {
     /// All gifts that wait for a human, page by page as they are consumed. Ends after the first error.
     pub fn list_all_attention(&self, request: ListAttentionRequest) -> impl Stream<Item = Result<Gift, Error>> {
         let client = self.clone();
-        crate::pages::items(request, move |request| {
+        crate::pagination::items(request, move |request| {
             let client = client.clone();
             async move {
                 let page = client.list_attention(request.clone()).await?;

@@ -42,7 +42,7 @@ mod gifts;
 mod ids;
 pub mod leaders;
 mod notifications;
-mod pages;
+mod pagination;
 mod payments;
 mod products;
 mod record_watch;

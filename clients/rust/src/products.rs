@@ -26,7 +26,7 @@ impl Client {
     /// All products, page by page as they are consumed. Ends after the first error.
     pub fn list_all_products(&self, request: ListProductsRequest) -> impl Stream<Item = Result<Product, Error>> {
         let client = self.clone();
-        crate::pages::items(request, move |request| {
+        crate::pagination::items(request, move |request| {
             let client = client.clone();
             async move {
                 let page = client.list_products(request.clone()).await?;

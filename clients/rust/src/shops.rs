@@ -29,7 +29,7 @@ impl Client {
     /// All shops, page by page as they are consumed. Ends after the first error.
     pub fn list_all_shops(&self, request: ListShopsRequest) -> impl Stream<Item = Result<Shop, Error>> {
         let client = self.clone();
-        crate::pages::items(request, move |request| {
+        crate::pagination::items(request, move |request| {
             let client = client.clone();
             async move {
                 let page = client.list_shops(request.clone()).await?;

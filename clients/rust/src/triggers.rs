@@ -100,7 +100,7 @@ impl Client {
     /// All triggers that match, page by page as they are consumed. Ends after the first error.
     pub fn list_all(&self, request: ListRequest) -> impl Stream<Item = Result<Trigger, Error>> {
         let client = self.clone();
-        crate::pages::items(request, move |request| {
+        crate::pagination::items(request, move |request| {
             let client = client.clone();
             async move {
                 let page = client.list(request.clone()).await?;

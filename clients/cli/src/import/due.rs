@@ -1,7 +1,7 @@
 //! Computes the due time of a row from its date, time and zone.
 
+use input::date_formats::{self, Error, Order};
 use input::text::plain;
-use input::written::{self, Error, Order};
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
@@ -88,12 +88,12 @@ fn local(cells: &mut Cells<'_>, field: Field, text: &str, order: Option<Order>) 
         Error::Weekday => "the weekday that this day is",
     };
     let (day, mut time) =
-        written::day_and_time(text, order).map_err(|error| cells.wrong(field, expected(error))).ok()?;
+        date_formats::day_and_time(text, order).map_err(|error| cells.wrong(field, expected(error))).ok()?;
     if field != Field::Time && cells.columns.of(Field::Time).is_some() {
         let text = cells.text(Field::Time);
         // A missing time must not become midnight.
         if !text.is_empty() || time.is_none() {
-            let beside = written::time_of_day(text);
+            let beside = date_formats::time_of_day(text);
             cells.require(beside.is_some(), Field::Time, "a time such as 09:30");
             let agrees = time.is_none_or(|time| time.is_zero() || Some(time) == beside);
             cells.require(agrees, Field::Time, "no second time beside the one in the date");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use input::written::Order;
+use input::date_formats::Order;
 
 use super::columns::{self, Field};
 use super::due;
