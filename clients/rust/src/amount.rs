@@ -1,6 +1,6 @@
-//! Amounts as people read them. No part of the client: all of our programs that show any link this crate.
+//! Number formatting shared by the programs of this workspace. It is not part of the client's API.
 
-/// With commas between thousands: `1,234,567`.
+/// Formats an amount with thousands separators: `1,234,567`.
 #[must_use]
 pub fn grouped(amount: u64) -> String {
     let digits = amount.to_string();

@@ -1,4 +1,4 @@
-//! The stream of a backup.
+//! Streaming backups.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use proto::admin::v1::{BackupRequest, BackupResponse};
 use crate::call::{Client, How, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 
-/// A backup on its way from one node. It cannot be continued after an error.
+/// A backup that is being streamed from one node. It cannot be resumed after an error.
 pub struct Backup(tonic::Streaming<BackupResponse>);
 
 impl Client {
-    /// Begins a backup at any node that knows all leaders.
+    /// Starts a backup on any node that knows all leaders.
     pub async fn backup(&self) -> Result<Backup, Error> {
         let open = |channel, request| async move {
             RecoveryServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
@@ -23,7 +23,7 @@ impl Client {
 }
 
 impl Backup {
-    /// The next part. The backup is complete only if the last one is its manifest.
+    /// Returns the next part. The backup is complete only if the last part is its manifest.
     pub async fn next(&mut self) -> Result<Option<Part>, Error> {
         let message = self.0.message().await;
         let message =

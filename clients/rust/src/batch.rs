@@ -1,4 +1,4 @@
-//! Batches: items that failed in a way that a repeat may cure are sent again, alone, until the call's time is up.
+//! Batch calls. Items that fail with a retryable error are sent again, without the others, until the call's deadline.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use crate::error::{Error, Repeat};
 use crate::retry::verdict;
 use crate::triggers::service;
 
-/// Results so far of the items of a batch, in the order they were given.
+/// The results of a batch's items so far, in request order.
 struct Results<T> {
     results: Vec<Option<Result<T, Error>>>,
-    /// For each item, the newest failure after which it may have been carried out.
+    /// For each item, the latest error that left its outcome unknown.
     unknown: Vec<Option<Error>>,
-    /// Index of each item of the round under way.
+    /// The indexes of the items in the current round.
     round: Vec<usize>,
 }
 
@@ -26,7 +26,8 @@ impl<T> Results<T> {
         Results { results: (0..items).map(|_| None).collect(), unknown: vec![None; items], round: (0..items).collect() }
     }
 
-    /// Takes the answer to a round; the next round is what is worth another try. Of items that a server leaves out nothing is known.
+    /// Records the results of a round. Items with a retryable error form the next round. An item that the server
+    /// omitted has an unknown outcome.
     fn answered(&mut self, answers: impl IntoIterator<Item = Result<T, Error>>) {
         let round = std::mem::take(&mut self.round);
         let mut answers = answers.into_iter();
@@ -44,12 +45,12 @@ impl<T> Results<T> {
         }
     }
 
-    /// A round ended without an answer: its items fare as the call did.
+    /// Fails every item of the current round with the error of the call.
     fn broken_off(&mut self, error: &Error) {
         self.answered(std::iter::repeat_with(|| Err(error.clone())));
     }
 
-    /// How long the items of the next round ask to be left alone.
+    /// Returns the longest retry delay that the server requested for an item of the next round.
     fn asked_wait(&self) -> Option<Duration> {
         let errors = self.round.iter().filter_map(|&i| self.results[i].as_ref()?.as_ref().err());
         errors.filter_map(Error::retry_after).max()
@@ -66,9 +67,11 @@ impl<T> Results<T> {
 }
 
 impl Client {
-    /// Schedules up to 1,000 triggers; the results are in the order of the items. Not atomic. Every `Ok` is durable.
-    /// Items refused for a passing reason are sent again within the call's time; the error of an item says that nothing was
-    /// done only if no try may have done it. The outer error means that the outcome of no item is known.
+    /// Schedules up to 1,000 triggers, and returns their results in request order. The batch is not atomic.
+    ///
+    /// Every `Ok` is durable. Items with a retryable error are retried until the call's deadline. An item's error
+    /// reports [`Repeat::NotExecuted`] only if no attempt can have taken effect. An outer error means that no item has
+    /// a known outcome.
     pub async fn batch_schedule(
         &self,
         mut items: Vec<ScheduleRequest>,
@@ -95,7 +98,7 @@ impl Client {
         self.in_rounds(items, send).await
     }
 
-    /// Cancels up to 1,000 triggers; the results are in the order of the items. Otherwise as
+    /// Cancels up to 1,000 triggers, and returns their results in request order. Retries and errors are as in
     /// [`Client::batch_schedule`].
     pub async fn batch_cancel(
         &self,
@@ -138,7 +141,7 @@ impl Client {
             }
             match send(round).await {
                 Ok(answers) => results.answered(answers),
-                // What earlier rounds settled is known.
+                // Keep the results of the earlier rounds.
                 Err(error) if failures > 1 => {
                     results.broken_off(&error);
                     break;
@@ -159,7 +162,7 @@ impl Client {
     }
 }
 
-/// An item the server said nothing about: as unknown as a call that timed out.
+/// Returns the error for an item without a response. Its outcome is unknown, as after a timeout.
 pub(crate) fn no_answer() -> Error {
     let error = Error::Disconnected {
         endpoint: "the server".to_owned(),
@@ -187,7 +190,7 @@ mod tests {
         assert_eq!(shown, ["a", "b", "closed", "no answer within 0 ms"]);
     }
 
-    /// Red when `finish` hands back the last error of each item: whoever calls would take what an earlier round did for not done.
+    /// Fails if `finish` returns each item's last error, which would hide that an earlier round may have taken effect.
     #[test]
     fn an_item_that_may_have_been_carried_out_does_not_end_as_one_that_was_not() {
         let refused = |reason| {

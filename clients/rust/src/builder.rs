@@ -1,4 +1,4 @@
-//! How a client is set up.
+//! Client configuration.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use crate::dial::{self, Dial};
 use crate::error::Error;
 use crate::retry::{Backoff, Policy};
 
-/// Makes request ids.
+/// A generator of request ids.
 pub(crate) type Ids = Arc<dyn Fn() -> String + Send + Sync>;
 
-/// Settings of a [`Client`], each with its default.
+/// The settings of a [`Client`].
 #[derive(Clone)]
 pub struct Builder {
     pub(crate) endpoints: Vec<String>,
@@ -27,7 +27,7 @@ pub struct Builder {
     given_key: Option<String>,
     pub(crate) dial: Option<Dial>,
     access: Access,
-    /// Whether all connections have TLS. Known once the client is built.
+    /// Whether all connections use TLS. Set when the client is built.
     secure: bool,
     pub(crate) ids: Option<Ids>,
 }
@@ -51,9 +51,10 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// Nodes to begin with: `http://host:port`, or `host:port`; several in one string are separated by commas. One
-    /// living node is enough, all of them are better. With `https://` all connections have TLS, and trust the CAs of the
-    /// system unless [`access`](Self::access) names others.
+    /// Adds seed nodes, as `http://host:port` or `host:port`. One string may hold several, separated by commas.
+    ///
+    /// One reachable node is enough, but list all of them if possible. With `https://`, all connections use TLS and
+    /// trust the system's CAs, unless [`access`](Self::access) names others.
     pub fn endpoints<T: AsRef<str>>(mut self, endpoints: impl IntoIterator<Item = T>) -> Self {
         for text in endpoints {
             let parts = text.as_ref().split(',').map(str::trim).filter(|part| !part.is_empty());
@@ -62,75 +63,77 @@ impl Builder {
         self
     }
 
-    /// Namespace of calls that name none. Default: the server's default, `default`.
+    /// Sets the namespace for requests that have none. Default: `default`.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespace = namespace.into();
         self
     }
 
-    /// How long a call may take over all its tries. Default 10 s. A single try is cut to it.
+    /// Sets the time limit of a call, including all its attempts. Default: 10 s.
     pub fn timeout(mut self, total: Duration) -> Self {
         self.policy.total = total;
         self
     }
 
-    /// How long one try may take before another node is asked. Default 3 s.
+    /// Sets the time limit of one attempt, after which another node is tried. Default: 3 s.
     pub fn attempt_timeout(mut self, attempt: Duration) -> Self {
         self.policy.attempt = attempt;
         self
     }
 
-    /// How many tries a call may make; 1 means no retry. Default 32.
+    /// Sets the maximum number of attempts per call; 1 disables retries. Default: 32.
     pub fn attempts_max(mut self, attempts: u32) -> Self {
         self.policy.attempts_max = attempts.max(1);
         self
     }
 
-    /// Waits between tries. Default 50 ms doubling up to 1 s, half of it jitter.
+    /// Sets the delay between attempts. Default: 50 ms, doubling up to 1 s, with up to 50 % jitter.
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.policy.backoff = backoff;
         self
     }
 
-    /// How long making a connection may take. Default 1 s.
+    /// Sets the time limit for establishing a connection. Default: 1 s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
         self
     }
 
-    /// Whether calls go straight to the leader of their id. Default true; false sends all to one node, which forwards.
+    /// Sets whether a call goes directly to the leader for its id. Default: true. With false, all calls go to one node,
+    /// which forwards them.
     pub fn routing(mut self, routing: bool) -> Self {
         self.routing = routing;
         self
     }
 
-    /// The API key that is shown with every call, `ID.SECRET`. Default: none.
+    /// Sets the API key that is sent with every call, as `ID.SECRET`. Default: none.
     pub fn api_key(mut self, key: impl Into<String>) -> Self {
         self.given_key = Some(key.into());
         self
     }
 
-    /// Addresses, CA, certificate and API key of an access file. [`endpoints`](Self::endpoints) and [`api_key`](Self::api_key) override it.
+    /// Uses the addresses, CA, certificate and API key of an access file. [`endpoints`](Self::endpoints) and
+    /// [`api_key`](Self::api_key) take precedence.
     pub fn access(mut self, access: Access) -> Self {
         self.access = access;
         self
     }
 
-    /// How a configured endpoint becomes a channel. Default: dial TCP at first use. For tests and simulations, which
-    /// connect through memory.
+    /// Sets the function that opens a channel to an endpoint, so that tests and simulations can connect in memory.
+    /// Default: connect over TCP on first use.
     pub fn dial(mut self, dial: impl Fn(Endpoint) -> Channel + Send + Sync + 'static) -> Self {
         self.dial = Some(Arc::new(dial));
         self
     }
 
-    /// What makes request ids and the ids of triggers that have none. Default: UUIDv7 of the server's time, as its last
-    /// answer told it.
+    /// Sets the generator of request ids and missing trigger ids. Default: a UUIDv7 with the server's time, estimated
+    /// from its last response.
     pub fn ids(mut self, ids: impl Fn() -> String + Send + Sync + 'static) -> Self {
         self.ids = Some(Arc::new(ids));
         self
     }
 
-    /// A client that connects when it is first used. Fails only on settings that cannot be right.
+    /// Builds a client that connects on first use. Fails only if the settings are invalid.
     pub fn connect_lazy(mut self) -> Result<Client, Error> {
         if self.endpoints.is_empty() {
             let addresses = self.access.addresses().to_vec();
@@ -156,20 +159,20 @@ impl Builder {
         Ok(Client::new(self))
     }
 
-    /// A client that has asked a node who leads what. Fails when no node answered in time.
+    /// Builds a client and fetches the partition leaders. Fails if no node responds in time.
     pub async fn connect(self) -> Result<Client, Error> {
         let client = self.connect_lazy()?;
         client.leaders().await?;
         Ok(client)
     }
 
-    /// With the scheme of this client, which nodes leave out: one endpoint has one name.
+    /// Normalizes an endpoint, so that each has one spelling. Nodes advertise endpoints without a scheme.
     pub(crate) fn normal(&self, text: &str) -> String {
         let (text, scheme) = (text.trim_end_matches('/'), if self.secure { "https" } else { "http" });
         if text.contains("://") { text.to_owned() } else { format!("{scheme}://{text}") }
     }
 
-    /// Refuses what cannot be dialled. Hints of servers come through here too.
+    /// Parses and validates an endpoint, whether it is configured or comes from a leader hint.
     pub(crate) fn checked(&self, endpoint: &str) -> Result<Endpoint, Error> {
         let endpoint = self.normal(endpoint);
         let invalid = |message: &str| Error::invalid("endpoint", format!("{endpoint:?} {message}"));

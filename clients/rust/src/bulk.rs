@@ -1,4 +1,4 @@
-//! Changes of all triggers that match a filter.
+//! Bulk changes to all triggers that match a filter.
 
 use proto::v1::{
     ApplyBulkRequest, ApplyBulkResponse, BulkAction, BulkChange, PreviewBulkRequest, PreviewBulkResponse, TriggerFilter,
@@ -7,11 +7,12 @@ use proto::v1::{
 use crate::call::Client;
 use crate::error::Error;
 
-/// Samples that a preview keeps.
+/// The maximum number of samples in a preview.
 const SAMPLES_MAX: usize = 20;
 
 impl Client {
-    /// Counts what a change would touch, over all pages. The response has the token for [`Client::apply_bulk`].
+    /// Counts the triggers that a change would affect, over all pages. The response has the token for
+    /// [`Client::apply_bulk`].
     pub async fn preview_bulk(&self, mut request: PreviewBulkRequest) -> Result<PreviewBulkResponse, Error> {
         let mut sum = PreviewBulkResponse::default();
         loop {

@@ -1,4 +1,4 @@
-//! The client, and the one loop every call goes through: pick a node, try, ask [`crate::retry`] what next.
+//! The [`Client`] type and its call loop: pick a node, make an attempt, and let [`crate::retry`] decide what follows.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -18,21 +18,21 @@ use crate::leaders::Leaders;
 use crate::retry::{Attempts, Next, Policy, Target};
 use crate::route;
 
-/// The largest answer taken: a page of 1,000 triggers with full payloads fits.
+/// The maximum response size. It fits a page of 1,000 triggers with full payloads.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 80 << 20;
 
-/// A client of one cluster. Cheap to clone; clones share connections and beliefs about leaders.
+/// A client of one cluster. It is cheap to clone, and clones share their connections and leader cache.
 ///
-/// Every mutating call carries a request id (or the trigger's id) made before its first try, so that a call repeated
-/// after an unknown outcome is answered as the first would have been. An `Ok` of a mutating call means durable on a
-/// majority. Dropping the future of a call leaves its outcome unknown.
+/// A mutating call carries an idempotency key (a request id, or the trigger's id) that is fixed before the first
+/// attempt. A retry after an unknown outcome therefore returns the first result. `Ok` means that the change is durable
+/// on a majority of nodes. Dropping a call's future leaves its outcome unknown.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<Inner>,
     pub(crate) policy: Policy,
 }
 
-/// What clones share.
+/// The state that clones of a client share.
 pub(crate) struct Inner {
     started: Instant,
     leaders: Mutex<Leaders>,
@@ -41,37 +41,37 @@ pub(crate) struct Inner {
     settings: Builder,
 }
 
-/// What the loop needs to know of a call.
+/// The routing and retry options of one call.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct How {
-    /// Partition of the id it is about, when it is about one.
+    /// The partition that the call is for, if known.
     pub partition: Option<u32>,
-    /// A repeat has the effect and the answer of the first.
+    /// Whether the call is idempotent.
     pub repeatable: bool,
-    /// Time the server is asked to take, on top of what a call may take.
+    /// The time that the server may wait in a long poll. It is added to the call's time limits.
     pub patience: Duration,
 }
 
 impl How {
-    /// A read, or a write that can be repeated, of nothing in particular.
+    /// Returns the options for an idempotent call to any node.
     pub(crate) fn repeatable() -> Self {
         How { repeatable: true, ..How::default() }
     }
 
-    /// A write that has its effect each time.
+    /// Returns the options for a call that is not idempotent.
     pub(crate) fn once() -> Self {
         How::default()
     }
 }
 
 impl Client {
-    /// A client with default settings that has asked one of the nodes who leads what. See [`Builder::endpoints`] for
-    /// the form of an endpoint.
+    /// Connects with default settings and fetches the partition leaders. See [`Builder::endpoints`] for the format of
+    /// `endpoints`.
     pub async fn connect(endpoints: impl AsRef<str>) -> Result<Client, Error> {
         Client::builder().endpoints([endpoints]).connect().await
     }
 
-    /// Settings to begin with.
+    /// Returns a builder with default settings.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -87,34 +87,34 @@ impl Client {
         Client { policy: inner.settings.policy, inner: Arc::new(inner) }
     }
 
-    /// The same client with other bounds for its calls.
+    /// Returns a clone of this client with another retry policy.
     pub fn with_policy(&self, policy: Policy) -> Client {
         Client { inner: self.inner.clone(), policy }
     }
 
-    /// The endpoints that it was configured with.
+    /// Returns the configured endpoints.
     pub fn endpoints(&self) -> &[String] {
         &self.inner.settings.endpoints
     }
 
-    /// Bounds of its calls.
+    /// Returns the retry policy.
     pub fn policy(&self) -> Policy {
         self.policy
     }
 
-    /// Number of partitions of the cluster; 0 until a node was asked.
+    /// Returns the number of partitions in the cluster, or 0 until the leaders have been fetched.
     pub fn partitions(&self) -> u32 {
         self.inner.leaders().partitions()
     }
 
-    /// Asks a node who leads what, and remembers it.
+    /// Fetches the leader of each partition, and updates the leader cache.
     pub async fn leaders(&self) -> Result<LeadersResponse, Error> {
         let answer = self
             .call(How::repeatable(), LeadersRequest {}, |channel, request| async move {
                 ExecutorServiceClient::new(channel).leaders(request).await
             })
             .await?;
-        // An endpoint that cannot be dialled is as good as none.
+        // Ignore invalid endpoints.
         let settings = &self.inner.settings;
         let usable = |endpoint: &String| settings.checked(endpoint).ok().map(|_| settings.normal(endpoint));
         let news = answer.leaders.iter().map(|l| (l.partition, usable(&l.endpoint).unwrap_or_default(), l.term));
@@ -125,7 +125,7 @@ impl Client {
         Ok(answer)
     }
 
-    /// Time since the client was made.
+    /// Returns the time since the client was created.
     pub(crate) fn now(&self) -> Duration {
         self.inner.started.elapsed()
     }
@@ -134,7 +134,7 @@ impl Client {
         self.inner.settings.ids.as_ref().map_or_else(|| self.inner.time.new_id(self.now()), |ids| ids())
     }
 
-    /// Fills in what a caller may leave out.
+    /// Fills in the default namespace and a new request id, where they are empty.
     pub(crate) fn fill(&self, namespace: &mut String, request_id: &mut String) {
         self.fill_namespace(namespace);
         if request_id.is_empty() {
@@ -148,21 +148,21 @@ impl Client {
         }
     }
 
-    /// How to call about one id: at its leader, repeatable.
+    /// Returns the options for an idempotent call to the leader for an id.
     pub(crate) fn about(&self, namespace: &str, id: &str) -> How {
         let partition =
             if self.inner.settings.routing { route::partition(namespace, id, self.partitions()) } else { None };
         How { partition, ..How::repeatable() }
     }
 
-    /// The node that a call about an id goes to first, as far as is known: what is about ids of one node can go there together.
+    /// Returns the endpoint that a call for this id would try first. Use it to group the items of a batch by node.
     pub fn endpoint_of(&self, namespace: &str, id: &str) -> String {
         let mut namespace = namespace.to_owned();
         self.fill_namespace(&mut namespace);
         self.inner.pick(self.now(), self.about(&namespace, id).partition)
     }
 
-    /// Makes a call with as many tries as it takes and may take. `request` is cloned for each.
+    /// Makes a call, and retries it as the policy allows. `request` is cloned for each attempt.
     pub(crate) async fn call<Req, Res, F, Fut>(&self, how: How, request: Req, send: F) -> Result<Res, Error>
     where
         Req: Clone,
@@ -227,7 +227,7 @@ impl Client {
         }
     }
 
-    /// Records what a failure taught about nodes; the endpoint the next try must go to, if it must.
+    /// Updates the leader cache after a failure. Returns the endpoint for the next attempt, or `None` to pick one.
     pub(crate) fn follow(&self, partition: Option<u32>, endpoint: &str, target: Target) -> Option<String> {
         let mut leaders = self.inner.leaders();
         match target {
@@ -236,7 +236,7 @@ impl Client {
                 leaders.failed(self.now(), endpoint);
                 None
             }
-            // A hint that cannot be an address is no hint.
+            // Ignore an invalid leader hint.
             Target::Leader(leader) if self.inner.settings.checked(&leader).is_err() => None,
             Target::Leader(leader) => {
                 let leader = self.inner.settings.normal(&leader);
@@ -248,7 +248,7 @@ impl Client {
         }
     }
 
-    /// Keeps beliefs about leaders fresh, for calls that profit from them, without making them wait.
+    /// Refreshes the leader cache in a background task, if the call is routed by partition and a refresh is due.
     fn refresh_in_background(&self, how: How) {
         if how.partition.is_none() || !self.inner.leaders().take_refresh(self.now()) {
             return;
@@ -264,7 +264,7 @@ impl Client {
 
 impl Inner {
     pub(crate) fn leaders(&self) -> MutexGuard<'_, Leaders> {
-        // Beliefs are valid after any partial update.
+        // The cache stays valid after a partial update.
         self.leaders.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -272,7 +272,7 @@ impl Inner {
         self.leaders().pick(now, partition).to_owned()
     }
 
-    /// The connection to an endpoint, made when first used, kept for good; it reconnects by itself.
+    /// Returns the connection to an endpoint. It is created on first use, is never evicted, and reconnects by itself.
     pub(crate) fn channel(&self, endpoint: &str) -> Result<Connection, Error> {
         let endpoint = &self.settings.normal(endpoint);
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);

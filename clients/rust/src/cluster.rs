@@ -1,4 +1,4 @@
-//! Calls of operators.
+//! Cluster administration calls.
 
 use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::admin::v1::{
@@ -21,7 +21,7 @@ impl Client {
         self.send(StatusRequest {}).await
     }
 
-    /// The triggers that were late most recently, and why; of one node or of all.
+    /// Lists the most recent late triggers and their causes, from one node or all nodes.
     pub async fn list_late(&self, request: ListLateRequest) -> Result<ListLateResponse, Error> {
         self.send(request).await
     }
@@ -38,8 +38,8 @@ impl Client {
         self.call(how, request, |channel, request| async move { service(channel).transfer_leader(request).await }).await
     }
 
-    /// Adds a running, empty node to every partition; answered when it is a voter everywhere, which may take longer
-    /// than the default time-out.
+    /// Adds a running, empty node to every partition. Returns when it is a voter in all of them, which may take longer
+    /// than the default timeout.
     pub async fn add_node(&self, request: AddNodeRequest) -> Result<AddNodeResponse, Error> {
         self.call(
             How::repeatable(),
@@ -49,7 +49,7 @@ impl Client {
         .await
     }
 
-    /// Takes a node out of every partition.
+    /// Removes a node from every partition.
     pub async fn remove_node(&self, request: RemoveNodeRequest) -> Result<RemoveNodeResponse, Error> {
         self.call(
             How::repeatable(),
@@ -59,7 +59,7 @@ impl Client {
         .await
     }
 
-    /// Moves leadership off a node, or takes it back with `undo`.
+    /// Moves leadership off a node. With `undo`, lets the node lead again.
     pub async fn drain_node(&self, request: DrainNodeRequest) -> Result<DrainNodeResponse, Error> {
         self.call(
             How::repeatable(),
@@ -69,15 +69,15 @@ impl Client {
         .await
     }
 
-    /// Accepts the clock of a partition's leader after a jump that no majority confirmed. Not repeated when its outcome
-    /// is unknown: the clock may be another one by then.
+    /// Accepts the clock of a partition's leader after a jump that no majority confirmed. It is not retried after an
+    /// unknown outcome, because the clock may have changed again.
     pub async fn accept_clock(&self, request: AcceptClockRequest) -> Result<AcceptClockResponse, Error> {
         let how = How { partition: Some(request.partition), ..How::once() };
         self.call(how, request, |channel, request| async move { service(channel).accept_clock(request).await }).await
     }
 
-    /// Moves the virtual clock. Not repeated when its outcome is unknown: it would move twice. Takes as long as what
-    /// falls due takes; see [`Client::with_policy`].
+    /// Advances the virtual clock. It is not retried after an unknown outcome, because the clock would move twice. The
+    /// call lasts until the work that becomes due is done; use [`Client::with_policy`] to allow more time.
     pub async fn advance_clock(&self, request: AdvanceClockRequest) -> Result<AdvanceClockResponse, Error> {
         self.call(How::once(), request, |channel, request| async move { service(channel).advance_clock(request).await })
             .await

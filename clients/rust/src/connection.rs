@@ -1,4 +1,4 @@
-//! A connection to a node, on which every call shows the API key.
+//! A connection to a node that adds the API key to every call.
 
 use std::fmt;
 
@@ -10,15 +10,14 @@ use tonic::{Request, Status};
 
 use crate::error::Error;
 
-/// What calls go out on.
 pub(crate) type Connection = InterceptedService<Channel, ApiKey>;
 
-/// What shows the server who calls; see `api.keys_file` of the server. Shows nothing of itself.
+/// An interceptor that sends the API key (see the server's `api.keys_file`). Its `Debug` output hides the key.
 #[derive(Clone, Default)]
 pub(crate) struct ApiKey(Option<MetadataValue<Ascii>>);
 
 impl ApiKey {
-    /// From `ID.SECRET`.
+    /// Parses `ID.SECRET`.
     pub(crate) fn new(text: &str) -> Result<ApiKey, Error> {
         let invalid = || Error::invalid("api_key", "expected ID.SECRET");
         let text = text.trim();

@@ -1,4 +1,4 @@
-//! Calls about dead letters.
+//! Dead letter calls.
 
 use futures::Stream;
 use proto::v1::{
@@ -10,12 +10,12 @@ use crate::call::Client;
 use crate::error::Error;
 
 impl Client {
-    /// One page of dead letters; see [`Client::list_all_dead_letters`].
+    /// Returns one page of dead letters. See also [`Client::list_all_dead_letters`].
     pub async fn list_dead_letters(&self, request: ListDeadLettersRequest) -> Result<ListDeadLettersResponse, Error> {
         self.send(request).await
     }
 
-    /// All dead letters, page by page as they are consumed. Ends after the first error.
+    /// Streams all dead letters, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_dead_letters(&self, request: ListDeadLettersRequest) -> impl Stream<Item = Result<Trigger, Error>> {
         let client = self.clone();
         crate::pagination::items(request, move |request| {
@@ -29,7 +29,7 @@ impl Client {
         })
     }
 
-    /// Back to delivery as a new generation, attempts counted afresh.
+    /// Delivers a dead letter again, as a new generation with its attempt count reset.
     pub async fn requeue_dead_letter(
         &self,
         request: RequeueDeadLetterRequest,
@@ -37,7 +37,7 @@ impl Client {
         self.send(request).await
     }
 
-    /// Gives up for good.
+    /// Drops a dead letter permanently.
     pub async fn drop_dead_letter(&self, request: DropDeadLetterRequest) -> Result<DropDeadLetterResponse, Error> {
         self.send(request).await
     }

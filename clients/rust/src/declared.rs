@@ -1,4 +1,4 @@
-//! Calls that are declared in their .proto file: one function makes them all.
+//! [`Client::send`], which makes any unary call that is declared in a .proto file.
 
 use http::uri::PathAndQuery;
 use proto::calls::{Place, Request};
@@ -8,10 +8,11 @@ use crate::call::{Client, How, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 
 impl Client {
-    /// Makes the call of a request, such as [`PlaceOrderRequest`](proto::sale::v1::PlaceOrderRequest). A change is durable when it is answered.
+    /// Sends any declared request, such as [`PlaceOrderRequest`](proto::sale::v1::PlaceOrderRequest). A change is
+    /// durable when this returns `Ok`.
     ///
-    /// An empty namespace is that of the client, and an empty `request_id` is made. After an unknown outcome the call is repeated, unless the
-    /// repeat would be refused: because of an `expected_version`, for example.
+    /// An empty namespace is replaced by the client's, and an empty `request_id` is generated. The call is retried
+    /// after an unknown outcome, unless a retry would be rejected, for example because of an `expected_version`.
     ///
     /// ```no_run
     /// # async fn example(client: client::Client) -> Result<(), client::Error> {
@@ -20,10 +21,6 @@ impl Client {
     /// # Ok(())
     /// # }
     /// ```
-    ///
-    /// # Errors
-    ///
-    /// The server refused, or did not answer in time.
     pub async fn send<R: Request>(&self, mut request: R) -> Result<R::Response, Error> {
         if let Some(namespace) = request.namespace() {
             self.fill_namespace(namespace);

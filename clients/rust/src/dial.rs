@@ -11,18 +11,18 @@ use tonic::transport::{Channel, Endpoint};
 
 use crate::gathered::Gathered;
 
-/// Makes the connection of an endpoint, which has the time limit.
+/// A function that opens a channel to an endpoint. The endpoint carries the connect timeout.
 pub(crate) type Dial = Arc<dyn Fn(Endpoint) -> Channel + Send + Sync>;
 
-/// Dials TCP at first use.
+/// Returns a channel that connects over TCP on first use.
 pub(crate) fn plain(endpoint: Endpoint) -> Channel {
     endpoint.connect_with_connector_lazy(tower::service_fn(|uri| async move { tcp(&uri).await.map(TokioIo::new) }))
 }
 
-/// Dials TLS at first use. `seeds` are the configured endpoints.
+/// Returns a dialer that connects over TLS on first use. `seeds` are the configured endpoints.
 ///
-/// Nodes name each other by their own addresses, which a public certificate does not list. A node that was only named by another may
-/// therefore prove itself with the name of the first seed instead.
+/// Nodes advertise their internal addresses, which a public certificate does not list. A discovered node may therefore
+/// present a certificate for the name of the first seed instead.
 pub(crate) fn secure(connector: Connector, seeds: Vec<Uri>) -> Dial {
     Arc::new(move |endpoint| {
         let alias = seeds.first().filter(|_| !seeds.contains(endpoint.uri())).cloned();
@@ -43,13 +43,13 @@ pub(crate) fn secure(connector: Connector, seeds: Vec<Uri>) -> Dial {
 }
 
 async fn tcp(uri: &Uri) -> io::Result<Gathered> {
-    // Only https endpoints may leave the port out.
+    // Only https endpoints may omit the port.
     let stream = TcpStream::connect((host(uri), uri.port_u16().unwrap_or(443))).await?;
     stream.set_nodelay(true)?;
     Ok(Gathered::new(stream))
 }
 
-/// A URI has brackets around an IPv6 address, a resolver has not.
+/// Returns the host without the brackets around an IPv6 address, which the resolver does not accept.
 fn host(uri: &Uri) -> &str {
     uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']')
 }

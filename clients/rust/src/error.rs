@@ -1,5 +1,5 @@
-//! What can go wrong with a call, in answers to the questions a caller asks: may I repeat it, whose fault is it, which
-//! field, and what did the log decide.
+//! The errors of calls. Each one shows whether the call may be retried, whose fault it is, which field is invalid, and
+//! what the Raft log decided.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,93 +10,94 @@ use proto::v1::Receipt;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, RpcStatusExt, StatusExt, pb};
 
-/// Why a call did not succeed.
+/// The error of a call.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
-    /// The server answered, and the answer is no.
+    /// The server rejected the call.
     #[error("{0}")]
     Refused(Box<Refusal>),
-    /// The connection could not be made or broke. The outcome of a call that was under way is unknown.
+    /// The connection could not be established, or it broke. A call that was in flight has an unknown outcome.
     #[error("no connection to {endpoint}: {message}")]
     Disconnected {
-        /// Whom it was about.
+        /// The endpoint of the node.
         endpoint: String,
-        /// What the transport said.
+        /// The transport's error message.
         message: String,
     },
-    /// No answer in time; the outcome is unknown. Repeat it with the same ids, or read.
+    /// No response arrived in time, so the outcome is unknown. Retry with the same ids, or read the current state.
     #[error("no answer within {} ms", after.as_millis())]
     TimedOut {
-        /// How long was waited.
+        /// The time limit that expired.
         after: Duration,
     },
-    /// The call was not sent: what it was given cannot be right.
+    /// An argument is invalid, so the call was not sent.
     #[error("{field}: {message}")]
     Invalid {
-        /// Name of the argument.
+        /// The name of the argument.
         field: String,
-        /// What is wrong with it.
+        /// A description of the problem.
         message: String,
     },
-    /// The stream this call was to go out on has been closed.
+    /// The stream for this call has been closed.
     #[error("closed")]
     Closed,
 }
 
-/// A refusal by the server, with everything it said about it.
+/// A rejection by the server, with all its details.
 #[derive(Clone, Debug)]
 pub struct Refusal {
-    /// gRPC status code.
+    /// The gRPC status code.
     pub code: Code,
-    /// Which of the documented reasons.
+    /// The machine-readable reason.
     pub reason: Reason,
-    /// For a human, in English.
+    /// A human-readable message, in English.
     pub message: String,
-    /// Facts of the reason, such as `leader_endpoint`, `found` or `window_ms`.
+    /// Details of the reason, such as `leader_endpoint`, `found` or `window_ms`.
     pub metadata: BTreeMap<String, String>,
-    /// Which fields of the request are wrong, and how.
+    /// The invalid fields of the request.
     pub fields: Vec<FieldViolation>,
-    /// Ask again no earlier than this after the answer.
+    /// The minimum delay before a retry.
     pub retry_after: Option<Duration>,
-    /// What the log had decided, when that is why the answer is no (for example ALREADY_FIRED).
+    /// The earlier decision that caused the rejection, for example with ALREADY_FIRED.
     pub receipt: Option<Receipt>,
 }
 
-/// One field that is wrong.
+/// An invalid field of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldViolation {
-    /// Path in the request, as in `items[3].topic`.
+    /// The field's path in the request, such as `items[3].topic`.
     pub field: String,
-    /// What is wrong with it.
+    /// A description of the problem.
     pub description: String,
 }
 
-/// Whether a call that failed may be made again as it is.
+/// Whether a failed call may be retried unchanged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Repeat {
-    /// The answer would be the same, or only a human can change it.
+    /// A retry would fail in the same way, at least until an operator acts.
     Never,
-    /// It had no effect: any call may be repeated.
+    /// The call had no effect, so it is always safe to retry.
     NotExecuted,
-    /// It may have had its effect: only calls that carry an id that makes a repeat the same call.
+    /// The call may have taken effect. Retry it only if it is idempotent.
     MaybeExecuted,
 }
 
 macro_rules! reasons {
     ($($name:ident $text:literal $doc:literal)*) => {
-        /// Why a server refused: the closed list of the protocol.
+        /// The reason for a rejection.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         pub enum Reason {
             $(#[doc = $doc] $name,)*
-            /// None was given (a proxy answered), or one this client does not know.
+            /// A reason that has no variant here. It is empty if there was none, for example in a response from a
+            /// proxy.
             Other(String),
         }
 
         impl Reason {
-            /// Every reason of the protocol.
+            /// All variants except [`Reason::Other`].
             pub const ALL: &'static [Reason] = &[$(Reason::$name),*];
 
-            /// As it is on the wire.
+            /// Returns the name used in the protocol.
             pub fn as_str(&self) -> &str {
                 match self {
                     $(Reason::$name => $text,)*
@@ -104,7 +105,7 @@ macro_rules! reasons {
                 }
             }
 
-            /// From the wire; never fails.
+            /// Parses a name used in the protocol. An unknown name becomes [`Reason::Other`].
             pub fn from_wire(text: &str) -> Reason {
                 match text {
                     $($text => Reason::$name,)*
@@ -116,40 +117,40 @@ macro_rules! reasons {
 }
 
 reasons! {
-    InvalidField "INVALID_FIELD" "A field of the request is wrong."
-    NotFound "NOT_FOUND" "No visible trigger, topic or node has this name."
-    AlreadyExists "ALREADY_EXISTS" "The id is taken by another content."
-    AlreadyFired "ALREADY_FIRED" "Too late to cancel or move: it has fired."
-    AlreadyEnded "ALREADY_ENDED" "It has ended."
-    NotDeadLettered "NOT_DEAD_LETTERED" "It is not a dead letter."
-    VersionMismatch "VERSION_MISMATCH" "It is not of the expected generation or version."
-    RequestTooOld "REQUEST_TOO_OLD" "The request id is older than the window in which repeats are known."
-    BeyondHorizon "BEYOND_HORIZON" "Due later than ten years from now."
-    NotLeader "NOT_LEADER" "The node does not lead the partition; nothing was done."
-    NoQuorum "NO_QUORUM" "No majority of the partition's replicas answers."
-    Overloaded "OVERLOADED" "A queue is full; nothing was done."
-    DiskLow "DISK_LOW" "Too little free space to take writes; nothing was done."
+    InvalidField "INVALID_FIELD" "A field of the request is invalid."
+    NotFound "NOT_FOUND" "The trigger, topic, node or other record does not exist."
+    AlreadyExists "ALREADY_EXISTS" "The id is already used with different content."
+    AlreadyFired "ALREADY_FIRED" "The trigger has fired, so it cannot be cancelled or rescheduled."
+    AlreadyEnded "ALREADY_ENDED" "The trigger has already ended."
+    NotDeadLettered "NOT_DEAD_LETTERED" "The trigger is not a dead letter."
+    VersionMismatch "VERSION_MISMATCH" "The record does not have the expected generation or version."
+    RequestTooOld "REQUEST_TOO_OLD" "The request id is older than the deduplication window."
+    BeyondHorizon "BEYOND_HORIZON" "The due time is more than ten years ahead."
+    NotLeader "NOT_LEADER" "The node is not the partition's leader. The call had no effect."
+    NoQuorum "NO_QUORUM" "A majority of the partition's replicas is unreachable."
+    Overloaded "OVERLOADED" "A queue is full. The call had no effect."
+    DiskLow "DISK_LOW" "There is too little disk space for writes. The call had no effect."
     OutcomeUnknown "OUTCOME_UNKNOWN" "The write may or may not have become durable."
-    StaleCursor "STALE_CURSOR" "The cursor is too old to continue from: begin anew."
-    TopicVersionStale "TOPIC_VERSION_STALE" "The topic changed at the same time."
+    StaleCursor "STALE_CURSOR" "The cursor is too old to resume from. Start again without it."
+    TopicVersionStale "TOPIC_VERSION_STALE" "The topic was changed concurrently."
     ClockNotVirtual "CLOCK_NOT_VIRTUAL" "The clock of this server cannot be moved."
-    ClockHeld "CLOCK_HELD" "Time is held until a majority of clocks agrees or an operator accepts."
-    UnknownNode "UNKNOWN_NODE" "No member has this number."
-    MembershipBusy "MEMBERSHIP_BUSY" "Another change of members is under way; nothing was done."
-    ShuttingDown "SHUTTING_DOWN" "The node is stopping; nothing was done."
+    ClockHeld "CLOCK_HELD" "Time is held until a majority of clocks agrees, or an operator accepts the jump."
+    UnknownNode "UNKNOWN_NODE" "No member has this node id."
+    MembershipBusy "MEMBERSHIP_BUSY" "Another membership change is in progress. The call had no effect."
+    ShuttingDown "SHUTTING_DOWN" "The node is shutting down. The call had no effect."
     Internal "INTERNAL" "A bug in the server."
-    DomainRefused "DOMAIN_REFUSED" "A business domain said no."
+    DomainRefused "DOMAIN_REFUSED" "A business rule rejected the call."
     TooManyTopics "TOO_MANY_TOPICS" "The namespace has no room for another topic."
-    WrongState "WRONG_STATE" "There is no way from the state it is in to the one wanted."
-    TooLate "TOO_LATE" "It was possible, until a moment that has passed."
-    StaleLink "STALE_LINK" "The link or page is that of an earlier holder."
-    PaymentNotReached "PAYMENT_NOT_REACHED" "The payment provider cannot be reached; no money was taken."
+    WrongState "WRONG_STATE" "The record's current state does not allow the call."
+    TooLate "TOO_LATE" "The deadline for this action has passed."
+    StaleLink "STALE_LINK" "The link or page belongs to a previous holder of the gift."
+    PaymentNotReached "PAYMENT_NOT_REACHED" "The payment provider is unreachable. Nothing was charged."
     NotConfigured "NOT_CONFIGURED" "The node lacks an option that the call needs."
-    TerminalNotAuthenticated "TERMINAL_NOT_AUTHENTICATED" "The code needs a terminal that proves who it is."
-    TerminalLocked "TERMINAL_LOCKED" "The terminal was wrong ten times within an hour; the answer says when that ends."
-    Unauthenticated "UNAUTHENTICATED" "No API key was shown, or one that is not known."
-    PermissionDenied "PERMISSION_DENIED" "The API key is not for this."
-    NoSuchCall "NO_SUCH_CALL" "The server has no such method: it is of another version."
+    TerminalNotAuthenticated "TERMINAL_NOT_AUTHENTICATED" "The code requires an authenticated terminal."
+    TerminalLocked "TERMINAL_LOCKED" "The terminal is locked after ten failures in an hour. The error shows until when."
+    Unauthenticated "UNAUTHENTICATED" "The API key is missing or unknown."
+    PermissionDenied "PERMISSION_DENIED" "The API key does not allow this call."
+    NoSuchCall "NO_SUCH_CALL" "The server does not have this method, because it runs another version."
 }
 
 impl fmt::Display for Reason {
@@ -166,7 +167,7 @@ impl fmt::Display for Refusal {
             (message, _) => message,
         })?;
         let fields = self.fields.iter().map(|one| format!("{}: {}", one.field, one.description));
-        // Most messages about fields name them.
+        // Most messages already include their field violations.
         for field in fields.filter(|field| !self.message.contains(field)) {
             write!(f, "; {field}")?;
         }
@@ -178,13 +179,13 @@ impl fmt::Display for Refusal {
 }
 
 impl Error {
-    /// Whether making the call again as it is could help. Calls of this crate have already been repeated as far as
-    /// their deadline allowed.
+    /// Returns whether retrying the call unchanged could succeed. The client has already retried it as far as its
+    /// policy allows.
     pub fn is_retryable(&self) -> bool {
         self.repeat() != Repeat::Never
     }
 
-    /// Whether the call may be made again, and what is known of its effect.
+    /// Returns whether the call may be retried, and whether it may have taken effect.
     pub fn repeat(&self) -> Repeat {
         match self {
             Error::Refused(refusal) => refusal.repeat(),
@@ -193,19 +194,19 @@ impl Error {
         }
     }
 
-    /// Whether all it says is that the try it answers had no effect. Another try of the same call may have had one.
+    /// Returns whether this error only shows that the last attempt had no effect. An earlier attempt may have had one.
     pub(crate) fn had_no_effect(&self) -> bool {
-        // Some of those last, so that a repeat is no use; nothing was done all the same.
+        // These may persist, which makes a retry useless, but the attempt still had no effect.
         let lasting = matches!(self.reason(), Some(Reason::DiskLow | Reason::ClockHeld | Reason::TerminalLocked));
         lasting || self.repeat() == Repeat::NotExecuted
     }
 
-    /// The server's reason, when it was the server that refused.
+    /// Returns the server's reason, if the server rejected the call.
     pub fn reason(&self) -> Option<&Reason> {
         self.refusal().map(|refusal| &refusal.reason)
     }
 
-    /// The server's answer, when there was one.
+    /// Returns the details, if the server rejected the call.
     pub fn refusal(&self) -> Option<&Refusal> {
         match self {
             Error::Refused(refusal) => Some(refusal),
@@ -213,30 +214,30 @@ impl Error {
         }
     }
 
-    /// Which fields are wrong; empty when it is not about fields.
+    /// Returns the fields that the server found invalid, if any.
     pub fn field_violations(&self) -> &[FieldViolation] {
         self.refusal().map_or(&[], |refusal| &refusal.fields)
     }
 
-    /// What the log had decided, when that is why the call was refused.
+    /// Returns the earlier decision that caused the rejection, if there is one.
     pub fn receipt(&self) -> Option<&Receipt> {
         self.refusal().and_then(|refusal| refusal.receipt.as_ref())
     }
 
-    /// Where the leader is, when the answer said so.
+    /// Returns the leader's endpoint, if the server sent a leader hint.
     pub fn leader_endpoint(&self) -> Option<&str> {
         let refusal = self.refusal()?;
         refusal.metadata.get("leader_endpoint").map(String::as_str).filter(|text| !text.is_empty())
     }
 
-    /// How long the server asks to wait before the next try.
+    /// Returns the delay that the server requested before the next attempt.
     pub fn retry_after(&self) -> Option<Duration> {
         self.refusal().and_then(|refusal| refusal.retry_after)
     }
 
-    /// From the outcome of a call to `endpoint` that was given `timeout`.
+    /// Converts the status of a call to `endpoint` whose time limit was `timeout`.
     pub fn from_status(status: &Status, endpoint: &str, timeout: Duration) -> Error {
-        // A status made by the transport has a cause and no details; one sent by a server is the other way round.
+        // A status from the transport has a source and no details. A status from a server has no source.
         if status.details().is_empty() && std::error::Error::source(status).is_some() {
             return match status.code() {
                 Code::Cancelled | Code::DeadlineExceeded if is_timeout(status) => Error::TimedOut { after: timeout },
@@ -247,12 +248,12 @@ impl Error {
         Error::refused(status.code(), status.message(), &raw, status.get_error_details())
     }
 
-    /// From the result of a single item in a batch or on a stream.
+    /// Converts the status of one item of a batch or a stream.
     pub fn from_item(status: &pb::Status) -> Error {
         Error::refused(Code::from_i32(status.code), &status.message, status, status.get_error_details())
     }
 
-    /// Refused locally: `field` cannot be right.
+    /// Creates an error for an argument that is rejected before the call is sent.
     pub fn invalid(field: impl Into<String>, message: impl Into<String>) -> Error {
         Error::Invalid { field: field.into(), message: message.into() }
     }
@@ -286,7 +287,7 @@ impl Error {
 }
 
 impl Refusal {
-    /// Whether the call may be made again, and what is known of its effect.
+    /// Returns whether the call may be retried, and whether it may have taken effect.
     pub fn repeat(&self) -> Repeat {
         match &self.reason {
             Reason::NotLeader
@@ -296,7 +297,7 @@ impl Refusal {
             | Reason::PaymentNotReached
             | Reason::TopicVersionStale => Repeat::NotExecuted,
             Reason::NoQuorum | Reason::OutcomeUnknown => Repeat::MaybeExecuted,
-            // They last until somebody acts, unless the server knows better and names a time.
+            // These persist until an operator acts, unless the server gives a retry delay.
             Reason::DiskLow | Reason::ClockHeld | Reason::TerminalLocked => match self.retry_after {
                 Some(_) => Repeat::NotExecuted,
                 None => Repeat::Never,
@@ -324,7 +325,7 @@ impl Refusal {
             | Reason::Unauthenticated
             | Reason::PermissionDenied
             | Reason::NotConfigured => Repeat::Never,
-            // Only the quota of the rate has room again at a known time.
+            // Only the rate quota frees up at a known time.
             Reason::Other(text) if text == "QUOTA_EXCEEDED" && self.retry_after.is_none() => Repeat::Never,
             Reason::Other(_) => match self.code {
                 Code::Unavailable | Code::DeadlineExceeded => Repeat::MaybeExecuted,
@@ -335,7 +336,7 @@ impl Refusal {
     }
 }
 
-/// Whether the transport's own timer is the cause.
+/// Returns whether the transport's own timer caused the status.
 fn is_timeout(status: &Status) -> bool {
     let mut cause = std::error::Error::source(status);
     while let Some(error) = cause {
@@ -347,7 +348,7 @@ fn is_timeout(status: &Status) -> bool {
     false
 }
 
-/// The innermost cause says what happened ("connection refused"); what wraps it says "transport error".
+/// Returns the innermost cause, such as "connection refused". The outer errors only report "transport error".
 fn causes(status: &Status) -> String {
     let mut last = status.message().to_owned();
     let mut cause = std::error::Error::source(status);
@@ -389,7 +390,6 @@ mod tests {
         assert_eq!(error.to_string(), "no; due: beyond the horizon (VERSION_MISMATCH)");
     }
 
-    /// Red when people read the same twice.
     #[test]
     fn a_field_that_the_message_names_is_said_once() {
         let mut details = ErrorDetails::new();
@@ -442,7 +442,7 @@ mod tests {
         for (code, reason, expected) in cases {
             assert_eq!(error(&status(code, reason, &[])).repeat(), expected, "{code:?} {reason}");
         }
-        // A full namespace names no time to try again.
+        // The quota on pending triggers has no retry delay.
         let full = ErrorDetails::with_error_info("QUOTA_EXCEEDED", "bosingak", HashMap::new());
         assert_eq!(error(&Status::with_error_details(Code::ResourceExhausted, "no", full)).repeat(), Repeat::Never);
     }

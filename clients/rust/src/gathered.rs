@@ -1,9 +1,9 @@
-//! A TCP connection on which writes of one moment leave together.
+//! A TCP stream that coalesces writes.
 //!
-//! Tokio runs a task right after the one that woke it. So of twenty-five calls that are answered at once, each wakes the
-//! task of the HTTP/2 connection, which writes that one answer, twenty-five system calls and packets in all; and the other
-//! side answers in kind. Here what is written waits in memory until the tasks that are ready have run, and then leaves in
-//! one write. There is no timer: where nothing else is ready it leaves at once.
+//! Tokio runs a woken task right after the task that woke it. If 25 calls complete together, each one wakes the HTTP/2
+//! connection task, which writes that single response. The result is 25 system calls and packets, and the peer replies
+//! in the same pattern. [`Gathered`] instead buffers writes until all ready tasks have run, and then sends them in one
+//! system call. There is no timer: if no other task is ready, the bytes are sent at once.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,15 +18,18 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
 use tonic::transport::server::{Connected, TcpConnectInfo};
 
-/// Bytes that wait to leave, at most; whoever writes more is told to wait.
+/// The maximum number of buffered bytes. Further writes wait.
 const WAITING_BYTES_MAX: usize = 256 << 10;
-/// A connection with nothing to say keeps no larger buffer.
+/// The largest buffer that an idle connection keeps.
 const KEPT_BYTES_MAX: usize = 16 << 10;
-/// How long what was written before a connection was let go of may take to leave.
+/// How long buffered bytes may take to be sent after the stream is dropped or shut down.
 const LAST_WORDS: Duration = Duration::from_secs(1);
 
-/// See the module. A flush returns before the bytes are with the system; a shutdown does not. An error of the connection is
-/// told by the next call after it. Dropped without a shutdown, it still sends what was written, for a second.
+/// A TCP stream that coalesces the writes of tasks that are ready at the same time.
+///
+/// A flush returns before the bytes reach the kernel, but a shutdown waits for them. A write error is returned by the
+/// next write, flush or shutdown. If the stream is dropped without a shutdown, it keeps sending its buffer for up to a
+/// second.
 #[derive(Debug)]
 pub struct Gathered {
     read: OwnedReadHalf,
@@ -44,10 +47,10 @@ struct Outbox {
 #[derive(Debug, Default)]
 struct State {
     waiting: Vec<u8>,
-    /// Who waits for room, for the shutdown, or to learn of an error: one task owns a connection.
+    /// The task that waits for buffer space, the shutdown or an error. Only one task owns a connection.
     owner: Option<Waker>,
     closing: bool,
-    /// Nothing is written any more, and why.
+    /// The result of the sending task, once it has ended.
     ended: Option<Result<(), io::ErrorKind>>,
 }
 
@@ -73,7 +76,7 @@ impl Outbox {
         }
     }
 
-    /// What waits, in exchange for an empty buffer; `None` when all is said.
+    /// Swaps the buffered bytes for an empty buffer. Returns `None` if the stream is closing and nothing is left.
     fn take(&self, empty: Vec<u8>) -> Option<Vec<u8>> {
         let (taken, owner) = {
             let mut state = self.lock();
@@ -90,7 +93,7 @@ impl Outbox {
 }
 
 impl Gathered {
-    /// Takes over a connection. Must be called on a tokio runtime, where a task writes from now on.
+    /// Wraps a connection and spawns its sending task. Must be called within a tokio runtime.
     pub fn new(stream: TcpStream) -> Gathered {
         let (local, remote) = (stream.local_addr().ok(), stream.peer_addr().ok());
         let (read, write) = stream.into_split();
@@ -99,7 +102,7 @@ impl Gathered {
         Gathered { read, outbox, local, remote }
     }
 
-    /// Adds to what waits, as much as there is room for.
+    /// Buffers as many of the bytes as fit.
     fn add(&self, cx: &Context<'_>, slices: &mut dyn Iterator<Item = &[u8]>) -> Poll<io::Result<usize>> {
         let mut state = self.outbox.lock();
         match state.ended {
@@ -133,7 +136,7 @@ impl Drop for Gathered {
     }
 }
 
-/// Writes what waits until the connection is closed or breaks.
+/// Sends buffered bytes until the connection is closed or breaks.
 async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
     let outcome = async {
         let mut chunk = Vec::new();
@@ -143,7 +146,7 @@ async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
             }
             outbox.wake.notified().await;
             loop {
-                // Whoever else is ready goes first, and may add something.
+                // Let the other ready tasks run first, since they may write more.
                 tokio::task::yield_now().await;
                 chunk.clear();
                 match outbox.take(chunk) {
@@ -164,9 +167,9 @@ async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
     outbox.end(outcome.map_err(|error: io::Error| error.kind()));
 }
 
-/// Returns when the connection has been let go of for so long.
+/// Returns `patience` after the stream began to close.
 async fn closed_for(outbox: &Outbox, patience: Duration) {
-    // The permits this takes are not missed: whoever wrote looks into the outbox once more before it waits for one.
+    // Consuming notifications here is safe: `send` checks the outbox again before it waits for one.
     while !outbox.lock().closing {
         outbox.wake.notified().await;
     }
@@ -239,10 +242,10 @@ mod tests {
         (Gathered::new(ours), theirs)
     }
 
-    /// Turns red when `send` does not yield before it takes.
+    /// Fails if `send` does not yield before it takes the buffer.
     #[test]
     fn writes_of_tasks_that_are_ready_together_arrive_together() {
-        // Now and then a worker looks at its sockets, whatever is ready; not in the middle of this.
+        // Keep the worker from polling for I/O in the middle of the test, as it otherwise does at intervals.
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).event_interval(1 << 20).enable_all().build();
         runtime.unwrap().block_on(written_together());
@@ -250,7 +253,7 @@ mod tests {
 
     async fn written_together() {
         let (ours, mut theirs) = pair().await;
-        // On the worker, as in a server: from outside, tasks would wait in another queue.
+        // Spawn from the worker, as a server does. Tasks spawned from outside would wait in another queue.
         let writers = tokio::spawn(async move {
             let ours = Arc::new(tokio::sync::Mutex::new(ours));
             for byte in 0..25 {
@@ -261,13 +264,13 @@ mod tests {
         });
         let mut got = [0; 64];
         let count = theirs.read(&mut got).await.unwrap();
-        // In whatever order the tasks ran.
+        // The tasks may run in any order.
         got[..count].sort_unstable();
         assert_eq!(&got[..count], (0..25).collect::<Vec<u8>>());
         drop(writers.await.unwrap());
     }
 
-    /// Turns red when `take` forgets what waits, when room is not told, or when a shutdown does not wait for the rest.
+    /// Fails if `take` loses bytes or does not wake the writer, or if a shutdown does not wait for the buffer.
     #[tokio::test]
     async fn everything_arrives_in_order_also_when_the_reader_is_slow() {
         let (mut ours, mut theirs) = pair().await;
@@ -286,13 +289,13 @@ mod tests {
         drop(writer.await.unwrap());
     }
 
-    /// Turns red when `add` takes what there is no room for.
+    /// Fails if `add` exceeds the buffer limit.
     #[tokio::test]
     async fn who_writes_to_a_reader_that_does_not_read_waits() {
         let (mut ours, theirs) = pair().await;
         let chunk = vec![0; 64 << 10];
         let mut taken = 0;
-        // The system's buffers take some; then nothing moves, however often it is tried.
+        // The kernel's buffers accept some bytes. After that, every write must stay pending.
         let mut stuck = 0;
         while stuck < 100 {
             let polled = futures::poll!(std::pin::pin!(ours.write(&chunk)));
@@ -310,11 +313,11 @@ mod tests {
         drop(theirs);
     }
 
-    /// Turns red when `end` keeps the reason to itself.
+    /// Fails if `end` does not record the error.
     #[tokio::test]
     async fn a_connection_that_breaks_is_told_to_the_writer() {
         let (mut ours, theirs) = pair().await;
-        // Unread bytes make closing a reset.
+        // Closing a socket with unread bytes resets the connection.
         ours.write_all(b"unread").await.unwrap();
         while theirs.readable().await.is_err() {}
         drop(theirs);
@@ -328,7 +331,6 @@ mod tests {
         assert!(ours.flush().await.is_err() && ours.shutdown().await.is_err());
     }
 
-    /// Turns red when a drop ends the connection before what was written has left.
     #[tokio::test]
     async fn what_was_written_before_a_drop_arrives() {
         let (mut ours, mut theirs) = pair().await;

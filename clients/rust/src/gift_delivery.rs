@@ -1,4 +1,4 @@
-//! Calls of executors that deliver gifts and news about them.
+//! Calls for executors that send gifts and notifications.
 
 use proto::gift::v1::gift_delivery_service_client::GiftDeliveryServiceClient;
 use proto::gift::v1::{
@@ -17,14 +17,14 @@ fn service(channel: Connection) -> GiftDeliveryServiceClient<Connection> {
 }
 
 impl Client {
-    /// Asks for a turn at sending a gift; durable when answered. A repeat after an unknown outcome is answered like the first, but
-    /// for `resumed`, which is then true though nothing was sent.
+    /// Begins a send attempt for a gift, and records it durably. A retry after an unknown outcome returns the same
+    /// response, except that `resumed` is true although nothing was sent.
     pub async fn begin_send(&self, request: BeginSendRequest) -> Result<BeginSendResponse, Error> {
         self.send(request).await
     }
 
-    /// Asks for turns at sending up to 100 gifts; the results are in the order of the items. Each is as from [`Client::begin_send`], but
-    /// nothing is tried twice: after an outer error, or a retryable one of an item, it is for the caller to ask again.
+    /// Runs [`Client::begin_send`] for up to 100 gifts, and returns their results in request order. It makes only one
+    /// attempt: the caller must retry after an outer error or an item's retryable error.
     pub async fn batch_begin_send(
         &self,
         mut items: Vec<BeginSendRequest>,
@@ -46,7 +46,7 @@ impl Client {
         Ok(results.chain(std::iter::repeat_with(|| Err(no_answer()))).take(asked).collect())
     }
 
-    /// The link of a gift, and what may have been sent of it.
+    /// Returns the link of a gift, and the details of a message that may have been sent.
     pub async fn get_link(&self, request: GetLinkRequest) -> Result<GetLinkResponse, Error> {
         self.send(request).await
     }

@@ -1,4 +1,4 @@
-//! Calls about gifts: of who gives, who gets, and who sells.
+//! Gift calls for senders, recipients, shops and operators.
 
 use futures::Stream;
 use proto::gift::v1::{
@@ -13,23 +13,25 @@ use crate::error::Error;
 use crate::record_watch::GiftWatch;
 
 impl Client {
-    /// Reserves a gift and takes the money; durable when answered. The gift's id makes a repeat the same call. The server waits for
-    /// the payment about as long as an attempt may take and answers PENDING_PAYMENT when it takes longer: watch the gift.
+    /// Reserves a gift and captures its payment. The gift's id is the idempotency key.
+    ///
+    /// The server waits for the payment for about the time limit of one attempt. If the payment takes longer, the gift
+    /// is returned as PENDING_PAYMENT; follow it with [`Client::watch_gift`].
     pub async fn reserve_gift(&self, request: ReserveRequest) -> Result<ReserveResponse, Error> {
         self.send(request).await
     }
 
-    /// One gift.
+    /// Returns a gift.
     pub async fn get_gift(&self, request: GetGiftRequest) -> Result<Gift, Error> {
         Ok(self.send(request).await?.gift.unwrap_or_default())
     }
 
-    /// One page of a sender's gifts; see [`Client::list_all_gifts`].
+    /// Returns one page of a sender's gifts. See also [`Client::list_all_gifts`].
     pub async fn list_gifts(&self, request: ListGiftsRequest) -> Result<ListGiftsResponse, Error> {
         self.send(request).await
     }
 
-    /// All gifts of a sender, page by page as they are consumed. Ends after the first error.
+    /// Streams all gifts of a sender, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_gifts(&self, request: ListGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
         let client = self.clone();
         crate::pagination::items(request, move |request| {
@@ -43,7 +45,7 @@ impl Client {
         })
     }
 
-    /// All gifts that meet the conditions, over all pages.
+    /// Streams all gifts that match the conditions, fetching pages as needed.
     pub fn search_all_gifts(&self, request: SearchGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
         let client = self.clone();
         crate::pagination::items(request, move |request| {
@@ -57,49 +59,49 @@ impl Client {
         })
     }
 
-    /// Changes recipient, message or time; durable when answered.
+    /// Changes the recipient, message or send time of a gift.
     pub async fn edit_gift(&self, request: EditGiftRequest) -> Result<EditGiftResponse, Error> {
         self.send(request).await
     }
 
-    /// Takes a gift back; durable when answered.
+    /// Cancels a gift and starts its refund.
     pub async fn cancel_gift(&self, request: CancelGiftRequest) -> Result<CancelGiftResponse, Error> {
         self.send(request).await
     }
 
-    /// The gift as it is, then after every change, until it has ended.
+    /// Watches a gift: its current state, then its state after each change, until it has ended.
     pub fn watch_gift(&self, mut request: WatchGiftRequest) -> GiftWatch {
         self.fill_namespace(&mut request.namespace);
         GiftWatch::new(self, request)
     }
 
-    /// What the page behind a link shows. Changes nothing.
+    /// Returns the gift behind a link, for the recipient's page. Changes nothing.
     pub async fn open_gift(&self, request: OpenGiftRequest) -> Result<OpenGiftResponse, Error> {
         self.send(request).await
     }
 
-    /// The recipient takes the gift; durable when answered. A repeat is answered like the first.
+    /// Accepts a gift for its recipient. It is idempotent.
     pub async fn accept_gift(&self, request: AcceptGiftRequest) -> Result<AcceptGiftResponse, Error> {
         self.send(request).await
     }
 
-    /// The recipient passes the gift on; durable when answered. Not repeated when its outcome is unknown: the link is another
-    /// one by then.
+    /// Transfers a gift to another person. It is not retried after an unknown outcome, because a successful transfer
+    /// invalidates the link.
     pub async fn transfer_gift(&self, request: TransferGiftRequest) -> Result<Gift, Error> {
         Ok(self.send(request).await?.gift.unwrap_or_default())
     }
 
-    /// A shop takes the code; durable when answered.
+    /// Redeems a gift's code at a shop.
     pub async fn redeem_gift(&self, request: RedeemGiftRequest) -> Result<RedeemGiftResponse, Error> {
         self.send(request).await
     }
 
-    /// One page of the gifts that wait for a human; see [`Client::list_all_attention`].
+    /// Returns one page of the gifts that need manual review. See also [`Client::list_all_attention`].
     pub async fn list_attention(&self, request: ListAttentionRequest) -> Result<ListAttentionResponse, Error> {
         self.send(request).await
     }
 
-    /// All gifts that wait for a human, page by page as they are consumed. Ends after the first error.
+    /// Streams all gifts that need manual review, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_attention(&self, request: ListAttentionRequest) -> impl Stream<Item = Result<Gift, Error>> {
         let client = self.clone();
         crate::pagination::items(request, move |request| {
@@ -113,8 +115,8 @@ impl Client {
         })
     }
 
-    /// An operator has found out whether a gift was sent; durable when answered. Not repeated when its outcome is unknown, as the
-    /// repeat would be refused: read the gift.
+    /// Records an operator's finding on whether a gift was sent. It is not retried after an unknown outcome, because
+    /// the retry would be rejected; read the gift instead.
     pub async fn resolve_gift(&self, request: ResolveGiftRequest) -> Result<Gift, Error> {
         Ok(self.send(request).await?.gift.unwrap_or_default())
     }

@@ -1,4 +1,4 @@
-//! Ids a client makes, and the server's time, which they say.
+//! Generation of ids, whose timestamps follow the server's clock.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,24 +11,24 @@ use crate::call::{Client, How};
 use crate::connection::Connection;
 use crate::error::{Error, Reason};
 
-/// A fresh UUIDv7: the id of a trigger whose caller gave none. Its time is that of this machine.
+/// Returns a new UUIDv7 with this machine's time, for use as a trigger id.
 pub fn new_id() -> String {
     uuid::Uuid::now_v7().to_string()
 }
 
-/// The server's time, as its last answer told it.
+/// The server's time, estimated from its last response.
 #[derive(Debug, Default)]
 pub(crate) struct ServerTime(Mutex<Option<Told>>);
 
 #[derive(Clone, Copy, Debug)]
 struct Told {
     unix_ms: u64,
-    /// When, by the client's own clock.
+    /// The time of the response on the client's own clock.
     at: Duration,
 }
 
 impl ServerTime {
-    /// An answer came with these headers.
+    /// Records the server time in the headers of a response.
     pub(crate) fn told(&self, now: Duration, headers: &MetadataMap) {
         let time = headers.get(proto::TIME_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
         if let Some(unix_ms) = time {
@@ -36,8 +36,8 @@ impl ServerTime {
         }
     }
 
-    /// A fresh UUIDv7 of the server's present, or of this machine's while no server has answered. Its time is its age, by which a server
-    /// knows a repeat that comes too late.
+    /// Returns a new UUIDv7 with the server's current time, or this machine's until a server has responded. The server
+    /// uses that timestamp to reject retries that are too old to deduplicate.
     pub(crate) fn new_id(&self, now: Duration) -> String {
         let Some(Told { unix_ms, at }) = *self.lock() else { return new_id() };
         let since = u64::try_from(now.saturating_sub(at).as_millis()).unwrap_or(u64::MAX);
@@ -47,14 +47,14 @@ impl ServerTime {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Told>> {
-        // A time is valid after any panic.
+        // The value stays valid after a panic.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Client {
-    /// Makes a call that a server knows by its request id and refuses when that is too old. `id` is where the request has it, if it has one; an
-    /// empty one is made.
+    /// Makes a call that the server deduplicates by request id, and rejects if that id is too old. `id` selects the
+    /// request's id field, if it has one. An empty id is generated.
     pub(crate) async fn change<Req, Res, F, Fut>(
         &self,
         how: How,
@@ -82,7 +82,8 @@ impl Client {
             send(connection, request)
         };
         match self.call(how, request.clone(), counted).await {
-            // The first answer of a server whose time is another: it was refused, and no try before may have had its effect.
+            // The server's clock is far from ours, which we have only now learned. This was the only attempt and it had
+            // no effect, so a new id is safe.
             Err(error) if tries.load(Ordering::Relaxed) == 1 && error.reason() == Some(&Reason::RequestTooOld) => {
                 make(&mut request);
                 self.call(how, request, send).await

@@ -1,31 +1,33 @@
-//! What a client believes about who leads what, and whom it asks next. A calculation over news and moments; a wrong
-//! belief costs a forwarded call, never a wrong answer.
+//! The client's cache of partition leaders, and the choice of the next node to call.
+//!
+//! This module does no I/O, and takes the time as an argument. A stale entry causes a forwarded call, never a wrong
+//! result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// An endpoint that failed is passed over for this long while there are others.
+/// How long a failed endpoint is skipped, as long as there are others.
 pub const COOL_DOWN: Duration = Duration::from_secs(1);
-/// Beliefs older than this are worth asking about again.
+/// The age at which the cache is refreshed.
 pub const REFRESH: Duration = Duration::from_secs(10);
 
-/// Nodes that are remembered beside those that were configured: more than a cluster has.
+/// The maximum number of discovered nodes to remember, in addition to the seeds. It exceeds any cluster's size.
 const LEARNED_MAX: usize = 32;
 
-/// Beliefs about leaders, and the endpoints to fall back to.
+/// The cached leader of each partition, and the endpoints to fall back to.
 #[derive(Clone, Debug)]
 pub struct Leaders {
-    /// As configured, in order, and then those that nodes told of: where the configured ones are gone, they lead on.
+    /// The seeds in their configured order, then the discovered nodes, which take over if the seeds fail.
     endpoints: Vec<String>,
-    /// How many were configured.
+    /// The number of seeds.
     seeds: usize,
     /// Index in `endpoints` of the one in use.
     current: usize,
     by_partition: BTreeMap<u32, Leader>,
     partitions: u32,
-    /// Until when an endpoint is passed over.
+    /// The time until which each failed endpoint is skipped.
     cooling: BTreeMap<String, Duration>,
-    /// When leaders should be asked for again.
+    /// The time of the next refresh.
     refresh_at: Duration,
 }
 
@@ -36,11 +38,11 @@ struct Leader {
 }
 
 impl Leaders {
-    /// Knows only its seeds.
+    /// Creates a cache that knows only the seeds.
     ///
     /// # Panics
     ///
-    /// If there are none: the builder refuses that.
+    /// If `seeds` is empty.
     pub fn new(seeds: Vec<String>) -> Self {
         assert!(!seeds.is_empty(), "a client needs at least one endpoint");
         Leaders {
@@ -54,13 +56,13 @@ impl Leaders {
         }
     }
 
-    /// Number of partitions; 0 while unknown.
+    /// Returns the number of partitions, or 0 while it is unknown.
     pub fn partitions(&self) -> u32 {
         self.partitions
     }
 
-    /// A node told all it knows: (partition, endpoint, term). An empty endpoint means that there is no leader now. News
-    /// of an older term than what is known is dropped: nodes hear of elections at different times.
+    /// Records a node's list of leaders, as (partition, endpoint, term). An empty endpoint means that the partition has
+    /// no leader. An entry older than the cached term is ignored, because nodes learn of elections at different times.
     pub fn learned(&mut self, now: Duration, news: impl IntoIterator<Item = (u32, String, u64)>) {
         let mut count = 0;
         for (partition, endpoint, term) in news {
@@ -76,18 +78,18 @@ impl Leaders {
                 }
             }
         }
-        // The number of partitions is fixed at creation; a shorter answer is a node that is still starting.
+        // The number of partitions never changes. A shorter list comes from a node that is still starting.
         self.partitions = self.partitions.max(count);
         self.refresh_at = now.saturating_add(REFRESH);
     }
 
-    /// A node told of a node.
+    /// Records a discovered node.
     pub fn met(&mut self, endpoint: &str) {
         if self.endpoints.iter().any(|known| known == endpoint) {
             return;
         }
         if self.endpoints.len() >= self.seeds + LEARNED_MAX {
-            // The oldest; the one in use stays in use.
+            // Evict the oldest discovered node, unless it is in use.
             let oldest = if self.current == self.seeds { self.seeds + 1 } else { self.seeds };
             self.endpoints.remove(oldest);
             self.current -= usize::from(self.current > oldest);
@@ -95,7 +97,7 @@ impl Leaders {
         self.endpoints.push(endpoint.to_owned());
     }
 
-    /// An answer named the leader of a partition. It is newer than what was believed, though its term is unknown.
+    /// Records a leader hint from an error response. It replaces the cached leader, although its term is unknown.
     pub fn hinted(&mut self, partition: u32, endpoint: &str) {
         let term = self.by_partition.get(&partition).map_or(0, |known| known.term);
         self.by_partition.insert(partition, Leader { endpoint: endpoint.to_owned(), term });
@@ -103,7 +105,7 @@ impl Leaders {
         self.cooling.remove(endpoint);
     }
 
-    /// A call to this endpoint failed in a way that another might not.
+    /// Records that a call to this endpoint failed, and might succeed on another node.
     pub fn failed(&mut self, now: Duration, endpoint: &str) {
         self.by_partition.retain(|_, leader| leader.endpoint != endpoint);
         self.cooling.retain(|_, until| *until > now);
@@ -111,12 +113,14 @@ impl Leaders {
         if self.endpoints[self.current] == endpoint {
             self.current = (self.current + 1) % self.endpoints.len();
         }
-        // Leadership has probably moved; a storm of failures still asks only once in a while.
+        // Leadership has probably moved. Refresh soon, but not once for every failure.
         self.refresh_at = self.refresh_at.min(now.saturating_add(COOL_DOWN));
     }
 
-    /// Whom to ask about this partition (`None`: about anything): its leader if known, else the endpoint in use, else the
-    /// next one that has not just failed, else the one in use after all.
+    /// Picks the endpoint for a call to a partition, or to any node if `partition` is `None`.
+    ///
+    /// It prefers the partition's leader, then the endpoint in use, then the next endpoint, and skips those that failed
+    /// recently. If all of them did, it returns the endpoint in use.
     pub fn pick(&self, now: Duration, partition: Option<u32>) -> &str {
         let known = partition.and_then(|partition| self.by_partition.get(&partition));
         if let Some(leader) = known
@@ -129,12 +133,12 @@ impl Leaders {
         rested.unwrap_or(&self.endpoints[self.current])
     }
 
-    /// The believed leader of a partition.
+    /// Returns the cached leader of a partition.
     pub fn leader(&self, partition: u32) -> Option<&str> {
         self.by_partition.get(&partition).map(|leader| leader.endpoint.as_str())
     }
 
-    /// True once per interval when beliefs should be refreshed; the caller then asks.
+    /// Returns true, at most once per [`COOL_DOWN`], if a refresh is due. The caller must then fetch the leaders.
     pub fn take_refresh(&mut self, now: Duration) -> bool {
         let due = now >= self.refresh_at;
         if due {
@@ -188,13 +192,13 @@ mod tests {
         assert_eq!(leaders.pick(S, Some(1)), "b");
         leaders.failed(S, "b");
         leaders.failed(S, "c");
-        // All failed: some seed is still tried, and after the cool-down all are equal again.
+        // Even if all endpoints have failed, one is still tried.
         assert_eq!(leaders.pick(S, None), "a");
         leaders.hinted(1, "b");
         assert_eq!(leaders.pick(S, Some(1)), "b");
     }
 
-    /// Red when only configured endpoints are fallen back to: a client that was given one address is lost with that node.
+    /// Fails if only seeds are used as fallbacks: a client with one seed would then fail together with that node.
     #[test]
     fn nodes_that_were_told_of_take_over_from_those_configured() {
         let mut leaders = Leaders::new(vec!["a".into()]);
@@ -205,7 +209,7 @@ mod tests {
         assert_eq!(leaders.pick(S, None), "b");
         leaders.failed(S, "b");
         assert_eq!(leaders.pick(S, None), "c");
-        // It stays with the one that answers, and comes back to the first in turn.
+        // It stays with the node that works, and wraps around to the first when that fails.
         assert_eq!(leaders.pick(60 * S, None), "c");
         leaders.failed(60 * S, "c");
         assert_eq!(leaders.pick(60 * S, None), "a");

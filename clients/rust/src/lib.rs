@@ -14,12 +14,32 @@
 //! # }
 //! ```
 //!
-//! What it takes off its user: finding the leader of a partition, repeating a call whose outcome is unknown (with the
-//! same ids, so that the answer is the one the first would have got), waiting as long as an overloaded server asks, and
-//! putting many concurrent [`schedule`](StreamScheduler::schedule) calls on a few streams.
+//! The client finds the leader of each partition, fails over to other nodes, retries safely, and backs off when a
+//! server is overloaded. [`Client::send`] makes any declared call, including those without a method of their own. For
+//! high rates, [`StreamScheduler`] multiplexes concurrent `schedule` calls over a few streams.
 //!
-//! Decisions are pure modules (events in, decisions out; no clock, no I/O, no dice): [`retry`], [`leaders`],
-//! [`route`], [`window`].
+//! # Invariants
+//!
+//! - `Ok` from a mutating call means that the change is durable on a majority of nodes.
+//! - Ids are generated once per call, not per attempt. After an unknown outcome, only idempotent calls are retried.
+//! - An error reports [`Repeat::NotExecuted`] only if no attempt of the call can have taken effect.
+//! - [`retry`], [`leaders`], [`route`] and [`window`] are deterministic: they do no I/O, and take the time and random
+//!   numbers as arguments.
+//!
+//! # Modules, in reading order
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `builder`, `call`, `declared` | [`Builder`], [`Client`] with its call loop, and [`Client::send`] |
+//! | `error`, [`retry`], `ids` | errors, the retry policy, and request ids |
+//! | [`route`], [`leaders`] | the partition of an id, and the leader of a partition |
+//! | `connection`, `dial`, [`gathered`] | API keys, TCP and TLS, and write coalescing |
+//! | `schedule`, `triggers`, `batch`, `bulk` | calls for triggers |
+//! | `stream`, [`window`] | [`StreamScheduler`], and the state of its items |
+//! | `watch`, `record_watch`, `pagination` | watches that reconnect, and paged lists as streams |
+//! | `topics`, `dead_letters`, `series`, `work` | the other scheduler services |
+//! | `cluster`, `backup` | calls for operators |
+//! | `gifts`, `gift_delivery`, `notifications`, `payments`, `products`, `shops` | calls for gifts |
 
 #![warn(missing_docs)]
 

@@ -7,8 +7,8 @@ use futures::Stream;
 
 use crate::error::Error;
 
-/// The items of all pages in order. `page` answers with a page and the request of the next one, if there is any. Pages
-/// may be empty. Ends after the first error.
+/// Streams the items of all pages in order, and ends after the first error. `page` returns a page, which may be empty,
+/// and the request for the next page if there is one.
 pub(crate) fn items<Req, Item, F, Fut>(first: Req, page: F) -> impl Stream<Item = Result<Item, Error>>
 where
     F: Fn(Req) -> Fut,

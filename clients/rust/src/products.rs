@@ -1,4 +1,4 @@
-//! Calls about products.
+//! Product calls.
 
 use futures::Stream;
 use proto::product::v1::{GetProductRequest, ListProductsRequest, ListProductsResponse, Product, PutProductRequest};
@@ -7,23 +7,23 @@ use crate::call::Client;
 use crate::error::Error;
 
 impl Client {
-    /// Creates or replaces a product; durable when answered. With an expected version it is not repeated after an unknown outcome,
-    /// as the repeat would be refused.
+    /// Creates or replaces a product. With an expected version, it is not retried after an unknown outcome, because the
+    /// retry would be rejected.
     pub async fn put_product(&self, request: PutProductRequest) -> Result<Product, Error> {
         Ok(self.send(request).await?.product.unwrap_or_default())
     }
 
-    /// One product.
+    /// Returns a product.
     pub async fn get_product(&self, request: GetProductRequest) -> Result<Product, Error> {
         Ok(self.send(request).await?.product.unwrap_or_default())
     }
 
-    /// One page of products; see [`Client::list_all_products`].
+    /// Returns one page of products. See also [`Client::list_all_products`].
     pub async fn list_products(&self, request: ListProductsRequest) -> Result<ListProductsResponse, Error> {
         self.send(request).await
     }
 
-    /// All products, page by page as they are consumed. Ends after the first error.
+    /// Streams all products, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_products(&self, request: ListProductsRequest) -> impl Stream<Item = Result<Product, Error>> {
         let client = self.clone();
         crate::pagination::items(request, move |request| {

@@ -1,4 +1,4 @@
-//! Watching one record, a gift or an order, through whichever node answers.
+//! Watches of a single record (a gift or an order) that reconnect when a node fails.
 
 use std::time::Duration;
 
@@ -10,22 +10,22 @@ use crate::call::{Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 use crate::retry::{Attempts, Next};
 
-/// The changes of one gift.
+/// A watch of one gift.
 pub type GiftWatch = RecordWatch<WatchGiftRequest>;
-/// The changes of one order.
+/// A watch of one order.
 pub type OrderWatch = RecordWatch<WatchOrderRequest>;
 
-/// The request of a stream that tells one record whenever its version has grown.
+/// The request for a stream that sends a record whenever its version increases.
 pub trait WatchRecord: prost::Message + Clone + 'static {
     /// `/package.Service/Method`.
     const PATH: &'static str;
-    /// A message of the stream.
+    /// The type of the stream's messages.
     type Response: prost::Message + Default + 'static;
-    /// What is watched.
+    /// The type of the watched record.
     type Record;
-    /// The namespace, and the id that decides the partition.
+    /// Returns the namespace, and the id that determines the partition.
     fn place(&self) -> (&str, &str);
-    /// The version and the record in a message.
+    /// Extracts the version and the record from a message.
     fn record(response: Self::Response) -> (u64, Self::Record);
 }
 
@@ -60,23 +60,24 @@ impl WatchRecord for WatchOrderRequest {
 }
 
 impl Client {
-    /// The order as it is, then after every change, until nothing can follow. Nothing is asked before the first `next`.
+    /// Watches an order: its current state, then its state after each change, until that state is final. The stream is
+    /// opened by the first call of `next`.
     pub fn watch_order(&self, mut request: WatchOrderRequest) -> OrderWatch {
         self.fill_namespace(&mut request.namespace);
         RecordWatch::new(self, request)
     }
 }
 
-/// The changes of one record. Outlives the node it was opened at.
+/// A watch of one record. It reconnects to another node if its node fails.
 pub struct RecordWatch<R: WatchRecord> {
     client: Client,
     request: R,
     open: Option<(String, tonic::Streaming<R::Response>)>,
-    /// Where the next opening must go, when the last answer named the leader.
+    /// The endpoint for the next connection, if the last error determined one.
     named: Option<String>,
-    /// Tries since it was last open.
+    /// The connection attempts since the stream was last open.
     attempts: Option<Attempts>,
-    /// Version that was told last: another node begins with the record as it is, or as it was before.
+    /// The last version returned. After a reconnection, the new node may begin with this or an older version.
     seen: Option<u64>,
     over: bool,
 }
@@ -94,9 +95,11 @@ impl<R: WatchRecord> RecordWatch<R> {
         }
     }
 
-    /// The record as it is the first time, then as it is after a change; `None` when it has ended. Waits for as long as nothing
-    /// changes. An error means that the watch could not be continued for the whole time-out of a call, or never can be; calling
-    /// again goes on trying.
+    /// Returns the current record on the first call. Later calls wait for the next change without a time limit, and
+    /// return `None` once the record has ended.
+    ///
+    /// An error means that the watch could not reconnect within the client's timeout, or that the server rejected it
+    /// permanently. Calling `next` again makes new attempts.
     pub async fn next(&mut self) -> Result<Option<R::Record>, Error> {
         while !self.over {
             let (endpoint, failure) = match self.change().await {
@@ -105,7 +108,7 @@ impl<R: WatchRecord> RecordWatch<R> {
                     return Ok(Some(record));
                 }
                 Ok(Some(_)) => continue,
-                // The server ends the stream after the last state, and never before it without saying why.
+                // The server ends the stream without an error only after the final state.
                 Ok(None) => {
                     self.over = true;
                     continue;
@@ -129,7 +132,7 @@ impl<R: WatchRecord> RecordWatch<R> {
         Ok(None)
     }
 
-    /// The next message of the open stream, opened first when there is none. Fails with the endpoint it failed at.
+    /// Returns the next message, and opens the stream first if needed. An error includes the failed endpoint.
     async fn change(&mut self) -> Result<Option<(u64, R::Record)>, (String, Error)> {
         let (endpoint, stream) = match self.open.take() {
             Some(open) => open,
@@ -140,7 +143,7 @@ impl<R: WatchRecord> RecordWatch<R> {
                 (endpoint, stream)
             }
         };
-        // Put back at once: the caller may drop the future of `next` at the await.
+        // Store the stream before the await, so that `next` is cancel-safe.
         let stream = &mut self.open.insert((endpoint.clone(), stream)).1;
         match stream.message().await {
             Ok(message) => Ok(message.map(R::record)),

@@ -1,31 +1,32 @@
-//! When a failed call is made again: a calculation over failures and moments. Moments are counted from any fixed start;
-//! the dice are the caller's.
+//! The retry policy: whether, when and where a failed call is retried.
+//!
+//! This module does no I/O. The caller supplies random numbers, and times as durations since any fixed start.
 
 use std::time::Duration;
 
 use crate::error::{Error, Reason, Repeat};
 
-/// How long to wait between tries: growing, with jitter, bounded.
+/// An exponential backoff with jitter and an upper bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
-    /// Before the second try.
+    /// The delay before the second attempt.
     pub initial: Duration,
-    /// Never longer than this.
+    /// The maximum delay.
     pub max: Duration,
-    /// Growth in percent: 200 doubles it.
+    /// The growth per attempt, in percent: 200 doubles the delay.
     pub multiplier_percent: u32,
 }
 
 impl Default for Backoff {
-    /// 50 ms, doubling up to 1 s: an election takes 600–900 ms, and should be found over soon after it is.
+    /// Starts at 50 ms and doubles up to 1 s. An election takes 600–900 ms, and a retry should follow soon after.
     fn default() -> Self {
         Backoff { initial: Duration::from_millis(50), max: Duration::from_secs(1), multiplier_percent: 200 }
     }
 }
 
 impl Backoff {
-    /// The wait after `failures` failures in a row (1 or more). `random` takes up to half of it off, so that callers
-    /// that failed together do not come back together.
+    /// Returns the delay after `failures` consecutive failures (1 or more). `random` reduces it by up to half, so that
+    /// callers that failed together do not retry together.
     pub fn delay(&self, failures: u32, random: u32) -> Duration {
         let mut full = self.initial.min(self.max);
         for _ in 1..failures {
@@ -39,21 +40,21 @@ impl Backoff {
     }
 }
 
-/// Bounds of one call, over all its tries.
+/// The limits of one call and its attempts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// The call ends this long after it began, whatever happens.
+    /// The time limit of the whole call.
     pub total: Duration,
-    /// One try ends after this; a node that is stopped but still connected costs this much.
+    /// The time limit of one attempt. A node that hangs with its connection open delays a call by this much.
     pub attempt: Duration,
-    /// At most this many tries.
+    /// The maximum number of attempts.
     pub attempts_max: u32,
-    /// Wait between tries.
+    /// The delay between attempts.
     pub backoff: Backoff,
 }
 
 impl Default for Policy {
-    /// 10 s in all (the cap of the server), 3 s per try, 32 tries.
+    /// Allows 10 s in total (the server's own limit), 3 s per attempt, and 32 attempts.
     fn default() -> Self {
         Policy {
             total: Duration::from_secs(10),
@@ -64,46 +65,46 @@ impl Default for Policy {
     }
 }
 
-/// Whom the next try goes to.
+/// The node for the next attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// The one the failed try went to: it answered and asked for time.
+    /// The same node, which responded and asked for a delay.
     Same,
-    /// Somebody else: it did not answer, or is not able to.
+    /// Another node, because this one did not respond or cannot serve the call.
     Other,
-    /// The leader as the answer named it.
+    /// The leader named in the error.
     Leader(String),
 }
 
-/// What to do after a failure.
+/// The decision after a failed attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Try again after this wait.
+    /// Retry after a delay.
     Again {
-        /// From now.
+        /// The delay, counted from now.
         after: Duration,
-        /// Whom.
+        /// The node to call.
         target: Target,
     },
-    /// Hand the failure to the caller.
+    /// Return the error to the caller.
     GiveUp,
 }
 
-/// The tries of one call.
+/// The retry state of one call.
 #[derive(Clone, Debug)]
 pub struct Attempts {
     policy: Policy,
     deadline: Duration,
-    /// The call carries an id that makes a repeat the same call.
+    /// Whether the call is idempotent.
     repeatable: bool,
     made: u32,
     followed_hint: bool,
-    /// The failure of the newest try that may have had its effect.
+    /// The error of the latest attempt that may have taken effect.
     unknown: Option<Error>,
 }
 
 impl Attempts {
-    /// A call that begins `now`. `repeatable`: a repeat has the same effect and answer as the first.
+    /// Creates the state for a call that begins `now`. `repeatable` means that the call is idempotent.
     pub fn new(policy: Policy, now: Duration, repeatable: bool) -> Self {
         Attempts {
             policy,
@@ -115,19 +116,19 @@ impl Attempts {
         }
     }
 
-    /// The moment by which the call ends.
+    /// Returns the deadline of the call.
     pub fn deadline(&self) -> Duration {
         self.deadline
     }
 
-    /// Begins a try: how long it may take. `None` when the call's time is up.
+    /// Begins an attempt and returns its time limit, or `None` if the call's deadline has passed.
     pub fn begin(&mut self, now: Duration) -> Option<Duration> {
         let left = self.deadline.checked_sub(now).filter(|left| !left.is_zero())?;
         self.made += 1;
         Some(left.min(self.policy.attempt))
     }
 
-    /// A try failed.
+    /// Records a failed attempt, and decides whether to retry.
     pub fn failed(&mut self, now: Duration, error: &Error, random: u32) -> Next {
         let allowed = match error.repeat() {
             Repeat::Never => false,
@@ -141,20 +142,21 @@ impl Attempts {
             return Next::GiveUp;
         }
         let (after, target) = self.wait(error, random);
-        // A wait that outlasts the call would only delay the bad news.
+        // Waiting past the deadline would only delay the error.
         if now.saturating_add(after) >= self.deadline {
             return Next::GiveUp;
         }
         Next::Again { after, target }
     }
 
-    /// A try ended without an answer to this call, for a reason that need not have been about it.
+    /// Records an attempt that was interrupted, for example by a broken stream. Its outcome is unknown whatever `error`
+    /// reports, because the error need not be about this call.
     pub fn broken_off(&mut self, error: &Error) {
         let unknown = error.repeat() == Repeat::MaybeExecuted;
         self.unknown = Some(if unknown { error.clone() } else { Error::TimedOut { after: self.policy.attempt } });
     }
 
-    /// The failure of the call, given that of its last try.
+    /// Returns the error of the whole call, given the error of its last attempt.
     pub fn verdict(&self, last: Error) -> Error {
         verdict(self.unknown.as_ref(), last)
     }
@@ -162,13 +164,13 @@ impl Attempts {
     fn wait(&mut self, error: &Error, random: u32) -> (Duration, Target) {
         let backoff = self.policy.backoff.delay(self.made, random);
         if let Some(leader) = error.leader_endpoint() {
-            // Two nodes that each take the other for the leader must not be asked in a tight loop.
+            // Avoid a tight loop between two nodes that each name the other as the leader.
             let after = if self.followed_hint { backoff } else { Duration::ZERO };
             self.followed_hint = !self.followed_hint;
             return (after, Target::Leader(leader.to_owned()));
         }
         self.followed_hint = false;
-        // The server's word is a lower bound: a crowd told the same time should still spread.
+        // The server's delay is a lower bound. Add the backoff, so that clients with the same delay spread out.
         let after = error.retry_after().map_or(backoff, |asked| asked.saturating_add(backoff));
         let target = match error {
             Error::Refused(refusal) if refusal.reason == Reason::ShuttingDown => {
@@ -187,7 +189,7 @@ impl Attempts {
             Error::Refused(_) | Error::Disconnected { .. } | Error::TimedOut { .. } => Target::Other,
             Error::Invalid { .. } | Error::Closed => Target::Same,
         };
-        // The first move to another node is free: a dead node should not cost its callers a wait.
+        // The first failover is immediate, so that a dead node does not delay calls.
         if self.made == 1 && target == Target::Other && error.retry_after().is_none() {
             return (Duration::ZERO, target);
         }
@@ -195,8 +197,8 @@ impl Attempts {
     }
 }
 
-/// The failure of something that was tried more than once, given that of the last try and the newest after which it may have been done:
-/// that nothing was done may be said only if no try may have done it.
+/// Chooses the error of a call with several attempts, from its `last` error and the latest one with an `unknown`
+/// outcome. The result reports "no effect" only if no attempt can have taken effect.
 pub(crate) fn verdict(unknown: Option<&Error>, last: Error) -> Error {
     match unknown {
         Some(unknown) if last.had_no_effect() => unknown.clone(),
@@ -246,7 +248,7 @@ mod tests {
         assert_eq!(backoff.delay(u32::MAX, 0), backoff.max);
     }
 
-    /// Red when `failed` lets a call without an id be repeated after `Repeat::MaybeExecuted`.
+    /// Fails if `failed` retries a call that is not idempotent after `Repeat::MaybeExecuted`.
     #[test]
     fn an_unknown_outcome_is_repeated_only_with_an_id() {
         assert!(matches!(begun(true).failed(200 * MS, &gone(), 0), Next::Again { .. }));
@@ -261,8 +263,7 @@ mod tests {
         assert!(matches!(begun(true).failed(200 * MS, &unfinished, 0), Next::Again { target: Target::Same, .. }));
     }
 
-    /// Red when `verdict` returns `last`: whoever calls would take what an earlier try did for not done. Found by seed 3035
-    /// of the simulation.
+    /// Fails if `verdict` returns `last`, which would hide that an earlier attempt may have taken effect.
     #[test]
     fn a_call_that_may_have_been_carried_out_does_not_end_as_one_that_was_not() {
         let hint = refused(Reason::NotLeader, None, None);
@@ -273,9 +274,9 @@ mod tests {
         attempts.failed(300 * MS, &Error::TimedOut { after: 3_000 * MS }, 0);
         attempts.failed(400 * MS, &hint, 0);
         assert!(matches!(attempts.verdict(hint), Error::TimedOut { .. }));
-        // Only somebody who makes room can change it, but it speaks of no other try either.
+        // DISK_LOW is not retryable, but it also applies only to the last attempt.
         assert!(matches!(attempts.verdict(refused(Reason::DiskLow, None, None)), Error::TimedOut { .. }));
-        // What the log says for good is so, whichever try it answers.
+        // A final decision of the log holds for the whole call.
         let exists = refused(Reason::AlreadyExists, None, None);
         assert_eq!(attempts.verdict(exists).reason(), Some(&Reason::AlreadyExists));
     }
@@ -317,7 +318,7 @@ mod tests {
     #[test]
     fn the_deadline_ends_it() {
         let mut attempts = begun(true);
-        // Nothing is started that could not finish, and nothing waits past the end.
+        // No attempt starts after the deadline, and no wait extends past it.
         assert_eq!(attempts.begin(10_099 * MS), Some(MS));
         assert_eq!(attempts.begin(10_100 * MS), None);
         let asked = refused(Reason::Overloaded, None, Some(Duration::from_secs(60)));

@@ -1,13 +1,13 @@
-//! Which partition an id lives in. Part of the protocol, so that a client can go to the leader at once; a client that
-//! gets it wrong or does not bother is forwarded.
+//! The mapping from ids to partitions. It is part of the protocol, so that a client can call the leader directly. A
+//! call that goes to another node is forwarded.
 
 use sha2::{Digest, Sha256};
 
-/// Number of slots; fixed for ever.
+/// The number of hash slots. It never changes.
 pub const SLOTS: u16 = 4_096;
 
-/// The part of an id that decides its place: the text between the first `{` and the next `}` when there is any, else
-/// the whole id.
+/// Returns the part of an id that is hashed: the text between the first `{` and the next `}` if that is not empty, and
+/// otherwise the whole id.
 pub fn tag(id: &str) -> &str {
     let Some((_, rest)) = id.split_once('{') else {
         return id;
@@ -18,15 +18,15 @@ pub fn tag(id: &str) -> &str {
     }
 }
 
-/// The slot of an id: the first 12 bits of SHA-256 over namespace, a zero byte and the tag. An empty namespace is
-/// `default`, as everywhere in the protocol.
+/// Returns the hash slot of an id: the first 12 bits of the SHA-256 of the namespace, a zero byte and the tag. An empty
+/// namespace means `default`.
 pub fn slot(namespace: &str, id: &str) -> u16 {
     let namespace = if namespace.is_empty() { "default" } else { namespace };
     let digest = Sha256::new().chain_update(namespace).chain_update([0]).chain_update(tag(id)).finalize();
     u16::from(digest[0]) << 4 | u16::from(digest[1]) >> 4
 }
 
-/// The partition of an id among `partitions`; `None` while their number is unknown (0).
+/// Returns the partition of an id, or `None` if the number of `partitions` is unknown (0).
 pub fn partition(namespace: &str, id: &str, partitions: u32) -> Option<u32> {
     (partitions > 0).then(|| u32::from(slot(namespace, id)) % partitions)
 }
@@ -35,7 +35,7 @@ pub fn partition(namespace: &str, id: &str, partitions: u32) -> Option<u32> {
 mod tests {
     use super::*;
 
-    /// The same values as in the server's `routing.rs`, made with sha256sum: the two sides may not drift apart.
+    /// The server's routing test has the same values, computed with sha256sum, so that the two cannot diverge.
     #[test]
     fn slots_are_those_of_the_server() {
         let known = [("hello", 0xe20), ("order-1", 0x2a2), ("order-2", 0x60a), ("order-3", 0x34f)];

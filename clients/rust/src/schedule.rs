@@ -1,4 +1,4 @@
-//! Describing a trigger in a chain of words.
+//! A builder for schedule requests.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::call::Client;
 use crate::error::Error;
 use crate::stream::StreamScheduler;
 
-/// A trigger being described; nothing happens before [`Schedule::send`].
+/// A builder for one trigger. Nothing is scheduled until [`Schedule::send`].
 #[must_use = "nothing is scheduled before send().await"]
 pub struct Schedule<'a> {
     via: Via<'a>,
@@ -20,7 +20,7 @@ pub struct Schedule<'a> {
     wrong: Option<Error>,
 }
 
-/// What takes the finished request.
+/// The transport that sends the finished request.
 #[derive(Clone, Copy)]
 pub(crate) enum Via<'a> {
     Client(&'a Client),
@@ -39,13 +39,13 @@ impl<'a> Schedule<'a> {
         Schedule { via, request, wrong: None }
     }
 
-    /// Due at this moment; one in the past fires at once. Milliseconds count; what is finer is rounded up.
+    /// Sets the due time, rounded up to a millisecond. A time in the past fires at once.
     pub fn at(mut self, moment: impl Into<prost_types::Timestamp>) -> Self {
         self.request.when = Some(When { when: Some(when::When::At(moment.into())) });
         self
     }
 
-    /// Due this long after the moment the log takes the command.
+    /// Sets the due time to `delay` after the cluster accepts the request.
     pub fn after(mut self, delay: Duration) -> Self {
         match delay.try_into() {
             Ok(delay) => {
@@ -56,15 +56,17 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// Due at a wall-clock time such as `2027-02-14T00:00` in an IANA zone such as `Asia/Seoul`. A time that a clock
-    /// change skipped moves later, one it doubled means the earlier; see [`Schedule::local_policy`].
+    /// Sets the due time to a local time such as `2027-02-14T00:00`, in an IANA time zone such as `Asia/Seoul`.
+    ///
+    /// By default, a time that a clock change skips moves later, and a repeated time means its first occurrence. See
+    /// [`Schedule::local_policy`].
     pub fn at_local(mut self, date_time: impl Into<String>, time_zone: impl Into<String>) -> Self {
         let local = LocalTime { date_time: date_time.into(), time_zone: time_zone.into(), ..LocalTime::default() };
         self.request.when = Some(When { when: Some(when::When::Local(local)) });
         self
     }
 
-    /// What a skipped or doubled local time means. After [`Schedule::at_local`]; without one it is refused by `send`.
+    /// Sets the rule for a skipped or repeated local time. Call it after [`Schedule::at_local`], or `send` fails.
     pub fn local_policy(mut self, policy: LocalTimePolicy) -> Self {
         match &mut self.request.when {
             Some(When { when: Some(when::When::Local(local)) }) => local.policy = policy.into(),
@@ -73,43 +75,43 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// Tenant boundary; the client's default otherwise.
+    /// Sets the namespace. Default: the client's namespace.
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.request.namespace = namespace.into();
         self
     }
 
-    /// What the executor gets: at most 64 KiB.
+    /// Sets the payload for the executor: at most 64 KiB.
     pub fn payload(mut self, payload: impl Into<Bytes>) -> Self {
         self.request.payload = payload.into();
         self
     }
 
-    /// Adds a label; at most 16.
+    /// Adds a label. A trigger can have at most 16.
     pub fn label(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.request.labels.insert(key.into(), value.into());
         self
     }
 
-    /// Decides which executor gets it; the id otherwise.
+    /// Sets the key that selects the executor. Default: the id.
     pub fn shard_key(mut self, shard_key: impl Into<String>) -> Self {
         self.request.shard_key = shard_key.into();
         self
     }
 
-    /// Class within the topic; normal otherwise.
+    /// Sets the priority within the topic. Default: normal.
     pub fn priority(mut self, priority: Priority) -> Self {
         self.request.priority = priority.into();
         self
     }
 
-    /// What happens after a failure; the topic's policy otherwise.
+    /// Sets the retry policy for failed deliveries. Default: the topic's policy.
     pub fn retry(mut self, policy: RetryPolicy) -> Self {
         self.request.retry = Some(policy);
         self
     }
 
-    /// Dead-letter it instead of firing when it would be later than this (1 s to 30 d).
+    /// Dead-letters the trigger if its first delivery would be more than `lateness` late (1 s to 30 d).
     pub fn skip_when_later_than(mut self, lateness: Duration) -> Self {
         match lateness.try_into() {
             Ok(lateness) => {
@@ -120,26 +122,26 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// What happens when a trigger has the id already; [`IfExists::Same`] otherwise.
+    /// Sets the rule to apply if a trigger with this id exists. Default: [`IfExists::Same`].
     pub fn if_exists(mut self, if_exists: IfExists) -> Self {
         self.request.if_exists = if_exists.into();
         self
     }
 
-    /// Makes a retry of an [`IfExists::Replace`] or [`IfExists::Restart`] the same request. By default the client
-    /// generates an id, which covers its own retries but not a second call of [`send`](Schedule::send).
+    /// Sets the idempotency key for [`IfExists::Replace`] and [`IfExists::Restart`]. By default the client generates
+    /// one, which covers its own retries but not a second call of [`send`](Schedule::send).
     pub fn request_id(mut self, request_id: impl Into<String>) -> Self {
         self.request.request_id = request_id.into();
         self
     }
 
-    /// W3C trace context, which the executor gets with every attempt.
+    /// Sets the W3C trace context, which the executor gets with every attempt.
     pub fn traceparent(mut self, traceparent: impl Into<String>) -> Self {
         self.request.traceparent = traceparent.into();
         self
     }
 
-    /// The request as it stands, for batches and transactions.
+    /// Returns the request without sending it, for use in a batch or a transaction.
     pub fn into_request(self) -> Result<ScheduleRequest, Error> {
         match self.wrong {
             Some(wrong) => Err(wrong),
@@ -150,7 +152,7 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Schedules it. `Ok` means durable on a majority.
+    /// Schedules the trigger. `Ok` means that it is durable on a majority of nodes.
     ///
     /// If the id was used before, check the `state` of the response: the trigger may have run or been cancelled since.
     /// [`IfExists::Restart`] starts a new trigger in that case.

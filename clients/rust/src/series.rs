@@ -6,7 +6,8 @@ use crate::call::Client;
 use crate::error::Error;
 
 impl Client {
-    /// Runs the work of a series once, now. Check the `result`: the overlap policy may have skipped or buffered the run.
+    /// Runs the work of a series once, now. Check the `result`: the overlap policy may have skipped or buffered the
+    /// run.
     pub async fn run_series_now(&self, request: RunSeriesNowRequest) -> Result<RunSeriesNowResponse, Error> {
         self.send(request).await
     }

@@ -1,4 +1,4 @@
-//! Calls about shops and the terminals at which they take codes.
+//! Calls for shops and their terminals.
 
 use futures::Stream;
 use proto::shop::v1::{
@@ -10,23 +10,23 @@ use crate::call::Client;
 use crate::error::Error;
 
 impl Client {
-    /// Creates a shop or changes its name; durable when answered. With an expected version it is not repeated after an unknown
-    /// outcome, as the repeat would be refused.
+    /// Creates a shop or changes its name. With an expected version, it is not retried after an unknown outcome,
+    /// because the retry would be rejected.
     pub async fn put_shop(&self, request: PutShopRequest) -> Result<Shop, Error> {
         Ok(self.send(request).await?.shop.unwrap_or_default())
     }
 
-    /// One shop, with its terminals.
+    /// Returns a shop with its terminals.
     pub async fn get_shop(&self, request: GetShopRequest) -> Result<GetShopResponse, Error> {
         self.send(request).await
     }
 
-    /// One page of shops; see [`Client::list_all_shops`].
+    /// Returns one page of shops. See also [`Client::list_all_shops`].
     pub async fn list_shops(&self, request: ListShopsRequest) -> Result<ListShopsResponse, Error> {
         self.send(request).await
     }
 
-    /// All shops, page by page as they are consumed. Ends after the first error.
+    /// Streams all shops, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_shops(&self, request: ListShopsRequest) -> impl Stream<Item = Result<Shop, Error>> {
         let client = self.clone();
         crate::pagination::items(request, move |request| {
@@ -40,18 +40,18 @@ impl Client {
         })
     }
 
-    /// Registers a terminal; durable when answered. Its secret is in this answer and nowhere else. After an unknown outcome it is
-    /// repeated, and the secret is that of the last try: the ones before are void.
+    /// Registers a terminal and returns its secret, which cannot be read again. The call is retried after an unknown
+    /// outcome, and only the secret from the last attempt is valid.
     pub async fn add_terminal(&self, request: AddTerminalRequest) -> Result<AddTerminalResponse, Error> {
         self.send(request).await
     }
 
-    /// From now on the terminal is not known; durable when answered.
+    /// Revokes a terminal, so that it can no longer authenticate.
     pub async fn revoke_terminal(&self, request: RevokeTerminalRequest) -> Result<RevokeTerminalResponse, Error> {
         self.send(request).await
     }
 
-    /// A locked terminal may try again; durable when answered.
+    /// Unlocks a locked terminal.
     pub async fn unlock_terminal(&self, request: UnlockTerminalRequest) -> Result<UnlockTerminalResponse, Error> {
         self.send(request).await
     }

@@ -1,4 +1,4 @@
-//! Many concurrent `schedule` calls on few streams.
+//! Multiplexing of concurrent `schedule` calls over a few streams.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,17 +19,17 @@ use crate::schedule::{Schedule, Via};
 use crate::triggers::service;
 use crate::window::{Answered, Window};
 
-/// The server's bound on unanswered items of one stream.
+/// The server's limit on items in flight on one stream.
 const UNANSWERED_MAX: usize = 8_192;
-/// Items taken from callers in one go.
+/// The maximum number of items received from callers at once.
 const GATHER: usize = 512;
 
-/// Settings of a [`StreamScheduler`].
+/// The settings of a [`StreamScheduler`].
 #[derive(Clone, Copy, Debug)]
 pub struct StreamOptions {
-    /// Items that may be unanswered per stream: 1..8,192. Callers beyond that wait. Default 4,096.
+    /// The maximum number of items in flight per stream: 1..8,192. Further callers wait. Default: 4,096.
     pub window: usize,
-    /// One stream per partition, each at its leader (the default), or one stream for all at any node.
+    /// If true (the default), opens one stream to each partition's leader. Otherwise, opens one stream to any node.
     pub per_partition: bool,
 }
 
@@ -39,25 +39,26 @@ impl Default for StreamOptions {
     }
 }
 
-/// Puts concurrent `schedule` calls on streams: each item has its own acknowledgement, `Ok` means durable on a majority.
+/// A scheduler that multiplexes concurrent `schedule` calls over streams. Each item is acknowledged separately, and
+/// `Ok` means that it is durable on a majority of nodes.
 ///
-/// A stream that breaks is opened anew, where its leader is by then, and what was unanswered is sent again. Each item
-/// has the time-out of a call of the client. Cheap to clone; the streams close when the last clone is dropped and every
-/// item is answered.
+/// A broken stream is reopened at the current leader, and its unacknowledged items are sent again. Each item has the
+/// client's call timeout. The scheduler is cheap to clone. Its streams close when the last clone is dropped and every
+/// item has a result.
 #[derive(Clone)]
 pub struct StreamScheduler {
     client: Client,
     lanes: Arc<[Lane]>,
 }
 
-/// The way to the task that has one of the streams.
+/// A handle to the task that drives one stream.
 struct Lane {
     offers: mpsc::UnboundedSender<Offer>,
-    /// Bounds offers and unanswered items together.
+    /// Limits the queued and in-flight items together.
     room: Arc<Semaphore>,
 }
 
-/// One item and who waits for it.
+/// A request, and the channel for its result.
 struct Offer {
     request: ScheduleRequest,
     reply: oneshot::Sender<Result<ScheduleResponse, Error>>,
@@ -65,11 +66,11 @@ struct Offer {
 }
 
 impl Client {
-    /// A scheduler that puts calls on streams of this client. Asks for the number of partitions if it is not known, and
-    /// makes do with one stream if nobody answers. Must be called within a tokio runtime.
+    /// Creates a [`StreamScheduler`] that uses this client. It fetches the number of partitions if that is unknown, and
+    /// falls back to one stream if no node responds. Must be called within a tokio runtime.
     pub async fn stream_scheduler(&self, options: StreamOptions) -> StreamScheduler {
         if options.per_partition && self.partitions() == 0 {
-            // One stream is slower, not wrong.
+            // A single stream is slower, but still correct.
             let _ = self.leaders().await;
         }
         let lanes = if options.per_partition { self.partitions().max(1) } else { 1 };
@@ -85,7 +86,7 @@ impl Client {
 }
 
 impl StreamScheduler {
-    /// Begins to describe a trigger of `topic`; `id` is its idempotency key, an empty one is made.
+    /// Starts building a trigger for `topic`. `id` is its idempotency key, and is generated if it is empty.
     pub fn schedule(&self, topic: impl Into<String>, id: impl Into<String>) -> Schedule<'_> {
         Schedule::new(Via::Stream(self), topic.into(), id.into())
     }
@@ -101,21 +102,21 @@ impl StreamScheduler {
         let (reply, answer) = oneshot::channel();
         let offer = Offer { request, reply, _room: room };
         lane.offers.send(offer).map_err(|_| Error::Closed)?;
-        // The task of the stream is gone, with its runtime, and whether it had sent this nobody knows.
+        // The stream's task was dropped with its runtime. It may already have sent this item.
         answer.await.unwrap_or_else(|_| Err(no_answer()))
     }
 }
 
-/// The task of one stream: carries out what its window decides.
+/// The task that drives one stream. It performs the I/O for the decisions of its [`Window`].
 struct Driver {
     client: Client,
     partition: Option<u32>,
     capacity: usize,
     window: Window<Offer>,
     open: Option<Open>,
-    /// Where the next stream must go, when an answer named the leader.
+    /// The endpoint for the next stream, after a leader hint.
     named: Option<String>,
-    /// Openings that failed in a row, and until when to wait for the next.
+    /// The number of consecutive stream failures, which determines `closed_until`.
     failures: u32,
     closed_until: Duration,
 }
@@ -167,11 +168,11 @@ impl Driver {
         }
     }
 
-    /// Hands back what ran out of time, and gives up on a stream that shows no life.
+    /// Fails the items that have timed out, and closes the stream if it has stalled.
     fn tick(&mut self) {
         let now = self.client.now();
         for (offer, error) in self.window.tick(now) {
-            // Whoever dropped the future does not want to know.
+            // The caller may have dropped its future.
             let _ = offer.reply.send(Err(error));
         }
         if self.open.is_some() && self.window.is_stalled(now) {
@@ -194,13 +195,13 @@ impl Driver {
 
     fn send(&mut self, requests: &mpsc::Sender<ScheduleStreamRequest>) {
         let now = self.client.now();
-        // The channel holds as many as the window, so there is room unless the stream is broken.
+        // The channel is as large as the window, so it has room unless the stream is broken.
         while requests.capacity() > 0
             && let Some((sequence, offer)) = self.window.take_unsent(now)
         {
             let item = Some(offer.request.clone());
             if requests.try_send(ScheduleStreamRequest { sequence, item }).is_err() {
-                // Its end is seen by whoever reads the answers.
+                // `answered` detects that the stream has ended.
                 return;
             }
         }
@@ -234,7 +235,7 @@ impl Driver {
             Answered::Failed(offer, error) => {
                 let _ = offer.reply.send(Err(error));
             }
-            // The rest of the stream would be told the same: it moves to the leader as a whole.
+            // The other items would get the same leader hint, so move the whole stream.
             Answered::Again(Target::Leader(leader)) => {
                 let moved = result.err().unwrap_or(Error::Closed);
                 self.close(&moved);
@@ -251,7 +252,7 @@ impl Driver {
         let endpoint = self.named.take().unwrap_or_else(picked);
         let timeout = self.client.policy.attempt;
         let (requests, outbound) = mpsc::channel(self.capacity);
-        // Before opening: a server may answer with its headers only when it has read something.
+        // Queue the items first: a server may send its headers only after it has read a message.
         self.send(&requests);
         let opened = async {
             let mut service = service(self.client.inner.channel(&endpoint)?);
@@ -278,7 +279,8 @@ impl Driver {
         }
     }
 
-    /// A stream broke or could not be opened: elsewhere next, at once the first time.
+    /// Handles a stream that broke or could not be opened. The next one goes to another node, without a delay after the
+    /// first failure.
     fn failed_at(&mut self, endpoint: &str, error: &Error) {
         tracing::debug!(endpoint, %error, "schedule stream lost");
         self.failures += 1;

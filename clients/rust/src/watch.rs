@@ -1,4 +1,4 @@
-//! A watch that outlives the node it was opened at.
+//! A watch of triggers that reconnects when a node fails.
 
 use futures::Stream;
 use proto::v1::{WatchRequest, WatchResponse};
@@ -9,14 +9,14 @@ use crate::error::Error;
 use crate::retry::{Attempts, Next};
 use crate::triggers::service;
 
-/// Events of a watch. Every change is seen at least once; after a reconnection one may be seen again.
+/// A watch of triggers. Every change is returned at least once, and may be repeated after a reconnection.
 pub struct Watch {
     client: Client,
     request: WatchRequest,
     open: Option<(String, tonic::Streaming<WatchResponse>)>,
-    /// Where the next opening must go, when the last answer named the leader.
+    /// The endpoint for the next connection, if the last error determined one.
     named: Option<String>,
-    /// Tries since it was last open.
+    /// The connection attempts since the stream was last open.
     attempts: Option<Attempts>,
 }
 
@@ -25,14 +25,15 @@ impl Watch {
         Watch { client, request, open: None, named: None, attempts: None }
     }
 
-    /// Where to continue: hand it to another watch of the same request.
+    /// Returns the cursor of the last event. Pass it in the same request to resume in another watch.
     pub fn cursor(&self) -> &str {
         &self.request.cursor
     }
 
-    /// The next event. Waits for as long as nothing changes. An error means that the watch could not be continued for
-    /// the whole time-out of a call, or never can be (STALE_CURSOR: begin anew without a cursor); calling again goes
-    /// on trying.
+    /// Waits for the next event, without a time limit.
+    ///
+    /// An error means that the watch could not reconnect within the client's timeout, or that the server rejected it
+    /// permanently. After STALE_CURSOR, start a new watch without a cursor. Calling `next` again makes new attempts.
     pub async fn next(&mut self) -> Result<WatchResponse, Error> {
         loop {
             let (endpoint, failure) = match self.event().await {
@@ -60,7 +61,7 @@ impl Watch {
         }
     }
 
-    /// The same as a stream that ends after the first error.
+    /// Converts the watch into a stream that ends after the first error.
     pub fn into_stream(self) -> impl Stream<Item = Result<WatchResponse, Error>> {
         futures::stream::unfold(Some(self), |watch| async move {
             let mut watch = watch?;
@@ -71,7 +72,7 @@ impl Watch {
         })
     }
 
-    /// The next event of the open stream, opened first when there is none. Fails with the endpoint it failed at.
+    /// Returns the next event, and opens the stream first if needed. An error includes the failed endpoint.
     async fn event(&mut self) -> Result<WatchResponse, (String, Error)> {
         let (endpoint, stream) = match self.open.take() {
             Some(open) => open,
@@ -83,13 +84,13 @@ impl Watch {
                 (endpoint, stream)
             }
         };
-        // Put back at once: the caller may drop the future of `next` at the await.
+        // Store the stream before the await, so that `next` is cancel-safe.
         let stream = &mut self.open.insert((endpoint, stream)).1;
         let outcome = stream.message().await;
         let endpoint = self.open.as_ref().map(|(at, _)| at.clone()).unwrap_or_default();
         match outcome {
             Ok(Some(event)) => Ok(event),
-            // A server that stops ends its streams; another one takes over.
+            // A node ends its streams when it shuts down. Fail over to another node.
             Ok(None) => {
                 let message = "the stream ended".to_owned();
                 Err((endpoint.clone(), Error::Disconnected { endpoint, message }))

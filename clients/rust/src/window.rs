@@ -1,5 +1,5 @@
-//! The bookkeeping of a schedule stream: which items are on their way, which must be sent again, which have run out of
-//! time. Events in, decisions out; `T` is whatever the caller hangs on an item.
+//! The state of the items on a schedule stream: which are in flight, which must be sent again, and which have timed
+//! out. This module does no I/O, and takes the time as an argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,19 +7,18 @@ use std::time::Duration;
 use crate::error::Error;
 use crate::retry::{Attempts, Next, Policy, Target};
 
-/// Items that have no final answer yet, by sequence.
+/// The items that have no final result yet, by sequence number. `T` is the caller's data for an item.
 #[derive(Debug)]
 pub struct Window<T> {
     policy: Policy,
     next_sequence: u64,
     items: BTreeMap<u64, Item<T>>,
-    /// Sequences to be sent, oldest first.
+    /// The items that are ready to be sent, oldest first.
     unsent: BTreeSet<u64>,
-    /// Sequences that wait before they are sent again.
+    /// The items in backoff, by the time at which it ends.
     resting: BTreeSet<(Duration, u64)>,
-    /// How many are sent and unanswered.
     under_way: usize,
-    /// When the stream last showed life while something was under way.
+    /// The time of the last response, or at which the first item in flight was sent, whichever is later.
     progress_at: Duration,
 }
 
@@ -38,21 +37,21 @@ enum State {
     Resting(Duration),
 }
 
-/// What an answer means.
+/// The action to take after a response.
 #[derive(Debug)]
 pub enum Answered<T> {
-    /// Final: hand the answer to whoever waits on the item.
+    /// The item succeeded. Return the response to its caller.
     Settled(T),
-    /// Refused, and not tried again: hand this to whoever waits on the item.
+    /// The item failed and will not be retried. Return this error to its caller.
     Failed(T, Error),
-    /// Refused for a passing reason; it will be sent again by itself. The target says what to make of the stream.
+    /// The item failed and will be retried. The target shows whether the stream should move to another node.
     Again(Target),
-    /// Nobody waits for this sequence (answered twice, or its time was up).
+    /// The sequence number is not in the window, because the response is a duplicate or the item has timed out.
     Unknown,
 }
 
 impl<T> Window<T> {
-    /// Empty. `policy` bounds each item over all its tries.
+    /// Creates an empty window. `policy` applies to each item separately.
     pub fn new(policy: Policy) -> Self {
         Window {
             policy,
@@ -65,17 +64,17 @@ impl<T> Window<T> {
         }
     }
 
-    /// Items without a final answer.
+    /// Returns the number of items without a final result.
     pub fn len(&self) -> usize {
         self.items.len()
     }
 
-    /// Whether everything is answered.
+    /// Returns whether every item has a final result.
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// Takes an item; it is due to be sent.
+    /// Queues an item for sending, and returns its sequence number.
     pub fn offered(&mut self, now: Duration, value: T) -> u64 {
         let sequence = self.next_sequence;
         self.next_sequence += 1;
@@ -85,12 +84,12 @@ impl<T> Window<T> {
         sequence
     }
 
-    /// The oldest item to be sent, which counts as sent from here on.
+    /// Returns the oldest item that is ready to be sent, and marks it as in flight.
     pub fn take_unsent(&mut self, now: Duration) -> Option<(u64, &T)> {
         let sequence = loop {
             let sequence = self.unsent.pop_first()?;
             let item = self.items.get_mut(&sequence)?;
-            // One whose time is up is left to `expired`.
+            // `tick` removes an item whose deadline has passed.
             if item.attempts.begin(now).is_none() {
                 continue;
             }
@@ -104,12 +103,12 @@ impl<T> Window<T> {
         self.items.get(&sequence).map(|item| (sequence, &item.value))
     }
 
-    /// Whether anything waits to be sent.
+    /// Returns whether any item is ready to be sent.
     pub fn has_unsent(&self) -> bool {
         !self.unsent.is_empty()
     }
 
-    /// The server answered an item.
+    /// Records the server's response to an item. `refused` is its error, if it failed.
     pub fn answered(&mut self, now: Duration, sequence: u64, refused: Option<&Error>, random: u32) -> Answered<T> {
         self.progress_at = now;
         let Some(item) = self.items.get_mut(&sequence) else {
@@ -121,7 +120,7 @@ impl<T> Window<T> {
         let next = refused.map(|error| (item.attempts.failed(now, error, random), error));
         if let Some((Next::Again { after, target }, error)) = next {
             item.last_error = Some(error.clone());
-            // An answer that comes twice must not leave the sequence in two places.
+            // A duplicate response must not queue the item twice.
             if let State::Resting(until) = item.state {
                 self.resting.remove(&(until, sequence));
             }
@@ -138,7 +137,8 @@ impl<T> Window<T> {
         }
     }
 
-    /// The stream broke: what was under way is sent again on the next one. Safe, because every item carries its id.
+    /// Records that the stream broke, and queues the items in flight again. This is safe because every item has an
+    /// idempotency key.
     pub fn disconnected(&mut self, error: &Error) {
         for (sequence, item) in &mut self.items {
             if item.state == State::UnderWay {
@@ -151,8 +151,8 @@ impl<T> Window<T> {
         self.under_way = 0;
     }
 
-    /// Moves on: items that have rested become due to be sent, and those whose time is up are handed back with the
-    /// reason they never got an answer.
+    /// Advances the time. Queues the items whose backoff has ended, and returns those that have timed out, with their
+    /// errors.
     pub fn tick(&mut self, now: Duration) -> Vec<(T, Error)> {
         while let Some(&(until, sequence)) = self.resting.first()
             && until <= now
@@ -164,7 +164,7 @@ impl<T> Window<T> {
             }
         }
         let mut expired = Vec::new();
-        // Deadlines rise with sequences: every item has the same time.
+        // Every item has the same timeout, so deadlines increase with sequence numbers.
         while let Some((&sequence, item)) = self.items.first_key_value()
             && item.attempts.deadline() <= now
         {
@@ -173,7 +173,7 @@ impl<T> Window<T> {
             };
             let time_out = Error::TimedOut { after: self.policy.total };
             let error = match item.state {
-                // Of the try that is under way nothing is known.
+                // The attempt in flight has an unknown outcome.
                 State::UnderWay => time_out,
                 State::Unsent | State::Resting(_) => item.attempts.verdict(item.last_error.unwrap_or(time_out)),
             };
@@ -182,12 +182,12 @@ impl<T> Window<T> {
         expired
     }
 
-    /// Whether the stream has been silent for longer than one try may take, with items under way.
+    /// Returns whether items are in flight and the stream has been silent for the time limit of one attempt.
     pub fn is_stalled(&self, now: Duration) -> bool {
         self.under_way > 0 && now >= self.progress_at.saturating_add(self.policy.attempt)
     }
 
-    /// When to look again if nothing happens.
+    /// Returns the time of the next deadline, end of a backoff, or stall check.
     pub fn wake_at(&self) -> Option<Duration> {
         let deadline = self.items.first_key_value().map(|(_, item)| item.attempts.deadline());
         let rested = self.resting.first().map(|(until, _)| *until);
@@ -234,7 +234,7 @@ mod tests {
         std::iter::from_fn(|| window.take_unsent(now).map(|(_, value)| *value)).collect()
     }
 
-    /// Red when `disconnected` leaves out an item that was under way.
+    /// Fails if `disconnected` misses an item that was in flight.
     #[test]
     fn a_broken_stream_is_replayed_in_order_without_what_was_answered() {
         let mut window = Window::new(Policy::default());
@@ -244,13 +244,13 @@ mod tests {
         assert!(matches!(answer, Answered::Settled(1)));
         window.disconnected(&gone());
         assert_eq!(sent(&mut window, 3 * MS), [0, 2, 3]);
-        // The answer of the first stream that comes after all, and then that of the second.
+        // A late response from the first stream, and then the duplicate from the second.
         assert!(matches!(window.answered(4 * MS, sequences[0], None, 0), Answered::Settled(0)));
         assert!(matches!(window.answered(4 * MS, sequences[0], None, 0), Answered::Unknown));
     }
 
-    /// Red when `tick` hands back the error of an earlier try while one is under way, or `disconnected` does not note that
-    /// its items may have been carried out.
+    /// Fails if `tick` returns the error of an earlier attempt while another is in flight, or if `disconnected` does
+    /// not record that its items may have taken effect.
     #[test]
     fn an_item_that_was_sent_does_not_end_as_one_that_was_not() {
         let mut window = Window::new(Policy::default());
@@ -321,7 +321,6 @@ mod tests {
     }
 
     proptest! {
-        /// Whatever happens, every item is settled or expired exactly once, and nothing is left.
         #[test]
         fn every_item_ends_exactly_once(events in prop::collection::vec(0u8..6, 1..400)) {
             let mut window = Window::new(Policy::default());

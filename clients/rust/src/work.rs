@@ -1,4 +1,4 @@
-//! Calls of executors: the raw ones. The runtime that makes an executor of them is the crate `executor`.
+//! Low-level calls for executors. The `executor` crate builds a runtime on them.
 
 use futures::Stream;
 use proto::v1::executor_service_client::ExecutorServiceClient;
@@ -12,14 +12,14 @@ fn service(channel: Connection) -> ExecutorServiceClient<Connection> {
     ExecutorServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// The answers on a work stream.
+/// The server's messages on a work stream.
 pub struct WorkStream {
     endpoint: String,
     inner: tonic::Streaming<WorkResponse>,
 }
 
 impl WorkStream {
-    /// The next message; `None` when the server has ended the stream.
+    /// Returns the next message, or `None` if the server has ended the stream.
     pub async fn message(&mut self) -> Result<Option<WorkResponse>, Error> {
         let next = self.inner.message().await;
         next.map_err(|status| Error::from_status(&status, &self.endpoint, Default::default()))
@@ -27,8 +27,8 @@ impl WorkStream {
 }
 
 impl Client {
-    /// Opens a work stream at `endpoint`, once: the first of `requests` must be the hello. No retry; whoever opens work
-    /// streams decides where to go next.
+    /// Opens a work stream to `endpoint`. The first of `requests` must be a hello. There is no retry: after an error,
+    /// the caller chooses the next node.
     pub async fn work(
         &self,
         endpoint: &str,
@@ -45,8 +45,8 @@ impl Client {
         }
     }
 
-    /// Long poll: deliveries of all partitions, whichever node is asked. An answer that is lost on the way takes its
-    /// deliveries with it until their leases end, so it is not repeated after an unknown outcome.
+    /// Long-polls any node for deliveries from all partitions. It is not retried after an unknown outcome, because the
+    /// deliveries in a lost response stay leased until their leases expire.
     pub async fn poll(&self, mut request: PollRequest) -> Result<PollResponse, Error> {
         self.fill_namespace(&mut request.namespace);
         let patience = request.wait.and_then(|wait| wait.try_into().ok()).unwrap_or_default();
@@ -54,7 +54,7 @@ impl Client {
         self.call(how, request, |channel, request| async move { service(channel).poll(request).await }).await
     }
 
-    /// Reports outcomes; results are in their order. A repeat is answered ALREADY_DECIDED by the first.
+    /// Reports outcomes, and returns their results in request order. A retry gets the verdict ALREADY_DECIDED.
     pub async fn complete(&self, request: CompleteRequest) -> Result<CompleteResponse, Error> {
         self.call(
             How::repeatable(),

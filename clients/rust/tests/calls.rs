@@ -1,4 +1,4 @@
-//! Single calls against nodes that are late, wrong or gone.
+//! Tests of unary calls against nodes that are slow, failing or down.
 
 mod fake;
 
@@ -18,7 +18,7 @@ fn request(id: &str) -> ScheduleRequest {
     ScheduleRequest { id: id.to_owned(), topic: "t".to_owned(), ..ScheduleRequest::default() }
 }
 
-/// Red when `Client::follow` does not remember the leader it was told (`leaders.hinted`).
+/// Fails if `Client::follow` does not cache the leader hint (`leaders.hinted`).
 #[tokio::test(start_paused = true)]
 async fn a_leader_hint_is_followed_and_remembered() {
     let net = Net::with(&["a:1", "b:1"]);
@@ -53,7 +53,7 @@ async fn a_dead_node_costs_nothing_noticeable() {
     assert!(begun.elapsed() < Duration::from_millis(20), "{:?}", begun.elapsed());
 }
 
-/// Red when the id is made per try instead of per call (`fill` moved into the loop).
+/// Fails if the id is generated per attempt instead of per call.
 #[tokio::test(start_paused = true)]
 async fn a_lost_answer_is_repeated_with_the_id_it_had() {
     let net = Net::with(&["a:1"]);
@@ -130,7 +130,7 @@ async fn pages_are_read_to_the_end() {
     assert_eq!(all.iter().map(|t| t.id.as_str()).collect::<String>(), "abcde");
 }
 
-/// Red when `Watch::next` does not keep the cursor of the event it hands out.
+/// Fails if `Watch::next` does not keep the cursor of the event that it returns.
 #[tokio::test(start_paused = true)]
 async fn a_watch_continues_where_it_was_when_its_node_goes() {
     let net = Net::with(&["a:1", "b:1"]);
@@ -144,7 +144,7 @@ async fn a_watch_continues_where_it_was_when_its_node_goes() {
         seen.push(watch.next().await.unwrap().cursor);
     }
     assert_eq!(seen, ["c1", "c2", "c3", "c4", "c5"]);
-    // It waits for as long as nothing happens.
+    // A watch has no time limit.
     let waited = tokio::time::timeout(Duration::from_secs(3_600), watch.next()).await;
     assert!(waited.is_err());
 
@@ -156,7 +156,7 @@ async fn a_watch_continues_where_it_was_when_its_node_goes() {
     assert_eq!(error.reason(), Some(&client::Reason::StaleCursor));
 }
 
-/// Red when ids take the time of this machine, or when the first answer of a server with another time is final.
+/// Fails if ids use this machine's time, or if the first REQUEST_TOO_OLD from a server with another time is final.
 #[tokio::test(start_paused = true)]
 async fn a_request_id_says_the_time_of_the_server() {
     let net = Net::with(&["a:1"]);
@@ -168,7 +168,7 @@ async fn a_request_id_says_the_time_of_the_server() {
     client.cancel(cancel()).await.unwrap();
     let ids = net.truth.lock().unwrap().requests.clone();
     assert_eq!((ids.len(), &ids[1][..13]), (2, "03bb2cc3-d800"), "{ids:?}");
-    // An id of the caller's own is not exchanged.
+    // An id chosen by the caller is not replaced.
     net.fault("a:1", Fault::Refuse(refused));
     let own = CancelRequest { request_id: ids[0].clone(), ..cancel() };
     assert_eq!(client.cancel(own).await.unwrap_err().reason(), Some(&client::Reason::RequestTooOld));

@@ -1,4 +1,4 @@
-//! Many calls on few streams, against nodes that break them.
+//! Tests of `StreamScheduler` against nodes that break its streams.
 
 mod fake;
 
@@ -14,7 +14,7 @@ fn request(n: usize) -> ScheduleRequest {
     ScheduleRequest { id: format!("id-{n:05}"), topic: "t".to_owned(), ..ScheduleRequest::default() }
 }
 
-/// Red when `Driver::close` does not tell its window (`window.disconnected`): the items under way would time out.
+/// Fails if `Driver::close` does not call `window.disconnected`: the items in flight would time out.
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_breaks_is_replayed_elsewhere() {
     let net = Net::with(&["a:1", "b:1"]);
@@ -111,7 +111,7 @@ async fn a_stream_refused_by_a_follower_moves_to_the_leader() {
     assert_eq!(net.calls("schedule_stream"), ["http://a:1", "http://b:1"]);
 }
 
-/// Red when the caller is told that the stream was closed, as if its item had not been sent.
+/// Fails if the caller gets `Error::Closed`, which would imply that its item was not sent.
 #[test]
 fn an_item_whose_stream_goes_with_its_runtime_is_unknown() {
     let runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
