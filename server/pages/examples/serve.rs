@@ -1,4 +1,4 @@
-//! Serves every page on loopback until Ctrl-C, for looking at them. The gifts are made up and live in memory.
+//! Serves every page on loopback until Ctrl-C, with sample gifts held in memory.
 
 #[path = "../tests/support/mod.rs"]
 mod support;

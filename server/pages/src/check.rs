@@ -1,36 +1,35 @@
-//! What a view must be like, checked before anything is rendered.
+//! Validation of views before they are rendered.
 
 use jiff::{Timestamp, tz::TimeZone};
 
 use crate::symbols;
 use crate::view::{CodeView, ConfirmView, GiftState, GiftView, ProductView, TransferView};
 
-/// The longest message of a sender, in Unicode characters.
+/// The maximum length of a sender's message, in characters.
 pub const MESSAGE_MAX: usize = 500;
-/// The longest name of a person, product or brand, in Unicode characters.
+/// The maximum length of the name of a person, product or brand, in characters.
 pub const NAME_MAX: usize = 100;
-/// The longest name there is room for in the form with which a gift is passed on, in Unicode characters.
+/// The maximum length of the name in the transfer form, in characters.
 pub const NEW_NAME_MAX: usize = 60;
-/// What a check character may be beside a letter or digit (Crockford's base 32, modulo 37).
+/// The check symbols that are not letters or digits (Crockford's base 32, modulo 37).
 const CHECK_SIGNS: &[u8] = b"*~$=";
-/// The most letters and digits in a voucher's number; the bar code of more does not fit a phone.
+/// The maximum length of a voucher code. A longer bar code does not fit on a phone.
 pub const CODE_MAX: usize = 24;
-/// The fewest.
 const CODE_MIN: usize = 4;
-/// The longest e-mail address there can be (RFC 5321, section 4.5.3.1.3).
+/// The maximum length of an e-mail address (RFC 5321, section 4.5.3.1.3).
 pub const CONTACT_MAX: usize = 254;
-/// The longest token or nonce.
+/// The maximum length of a token or nonce.
 const SECRET_MAX: usize = 128;
-/// The longest address of a picture.
+/// The maximum length of an image URL.
 const IMAGE_MAX: usize = 2_048;
 
-/// A view that cannot be shown. The caller made a mistake, not the person who looks.
+/// An invalid view. This is a bug in the caller, not an error of the visitor.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: expected {expected}")]
 pub struct Error {
     /// The field of the view.
     pub field: &'static str,
-    /// What it should have been.
+    /// A description of the valid values.
     pub expected: String,
 }
 
@@ -62,7 +61,7 @@ pub(crate) fn gift(view: &GiftView) -> Result {
     }
 }
 
-/// What was typed is shown as it is, however wrong; only what was not typed is checked.
+/// Validates everything except the user's input, which is shown again even if it is invalid.
 pub(crate) fn transfer(view: &TransferView) -> Result {
     secret("token", &view.token)?;
     secret("nonce", &view.nonce)?;
@@ -77,19 +76,15 @@ pub(crate) fn confirm(view: &ConfirmView) -> Result {
     length("contact", &view.contact, 1, CONTACT_MAX)
 }
 
-/// Whether a picture can be shown: an `https` address of at most 2,048 characters with a host name, nothing but what
-/// may stand in an address (RFC 3986), and neither user nor password.
+/// Checks an image URL. It must use `https`, have a host name and no credentials, and consist of at most 2,048
+/// characters that RFC 3986 allows. The error's field is `product.image`.
 ///
-/// To be asked when a product is listed, so that no gift is given that cannot be shown.
-///
-/// # Errors
-///
-/// [`Error`] with field `product.image`.
+/// Call this when a product is stored, so that every gift can be displayed.
 pub fn check_image(address: &str) -> std::result::Result<(), Error> {
     image_origin(address).map(drop)
 }
 
-/// `https://host` or `https://host:port`: what the content security policy allows.
+/// Returns `https://host` or `https://host:port`, for the content security policy.
 pub(crate) fn image_origin(address: &str) -> Result<&str> {
     const FIELD: &str = "product.image";
     let expected = "an https address with a host, escaped, of at most 2048 characters";
@@ -109,7 +104,7 @@ pub(crate) fn image_origin(address: &str) -> Result<&str> {
     Ok(&address[.."https://".len() + authority.len()])
 }
 
-/// The number without the spaces that group it.
+/// Validates a voucher code, and returns it without spaces.
 pub(crate) fn code(code: &CodeView) -> Result<String> {
     const FIELD: &str = "state.code.text";
     let number: String = code.text.chars().filter(|character| *character != ' ').collect();
@@ -134,7 +129,7 @@ pub(crate) fn zone(name: &str) -> Result<TimeZone> {
 }
 
 pub(crate) fn moment(field: &'static str, millis: i64) -> Result<Timestamp> {
-    // Up to a day before the last moment there is, so that it can be read in any zone.
+    // Stay a day below the maximum timestamp, so that it can be converted to any time zone.
     let last = Timestamp::MAX.as_millisecond() - 86_400_000;
     let found = Timestamp::from_millisecond(millis).ok().filter(|_| (0..last).contains(&millis));
     found.map_or_else(|| refuse(field, "milliseconds since 1970, before the year 9999 ends"), Ok)
@@ -146,7 +141,7 @@ fn product(product: &ProductView) -> Result {
     product.image.as_deref().map_or(Ok(()), check_image)
 }
 
-/// Safe in a path, a header and an attribute alike.
+/// Checks that a token or nonce is safe in a path, a header and an HTML attribute.
 pub(crate) fn secret(field: &'static str, text: &str) -> Result {
     let plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_');
     if text.is_empty() || text.len() > SECRET_MAX || !plain {
@@ -217,7 +212,7 @@ mod tests {
         ] {
             assert!(check(text, digits_only).is_err(), "{text}");
         }
-        // One number in nine ends with one of these, and each has to be in both symbols.
+        // About one code in nine ends with one of these, so both the bar code and the QR code must support them.
         for sign in CHECK_SIGNS {
             let number = format!("7QK3 M9XA 20BC 5TR{}", char::from(*sign));
             let number = check(&number, false).unwrap_or_else(|error| panic!("{number}: {error}"));

@@ -1,4 +1,4 @@
-//! Moments as people of a language write them.
+//! Localized formatting of dates and times.
 
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
@@ -6,44 +6,45 @@ use jiff::{Timestamp, Zoned};
 
 use crate::Language;
 
-/// A moment in one zone, for a `<time>` element.
+/// A timestamp formatted in one time zone, for a `<time>` element.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reading {
     /// `2027년 2월 14일 (일) 09:00` or `Sunday, 14 February 2027, 09:00`.
     pub text: String,
     /// `한국 시간` or `Europe/Berlin, UTC+1`.
     pub zone: String,
-    /// The same for machines, RFC 3339.
+    /// The machine-readable form, in RFC 3339.
     pub datetime: String,
 }
 
-/// Korean time, in which shops here count.
+/// The time zone that shops use.
 const KOREA: &str = "Asia/Seoul";
 
-/// A moment as a deadline: what ends at 00:00 ends at 24:00 of the day before, which nobody takes for a day more.
-/// In the recipient's own zone first, then in Korean time if that is another zone.
+/// Formats a deadline in the recipient's time zone, and then in Korean time if that is another zone. 00:00 is shown as
+/// 24:00 of the previous day, so that it is not mistaken for one more day.
 pub(crate) fn deadline(moment: Timestamp, zone: &TimeZone, language: Language) -> Vec<Reading> {
     readings(moment, zone, language, true)
 }
 
-/// When something happened, in the same zones.
+/// Formats the time of a past event, in the same zones as [`deadline`].
 pub(crate) fn happened(moment: Timestamp, zone: &TimeZone, language: Language) -> Vec<Reading> {
     readings(moment, zone, language, false)
 }
 
-/// Midnights between now and the last moment before a deadline as it is shown, to the minute: 0 means that it ends today.
+/// Returns the number of midnights between now and a deadline, which is truncated to the minute as it is displayed. 0
+/// means that the deadline is today.
 pub(crate) fn days_left(now: Timestamp, expires_at: Timestamp, zone: &TimeZone) -> i32 {
     let minute = expires_at.as_second().div_euclid(60) * 60;
     let last = Timestamp::from_second(minute - 1).unwrap_or(expires_at);
     let (today, last) = (now.to_zoned(zone.clone()).date(), last.to_zoned(zone.clone()).date());
-    // Two dates within the years that there are differ by days that fit.
+    // The difference between two valid dates cannot overflow.
     today.until(last).map_or(0, |span| span.get_days())
 }
 
 fn readings(moment: Timestamp, zone: &TimeZone, language: Language, deadline: bool) -> Vec<Reading> {
-    // The zone data is built in, so that this name is always there.
+    // The time zone database is bundled, so this lookup does not fail.
     let korea = TimeZone::get(KOREA).unwrap_or_else(|_| TimeZone::fixed(jiff::tz::offset(9)));
-    // Two names for one clock (ROK, Asia/Seoul) are one clock.
+    // ROK is an alias of Asia/Seoul, so show only one of them.
     let mut zones = vec![zone.clone(), korea.clone()];
     if is_korea(zone) {
         zones.remove(0);
@@ -101,7 +102,7 @@ fn korean_weekday(weekday: Weekday) -> char {
     }
 }
 
-/// A zone by its name and distance from UTC; `None` is Korea, which needs no distance.
+/// Returns a zone's name and UTC offset. `None` means Korea, which is shown without an offset.
 fn label(zoned: &Zoned, name: Option<&str>, language: Language) -> String {
     let Some(name) = name else {
         return match language {
@@ -150,13 +151,13 @@ mod tests {
     fn a_deadline_at_midnight_is_the_end_of_the_day_before() {
         let moment = "2027-03-15T15:00:00Z";
         assert_eq!(texts(moment, "Asia/Seoul", Language::Korean, true), ["2027년 3월 15일 (월) 24:00 · 한국 시간"]);
-        // Only where it is midnight.
+        // 24:00 is used only in the zone where it is midnight.
         assert_eq!(
             texts(moment, "Europe/Berlin", Language::English, true),
             ["Monday, 15 March 2027, 16:00 · Europe/Berlin, UTC+1", "Monday, 15 March 2027, 24:00 · Korean time"]
         );
         assert_eq!(texts(moment, "Asia/Seoul", Language::Korean, false), ["2027년 3월 16일 (화) 00:00 · 한국 시간"]);
-        // A gift that arrived a moment after midnight lapses a moment after midnight.
+        // A gift that arrived seconds after midnight expires seconds after midnight.
         assert_eq!(
             texts("2027-03-15T15:00:02.5Z", "Asia/Seoul", Language::Korean, true),
             ["2027년 3월 15일 (월) 24:00 · 한국 시간"]
@@ -187,7 +188,7 @@ mod tests {
         assert_eq!(left("2027-03-14T15:00:02Z", "2027-03-15T15:01:00Z"), 1);
         assert_eq!(left("2027-02-13T15:00:00Z", "2027-03-15T15:00:00Z"), 29);
         assert_eq!(left("2027-03-14T15:00:00Z", "2028-03-14T15:00:00Z"), 365);
-        // Over already: whoever shows it decides what that means.
+        // Already expired. The caller decides how to show that.
         assert_eq!(left("2027-03-16T15:00:00Z", "2027-03-15T15:00:00Z"), -2);
     }
 

@@ -1,22 +1,20 @@
-//! Which language a page is in.
+//! Language negotiation.
 
 use std::fmt;
 
-/// A language there are texts in.
+/// A supported language.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Language {
-    /// Korean, which is also what everybody gets who asks for something there is not.
+    /// The fallback for unsupported languages.
     #[default]
     Korean,
-    /// English.
     English,
 }
 
 impl Language {
-    /// All of them.
     pub const ALL: [Self; 2] = [Self::Korean, Self::English];
 
-    /// The primary subtag of BCP 47: `ko` or `en`.
+    /// Returns the primary BCP 47 subtag: `ko` or `en`.
     pub const fn tag(self) -> &'static str {
         match self {
             Self::Korean => "ko",
@@ -24,7 +22,7 @@ impl Language {
         }
     }
 
-    /// The language of a BCP 47 tag such as `en-GB`, by its primary subtag; `None` for one there are no texts in.
+    /// Returns the language of a BCP 47 tag such as `en-GB`, or `None` if its primary subtag is not supported.
     pub fn from_tag(tag: &str) -> Option<Self> {
         let primary = tag.trim().split(['-', '_']).next()?;
         Self::ALL.into_iter().find(|language| primary.eq_ignore_ascii_case(language.tag()))
@@ -37,14 +35,14 @@ impl fmt::Display for Language {
     }
 }
 
-/// No browser sends as many; what comes after these is not read.
+/// The maximum number of language ranges that are read. No browser sends as many.
 const RANGES_MAX: usize = 32;
 
-/// The language of an answer: `query` (the value of `?lang=`) if there are texts in it, else the one that
-/// `Accept-Language` wants most, else Korean.
+/// Chooses the language of a response: `query` (the value of `?lang=`) if it is supported, or else the best match for
+/// `Accept-Language`, or else Korean.
 ///
-/// Of two that are wanted equally the one named first wins. `*` stands for the languages not named, `q=0` rules one
-/// out (RFC 9110, section 12.5.4). A range whose quality cannot be read is passed over.
+/// Among equal quality values, the first language wins. `*` matches the languages that are not named, and `q=0`
+/// excludes one (RFC 9110, section 12.5.4). A range with an invalid quality value is ignored.
 pub fn negotiate(query: Option<&str>, accept_language: Option<&str>) -> Language {
     if let Some(language) = query.and_then(Language::from_tag) {
         return language;
@@ -63,12 +61,12 @@ pub fn negotiate(query: Option<&str>, accept_language: Option<&str>) -> Language
         let (quality, place) = named(language).or(any)?;
         (quality > 0).then_some((language, quality, place))
     });
-    // Of equals `min_by_key` keeps the first, which for `*` alone is Korean.
+    // On a tie, `min_by_key` keeps the first element, which for a lone `*` is Korean.
     let best = wanted.min_by_key(|(_, quality, place)| (u16::MAX - quality, *place));
     best.map_or(Language::Korean, |(language, ..)| language)
 }
 
-/// A language range and its quality in thousandths.
+/// Parses a language range and its quality value in thousandths.
 fn range(item: &str) -> Option<(&str, u16)> {
     let mut parts = item.split(';').map(str::trim);
     let tag = parts.next().filter(|tag| !tag.is_empty())?;
@@ -82,7 +80,7 @@ fn range(item: &str) -> Option<(&str, u16)> {
     Some((tag, quality))
 }
 
-/// `0`, `0.5`, `1.000`: a digit, and at most three after the point, up to 1.
+/// Parses a quality value from 0 to 1 with at most three decimals, such as `0`, `0.5` or `1.000`.
 fn thousandths(text: &str) -> Option<u16> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if !matches!(whole, "0" | "1") || fraction.len() > 3 || !fraction.bytes().all(|digit| digit.is_ascii_digit()) {
@@ -104,7 +102,7 @@ mod tests {
             (Some("en"), None, English),
             (Some("EN-gb"), Some("ko"), English),
             (Some("ko"), Some("en"), Korean),
-            // What there are no texts in is as if it had not been said.
+            // An unsupported language is ignored.
             (Some("fr"), Some("en"), English),
             (Some(""), Some("en"), English),
             (Some("\"><script>"), None, Korean),
@@ -113,7 +111,7 @@ mod tests {
             (None, Some("en-US,en;q=0.9,ko;q=0.8"), English),
             (None, Some("ko;q=0.8, en;q=0.81"), English),
             (None, Some("en;q=0.5, ko"), Korean),
-            // Equally wanted: the first.
+            // On equal quality, the first wins.
             (None, Some("en, ko"), English),
             (None, Some("ko, en"), Korean),
             (None, Some("fr, de;q=0.8"), Korean),
@@ -122,7 +120,7 @@ mod tests {
             (None, Some("en;q=0, *;q=0.1"), Korean),
             (None, Some("ko;q=0, en;q=0"), Korean),
             (None, Some("*;q=0.9, en;q=0.2"), Korean),
-            // Quality that cannot be read: passed over, and never the best.
+            // A range with an invalid quality value is ignored.
             (None, Some("en;q=2, ko;q=0.1"), Korean),
             (None, Some("en;q=x"), Korean),
             (None, Some("en;q=0.1234"), Korean),

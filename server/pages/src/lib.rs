@@ -1,24 +1,33 @@
-//! The recipient's page of a gift: what a person sees who opens the link in the message.
+//! The web page that a gift's recipient sees after opening its link, and the static trial page for sales.
 //!
-//! Rendering and nothing else. A view goes in, a [`Page`] comes out: status, headers and HTML. Nothing here opens a
-//! socket, reads a store or asks a clock, so whoever mounts these pages decides what is true and this crate how it
-//! looks.
+//! This crate only renders: it turns a view into a [`Page`] with a status, headers and HTML. It does not use the
+//! network, storage or a clock. The server supplies the data and serves the result.
 //!
-//! # What whoever mounts it has to keep
+//! # Invariants that the server must keep
 //!
-//! - **GET never changes anything.** Messengers fetch a link to draw a preview of it. A gift is accepted or transferred by
-//!   the POSTs named in [`paths`], each with the nonce that the page was rendered with; a nonce counts once.
-//! - **`Origin` is `null`** on those POSTs, because the pages send no referrer. What proves that the form is ours is
-//!   the nonce, not a header.
-//! - After a POST that changed something comes a 303 to [`paths::gift`] ([`see_other`]), so that a reload repeats
-//!   nothing.
-//! - All headers of a [`Page`] are sent as they are; without them a code could end up in a cache or a frame.
+//! - **GET never changes anything**, because messengers fetch links to build previews. A gift is accepted or
+//!   transferred only by the POSTs in [`paths`]. Each carries the nonce that its page was rendered with, and a nonce is
+//!   valid once.
+//! - **`Origin` is `null`** on those POSTs, because the pages send no referrer. The nonce, not a header, protects
+//!   against forged requests.
+//! - A POST that changes something returns a 303 to [`paths::gift`] ([`see_other`]), so that a reload does not repeat
+//!   it.
+//! - All headers of a [`Page`] are sent unchanged. Without them, a code could end up in a cache or a frame.
 //!
-//! # Why the style sheet is in the page
+//! # Why the style sheet is inline
 //!
-//! A recipient opens a gift once or twice, from a messenger whose browser has nothing cached, and at midnight many do
-//! so at once. A page that needs no second request is faster for one and half the load for all. The content security
-//! policy allows exactly this style sheet by its hash, and no script at all.
+//! A recipient opens a gift once or twice, in a messenger's browser with an empty cache, and many recipients do so at
+//! midnight. A page that needs no second request loads faster and halves the server's load. The content security policy
+//! allows only this style sheet, by its hash, and no scripts.
+//!
+//! # Modules, in reading order
+//!
+//! - `view`, `page`: the input and the output.
+//! - [`paths`]: routes and form fields.
+//! - `check`, `render`, `templates`: validate a view, and fill in its template.
+//! - `language`, `texts`, `dates`: localization.
+//! - `symbols`: bar codes and QR codes.
+//! - [`trial`]: the files of the trial page.
 
 mod check;
 mod dates;

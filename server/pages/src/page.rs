@@ -1,4 +1,4 @@
-//! A rendered page and the headers it has to go out with.
+//! A rendered page and its required headers.
 
 use std::sync::LazyLock;
 
@@ -8,43 +8,42 @@ use sha2::{Digest, Sha256};
 
 use crate::Language;
 
-/// The style sheet, as it stands in every page.
+/// The style sheet that is inlined in every page.
 pub(crate) const STYLE: &str = include_str!("../templates/style.css");
 
-/// An answer, ready to be sent.
+/// An HTTP response, ready to be sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
-    /// HTTP status.
     pub status: u16,
-    /// Names in lower case, each once. Values are visible ASCII and spaces.
+    /// Names are unique and in lower case. Values consist of visible ASCII characters and spaces.
     pub headers: Vec<(&'static str, String)>,
     /// A whole HTML document; empty for a redirect.
     pub body: String,
 }
 
 impl Page {
-    /// The value of a header.
+    /// Returns the value of a header.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(have, _)| name.eq_ignore_ascii_case(have)).map(|(_, value)| value.as_str())
     }
 
-    /// `image_origin`: where pictures may come from, checked.
+    /// Creates an HTML response. `image_origin` is the validated origin from which images may be loaded.
     pub(crate) fn new(status: u16, language: Language, image_origin: Option<&str>, body: String) -> Self {
         let mut headers = common();
         headers.extend([
             ("content-type", "text/html; charset=utf-8".to_owned()),
             ("content-language", language.to_string()),
             ("content-security-policy", security_policy(image_origin)),
-            // What the pages do not need.
+            // Disable browser features that the pages do not need.
             ("permissions-policy", "camera=(), geolocation=(), microphone=(), payment=()".to_owned()),
             ("cross-origin-opener-policy", "same-origin".to_owned()),
-            // For browsers that do not know frame-ancestors.
+            // For browsers that do not support frame-ancestors.
             ("x-frame-options", "DENY".to_owned()),
         ]);
         Self { status, headers, body }
     }
 
-    /// 303: get this address, whatever brought you here.
+    /// Creates a 303 redirect.
     pub(crate) fn see_other(location: String) -> Self {
         let mut headers = common();
         headers.push(("location", location));
@@ -52,7 +51,8 @@ impl Page {
     }
 }
 
-/// The link is the key to the gift: nobody keeps the page, indexes it, or hears its address.
+/// Returns the headers that keep the link secret, since it gives access to the gift: no caching, no indexing and no
+/// referrer.
 fn common() -> Vec<(&'static str, String)> {
     [
         ("cache-control", "no-store"),
@@ -65,10 +65,10 @@ fn common() -> Vec<(&'static str, String)> {
     .into()
 }
 
-/// Nothing but our style sheet, the product's picture, and forms to ourselves. No script.
+/// Returns a policy that allows only the inline style sheet, the product image and same-origin forms.
 fn security_policy(image_origin: Option<&str>) -> String {
     static STYLE_HASH: LazyLock<String> = LazyLock::new(|| STANDARD.encode(Sha256::digest(STYLE)));
-    // `data:` is the empty icon, without which browsers ask for /favicon.ico.
+    // `data:` allows the empty icon, which keeps browsers from requesting /favicon.ico.
     let images = image_origin.map(|origin| format!(" {origin}")).unwrap_or_default();
     format!(
         "default-src 'none'; style-src 'sha256-{}'; img-src data:{images}; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",

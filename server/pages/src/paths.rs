@@ -1,25 +1,27 @@
-//! Where the pages live and where their forms go; `{token}` is the opaque secret in the recipient's link.
+//! The routes and form fields of the pages. `{token}` is the opaque secret in the recipient's link.
 //!
-//! | route | method | what |
-//! |---|---|---|
-//! | [`GIFT`] | GET | [`crate::gift`], whatever the state |
-//! | [`ACCEPT`] | POST | field [`NONCE`]; accepts, then [`crate::see_other`] |
-//! | [`TRANSFER`] | GET | [`crate::transfer`], the empty form |
-//! | [`TRANSFER`] | POST | fields [`NONCE`], [`NAME`], [`CONTACT`]; changes nothing: [`crate::confirm_transfer`], or the form again with what is wrong, or as it is when [`EDIT`] is among them |
-//! | [`CONFIRM`] | POST | the same fields; transfers, then [`crate::see_other`] |
+//! | route | method | form fields | response |
+//! |---|---|---|---|
+//! | [`GIFT`] | GET | | [`crate::gift`], in any state |
+//! | [`ACCEPT`] | POST | [`NONCE`] | accepts the gift, then [`crate::see_other`] |
+//! | [`TRANSFER`] | GET | | [`crate::transfer`], the empty form |
+//! | [`TRANSFER`] | POST | [`NONCE`], [`NAME`], [`CONTACT`] | [`crate::confirm_transfer`]; changes nothing |
+//! | [`CONFIRM`] | POST | the same | transfers the gift, then [`crate::see_other`] |
 //!
-//! Every address may carry `?lang=` ([`LANG`]); links and forms of a page keep the language it is in. What is looked at may end in a slash,
-//! as some put one behind every link.
+//! A POST to [`TRANSFER`] returns the form again if the input is invalid, or if [`EDIT`] is set.
+//!
+//! Every URL may have `?lang=` ([`LANG`]), and the links and forms of a page keep its language. GET routes accept a
+//! trailing slash, because some programs append one to every link.
 
 use crate::Language;
 
-/// The gift.
+/// The gift page.
 pub const GIFT: &str = "/g/{token}";
-/// Takes the form that accepts it.
+/// The target of the accept form.
 pub const ACCEPT: &str = "/g/{token}/accept";
-/// The form to pass it on, and what takes it for a last look.
+/// The transfer form, and its target, which shows the confirmation page.
 pub const TRANSFER: &str = "/g/{token}/transfer";
-/// Takes the confirmed form.
+/// The target of the confirmation form.
 pub const CONFIRM: &str = "/g/{token}/transfer/confirm";
 
 /// Form field: the nonce the page was rendered with.
@@ -28,12 +30,12 @@ pub const NONCE: &str = "nonce";
 pub const NAME: &str = "name";
 /// Form field: phone number or e-mail address of the new recipient.
 pub const CONTACT: &str = "contact";
-/// Form field, there only when the form is wanted again, to change what was typed.
+/// Form field: present only if the user goes back from the confirmation page to change the input.
 pub const EDIT: &str = "edit";
 /// Query parameter: language of the page, see [`crate::negotiate`].
 pub const LANG: &str = "lang";
 
-/// The address of the folder of all gifts, for a node without a proxy.
+/// The path prefix of all gift pages, on a node without a proxy.
 pub const BASE: &str = "/g/";
 
 /// Returns the address of [`BASE`] relative to the page at `path`. Links that begin with it work under any prefix.
@@ -45,7 +47,7 @@ pub fn base_from(path: &str) -> String {
     }
 }
 
-/// Address of the gift's page in a language.
+/// Returns the URL of a gift's page in a language.
 pub fn gift(base: &str, token: &str, language: Language) -> String {
     at(GIFT, base, token, language)
 }

@@ -1,4 +1,4 @@
-//! Views into pages: what is checked, what is said, which template it goes into.
+//! Renders views: validates them, selects the texts, and fills in the templates.
 
 use askama::Template;
 use jiff::Timestamp;
@@ -16,11 +16,8 @@ use crate::view::{
 };
 use crate::{Language, paths};
 
-/// The page of a gift, by its state: 200 while it waits or can be used, 410 when it is over.
-///
-/// # Errors
-///
-/// When a field of the view is not what its documentation says.
+/// Renders the page of a gift. The status is 200, or 410 if the gift has ended or was transferred. Fails if a field of
+/// the view is invalid.
 pub fn gift(view: &GiftView) -> Result<Page, Error> {
     check::gift(view)?;
     let zone = check::zone(&view.zone)?;
@@ -47,11 +44,8 @@ pub fn gift(view: &GiftView) -> Result<Page, Error> {
     }
 }
 
-/// The form with which a gift is passed on: 200, or 422 with what is wrong beside each field and what was typed kept.
-///
-/// # Errors
-///
-/// When a field of the view is not what its documentation says; what was typed may be anything.
+/// Renders the transfer form. The status is 200, or 422 with the user's input and an error next to each invalid field.
+/// Fails if a field of the view is invalid, except for the user's input, which may be anything.
 pub fn transfer(view: &TransferView) -> Result<Page, Error> {
     check::transfer(view)?;
     let texts = Texts::of(view.language);
@@ -62,7 +56,7 @@ pub fn transfer(view: &TransferView) -> Result<Page, Error> {
     };
     let mut frame = Frame::new(view.language, "form", title);
     frame.caution = true;
-    // What was typed is not put into an address, and so would be gone in the other language.
+    // The input is never put into a URL, so switching the language would lose it.
     frame.switch =
         untouched.then(|| Switch::to(view.language, |other| paths::transfer(&view.base, &view.token, other)));
     let fields = [
@@ -84,11 +78,7 @@ pub fn transfer(view: &TransferView) -> Result<Page, Error> {
     page(status, view.language, Some(&view.product), &body)
 }
 
-/// The last look before a gift is passed on.
-///
-/// # Errors
-///
-/// When a field of the view is not what its documentation says.
+/// Renders the confirmation page of a transfer. Fails if a field of the view is invalid.
 pub fn confirm_transfer(view: &ConfirmView) -> Result<Page, Error> {
     check::confirm(view)?;
     let mut frame = Frame::new(view.language, "form", Texts::of(view.language).confirm.to_owned());
@@ -106,7 +96,7 @@ pub fn confirm_transfer(view: &ConfirmView) -> Result<Page, Error> {
     page(200, view.language, Some(&view.product), &body)
 }
 
-/// The page for when there is no gift to show.
+/// Renders an error page.
 pub fn failure(language: Language, failure: Failure) -> Page {
     let texts = Texts::of(language);
     let (status, heading, text, retry_after_s) = match failure {
@@ -123,17 +113,13 @@ pub fn failure(language: Language, failure: Failure) -> Page {
     page
 }
 
-/// After a POST that changed something: to the gift as it is now.
-///
-/// # Errors
-///
-/// When the token is not one.
+/// Returns the redirect to the gift page that follows a successful POST. Fails if the token is malformed.
 pub fn see_other(base: &str, token: &str, language: Language) -> Result<Page, Error> {
     check::secret("token", token)?;
     Ok(Page::see_other(paths::gift(base, token, language)))
 }
 
-// ---- the states of a gift -----------------------------------------------------------------------------------------
+// ---- gift states ----
 
 fn arrived(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<Page, Error> {
     let frame = gift_frame(view);
@@ -179,7 +165,7 @@ fn accepted(
     page(200, view.language, Some(&view.product), &body)
 }
 
-/// What is no more, or not yet: nothing of the gift itself is told.
+/// Renders a gift that has ended or is not sent yet. The page shows no details of the gift.
 fn over(
     view: &GiftView,
     status: u16,
@@ -192,8 +178,8 @@ fn over(
     page(status, view.language, None, &PlainPage { frame, heading, text: text.to_owned(), when })
 }
 
-/// What a gift's page says outside itself: in a preview, which a whole chat room sees, the sender's given name and
-/// the product, and nothing that only the recipient may know.
+/// Builds the frame of a gift page. A whole chat room may see the link preview, so it has only the sender's given name
+/// and the product.
 fn gift_frame(view: &GiftView) -> Frame<'_> {
     let texts = Texts::of(view.language);
     let title = match &view.sender_given_name {
@@ -214,14 +200,14 @@ fn gift_frame(view: &GiftView) -> Frame<'_> {
 fn left(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<String, Error> {
     let texts = Texts::of(view.language);
     Ok(match dates::days_left(check::moment("now", view.now)?, expires_at, zone) {
-        // What is past its end is for the caller to show as such; for a moment both may be true.
+        // The caller decides when a gift is expired. It may briefly be past its deadline before that.
         ..=0 => texts.last_day.to_owned(),
         1 => texts.one_day_left.to_owned(),
         days => fill(texts.days_left, &[("days", &days.to_string())]),
     })
 }
 
-/// What is said with the sender's name, or without it when they did not say it.
+/// Fills in `named` with the sender's name, or returns `unnamed` if there is none.
 fn said_of(view: &GiftView, named: &str, unnamed: &str) -> String {
     match view.sender_name.trim() {
         "" => unnamed.to_owned(),
@@ -229,7 +215,7 @@ fn said_of(view: &GiftView, named: &str, unnamed: &str) -> String {
     }
 }
 
-/// Thousands apart: 12,000.
+/// Formats a number with thousands separators: 12,000.
 fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();
@@ -249,7 +235,7 @@ fn notice_text(notice: Notice, texts: &'static Texts) -> &'static str {
     }
 }
 
-// ---- the form -----------------------------------------------------------------------------------------------------
+// ---- the transfer form ----
 
 fn form_field<'a>(field: Field, value: &'a str, errors: &[FieldError], texts: &'static Texts) -> FormField<'a> {
     let id = id(field);
@@ -257,14 +243,14 @@ fn form_field<'a>(field: Field, value: &'a str, errors: &[FieldError], texts: &'
         errors.iter().filter(|error| error.field == field).map(|error| said(*error, texts)).collect();
     let described_by = (1..=errors.len()).map(|number| format!(" {id}-error-{number}")).collect::<String>();
     let (label, hint, max) = match field {
-        // Browsers count UTF-16 units and cut a pasted text without a word. The server counts characters.
+        // Browsers count UTF-16 units and silently truncate pasted text, but the server counts characters.
         Field::Name => (texts.name, texts.name_hint, 4 * NEW_NAME_MAX),
         Field::Contact => (texts.contact, texts.contact_hint, CONTACT_MAX),
     };
     FormField { id, label, hint, max, value, described_by: format!("{id}-hint{described_by}"), errors }
 }
 
-/// The name in the form and the id in the page.
+/// Returns a field's form name, which is also its element id.
 fn id(field: Field) -> &'static str {
     match field {
         Field::Name => paths::NAME,
@@ -272,7 +258,7 @@ fn id(field: Field) -> &'static str {
     }
 }
 
-/// What is wrong, and what was expected.
+/// Returns the message for a field error.
 fn said(error: FieldError, texts: &'static Texts) -> String {
     match (error.field, error.problem) {
         (Field::Name, Problem::Missing) => texts.name_missing.to_owned(),
@@ -284,14 +270,14 @@ fn said(error: FieldError, texts: &'static Texts) -> String {
     }
 }
 
-/// The answer around a rendered template.
+/// Renders a template and adds the headers.
 fn page(status: u16, language: Language, product: Option<&ProductView>, body: &impl Template) -> Result<Page, Error> {
     let image = product.and_then(|product| product.image.as_deref()).map(check::image_origin).transpose()?;
     Ok(Page::new(status, language, image, html(body)))
 }
 
 fn html(body: &impl Template) -> String {
-    // Rendering fails when a value cannot be written, and all of ours are text and numbers.
+    // Rendering fails only if a value cannot be formatted, and all values here are text and numbers.
     body.render().unwrap_or_else(|error| unreachable!("text and numbers could not be written: {error}"))
 }
 

@@ -1,20 +1,20 @@
-//! The bar code and the QR code of a voucher, as drawings.
+//! The bar code and the QR code of a voucher, as SVG paths.
 
 use barcoders::sym::code128::Code128;
 use qrcode::{Color, EcLevel, QrCode};
 
-/// Blank modules that scanners want around a QR code (ISO/IEC 18004) and at the ends of a Code 128 (ISO/IEC 15417).
+/// The quiet zones, in modules, around a QR code (ISO/IEC 18004) and at the ends of a Code 128 (ISO/IEC 15417).
 const QUIET_QR: usize = 4;
 const QUIET_BARS: usize = 10;
 
-/// Both drawings of one number.
+/// The bar code and the QR code of one voucher code.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Symbols {
     pub bars: Drawing,
     pub qr: Drawing,
 }
 
-/// A path of dark modules, one unit each, for an SVG of this size. Nothing in `path` comes from outside.
+/// An SVG path of the dark modules, each one unit wide, and the size of its view box. `path` contains no user input.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Drawing {
     pub width: usize,
@@ -23,7 +23,7 @@ pub(crate) struct Drawing {
 }
 
 impl Symbols {
-    /// Fails when one of them cannot hold the number; with what is checked before, none does.
+    /// Draws both symbols. Fails if one cannot encode the number, which does not happen for a validated number.
     pub(crate) fn of(number: &str, digits_only: bool) -> Result<Self, String> {
         Ok(Self { bars: bars(number, digits_only)?, qr: qr(number)? })
     }
@@ -36,7 +36,8 @@ fn bars(number: &str, digits_only: bool) -> Result<Drawing, String> {
     Ok(Drawing { width: modules.len() + 2 * QUIET_BARS, height, path: runs(&modules, QUIET_BARS, 0) })
 }
 
-/// Set C (Ć) has two digits in a symbol; set B (Ɓ) everything else, and a last digit without a partner.
+/// Selects the Code 128 character sets. Set C (Ć) encodes two digits per symbol. Set B (Ɓ) encodes everything else,
+/// including a final odd digit.
 fn character_sets(number: &str, digits_only: bool) -> String {
     if !digits_only {
         return format!("\u{181}{number}");
@@ -45,7 +46,7 @@ fn character_sets(number: &str, digits_only: bool) -> String {
     if last.is_empty() { format!("\u{106}{pairs}") } else { format!("\u{106}{pairs}\u{181}{last}") }
 }
 
-/// Level M: a seventh of it may be scratched or reflect.
+/// Draws a QR code at error correction level M, which tolerates about 15 % damage or glare.
 fn qr(number: &str) -> Result<Drawing, String> {
     let code = QrCode::with_error_correction_level(number, EcLevel::M).map_err(|error| error.to_string())?;
     let width = code.width();
@@ -55,7 +56,7 @@ fn qr(number: &str) -> Result<Drawing, String> {
     Ok(Drawing { width: width + 2 * QUIET_QR, height: width + 2 * QUIET_QR, path })
 }
 
-/// A rectangle per run of dark modules in a row.
+/// Draws one rectangle for each run of dark modules in a row.
 fn runs(modules: &[bool], x: usize, y: usize) -> String {
     let mut path = String::new();
     let mut at = 0;
@@ -72,7 +73,7 @@ fn runs(modules: &[bool], x: usize, y: usize) -> String {
 mod tests {
     use super::*;
 
-    /// Widths of bars and spaces, out of the drawing.
+    /// Returns the widths of the bars and spaces in a drawing.
     fn widths(drawing: &Drawing) -> String {
         let mut end = QUIET_BARS;
         let mut widths = String::new();
@@ -89,7 +90,7 @@ mod tests {
         widths
     }
 
-    /// Patterns of the symbols by value, of ISO/IEC 15417, table 1, put together by hand.
+    /// The expected patterns are from table 1 of ISO/IEC 15417, not from the encoder under test.
     #[test]
     fn code_128_is_that_of_the_published_table() {
         // Start C 105, 12, 34, checksum (105 + 12 + 2·34) mod 103 = 82, stop.

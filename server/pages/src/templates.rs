@@ -1,4 +1,4 @@
-//! What the templates are given. Whatever they print is escaped, but for the style sheet.
+//! The data of the templates. Templates escape everything that they print, except the style sheet.
 
 use askama::Template;
 
@@ -9,21 +9,21 @@ use crate::symbols::Symbols;
 use crate::texts::Texts;
 use crate::view::ProductView;
 
-/// What stands around every page.
+/// The parts that all pages share.
 pub(crate) struct Frame<'a> {
     pub language: Language,
     pub texts: &'static Texts,
     pub title: String,
-    /// Class of the body.
+    /// The CSS class of the body.
     pub mood: &'static str,
     pub preview: Preview<'a>,
-    /// The way to the other language, where the page has an address of its own.
+    /// The link to the other language, if the page has its own URL.
     pub switch: Option<Switch>,
-    /// Whether to say whose the link is.
+    /// Whether to show the warning not to share the link.
     pub caution: bool,
 }
 
-/// What a messenger shows of the link.
+/// The link preview that a messenger shows.
 pub(crate) struct Preview<'a> {
     pub title: String,
     pub description: String,
@@ -37,7 +37,7 @@ pub(crate) struct Switch {
 }
 
 impl Switch {
-    /// From a language to the other one, whose address `href` tells.
+    /// Creates the link from one language to the other. `href` returns the URL for a language.
     pub fn to(from: Language, href: impl Fn(Language) -> String) -> Self {
         let language = match from {
             Language::Korean => Language::English,
@@ -48,7 +48,7 @@ impl Switch {
 }
 
 impl Frame<'_> {
-    /// A page whose preview tells nothing.
+    /// Creates a frame with a generic preview that reveals nothing about the gift.
     pub fn new(language: Language, mood: &'static str, title: String) -> Self {
         let texts = Texts::of(language);
         let preview = Preview { title: texts.title_ended.into(), description: texts.preview_ended.into(), image: None };
@@ -105,7 +105,7 @@ pub(crate) struct TransferPage<'a> {
     pub fields: [FormField<'a>; 2],
 }
 
-/// In the summary above the form: a link to the field.
+/// An entry of the error summary above the form, which links to its field.
 pub(crate) struct SaidError {
     pub id: &'static str,
     pub text: String,

@@ -1,20 +1,18 @@
-//! The trial page: a concert from the waiting line to the ticket, in Korean and English. It is static, and calls the HTTP API from the browser.
+//! The trial page, which demonstrates a concert sale from the waiting room to the ticket, in Korean and English. It is
+//! static, and calls the HTTP API from the browser.
 
 /// A file of the page.
 #[derive(Clone, Copy, Debug)]
 pub struct File {
-    /// Where it is served.
+    /// The URL path.
     pub path: &'static str,
-    /// As what.
     pub content_type: &'static str,
-    /// Itself.
     pub text: &'static str,
 }
 
-/// The content security policy of all of them.
+/// The content security policy of all the files.
 pub const POLICY: &str = "default-src 'self'; img-src data:; base-uri 'none'; frame-ancestors 'none'";
 
-/// All of them.
 pub const FILES: &[File] = &[
     File { path: "/try", content_type: "text/html; charset=utf-8", text: include_str!("../trial/index.html") },
     File { path: "/try/", content_type: "text/html; charset=utf-8", text: include_str!("../trial/index.html") },

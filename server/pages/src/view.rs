@@ -1,5 +1,5 @@
-//! What the pages are told. Times are milliseconds since 1970-01-01 UTC; what is not said to be anything else is text
-//! that anybody may have written, and is escaped.
+//! The input of the pages. Times are milliseconds since 1970-01-01 UTC. Unless stated otherwise, strings are untrusted
+//! text, and are escaped.
 
 use crate::Language;
 
@@ -8,115 +8,104 @@ use crate::Language;
 pub struct GiftView {
     /// The secret of the link: 1 to 128 of `A-Z a-z 0-9 - _`.
     pub token: String,
-    /// The beginning of its links, from [`crate::paths::base_from`].
+    /// The prefix of the page's links, from [`crate::paths::base_from`].
     pub base: String,
-    /// Language of the page.
     pub language: Language,
-    /// The recipient's IANA time zone, `Europe/Berlin`. Times are shown in it, and in Korean time beside it.
+    /// The recipient's IANA time zone, such as `Europe/Berlin`. Times are shown in this zone and in Korean time.
     pub zone: String,
-    /// When the page is made, for "3 days left".
+    /// The current time, for texts such as "3 days left".
     pub now: i64,
-    /// What is given.
     pub product: ProductView,
-    /// Who gave it, as they called themselves: up to [`crate::NAME_MAX`] characters; empty when they did not. For the
-    /// recipient's eyes.
+    /// The name that the sender gave: up to [`crate::NAME_MAX`] characters, possibly empty. Only the recipient sees it.
     pub sender_name: String,
-    /// What a link's preview may say of the sender, which everybody in a chat room sees: their given name. `None`
-    /// names nobody. It is not taken out of `sender_name`, since nobody can tell which part of a name that is.
+    /// The sender's given name for the link preview, which a whole chat room may see. With `None`, the preview has no
+    /// name. It is not derived from `sender_name`, because a given name cannot be reliably extracted from a full name.
     pub sender_given_name: Option<String>,
-    /// The sender's words, up to [`crate::MESSAGE_MAX`] characters; may be empty. Line breaks are kept.
+    /// The sender's message: up to [`crate::MESSAGE_MAX`] characters, possibly empty. Line breaks are kept.
     pub message: String,
-    /// What has become of it.
     pub state: GiftState,
-    /// Goes into the forms, so that each counts once: 1 to 128 of `A-Z a-z 0-9 - _`.
+    /// The single-use value for the page's forms: 1 to 128 of `A-Z a-z 0-9 - _`.
     pub nonce: String,
-    /// Why the same page is shown again after a POST.
+    /// The reason why the page is shown again after a POST.
     pub notice: Option<Notice>,
 }
 
-/// What is given.
+/// The product of a gift.
 #[derive(Debug, Clone)]
 pub struct ProductView {
-    /// Its name, 1 to [`crate::NAME_MAX`] characters.
+    /// 1 to [`crate::NAME_MAX`] characters.
     pub name: String,
-    /// Whose it is, up to [`crate::NAME_MAX`] characters; may be empty.
+    /// Up to [`crate::NAME_MAX`] characters, possibly empty.
     pub brand: String,
-    /// Address of a picture, such as [`crate::check_image`] takes.
+    /// An image URL that passes [`crate::check_image`].
     pub image: Option<String>,
-    /// What it is worth, in won. Shown with the voucher, where it counts at the till, and not on the parcel.
+    /// The value in won. It is shown with the voucher, where the shop needs it, and not before the gift is accepted.
     pub price_won: Option<u64>,
 }
 
-/// What has become of a gift.
+/// The state of a gift, as its recipient sees it.
 #[derive(Debug, Clone)]
 pub enum GiftState {
-    /// Not sent yet. The page tells nothing of it.
+    /// Not sent yet. The page shows no details.
     NotYet,
-    /// It waits to be accepted, until `expires_at`.
+    /// The gift can be accepted until `expires_at`.
     Arrived {
-        /// When it lapses.
         expires_at: i64,
     },
-    /// It can be used, until `expires_at`.
+    /// The gift can be used until `expires_at`.
     Accepted {
-        /// What is shown at the till.
         code: CodeView,
-        /// When it lapses.
         expires_at: i64,
-        /// Whether it may still be passed on to somebody else.
+        /// Whether the gift can still be transferred.
         can_transfer: bool,
     },
-    /// It was used.
     Used {
-        /// When.
         at: i64,
     },
-    /// It lapsed unused; its price goes back to the sender.
+    /// The gift expired unused, and is being refunded.
     Expired {
-        /// When.
         at: i64,
     },
-    /// Its price went back to the sender.
     Refunded,
-    /// The recipient passed it on; this link shows it no more.
+    /// The recipient transferred the gift, so this link no longer shows it.
     Transferred,
-    /// The sender took it back.
+    /// The sender cancelled the gift.
     Cancelled,
 }
 
-/// The number of a voucher.
+/// A voucher code.
 #[derive(Clone)]
 pub struct CodeView {
-    /// As a person reads it out: letters, digits and a check character (one of `*~$=` maybe) in groups of four, 4 to [`crate::CODE_MAX`]
-    /// without the spaces between. Bar code and QR code hold it without those spaces.
+    /// The code as displayed, in groups of four: 4 to [`crate::CODE_MAX`] letters and digits, not counting spaces. Its
+    /// check character may also be one of `*~$=`. The bar code and the QR code omit the spaces.
     pub text: String,
-    /// Whether it is all digits, for which the bar code is half as wide.
+    /// Whether the code has only digits, which halves the width of the bar code.
     pub digits_only: bool,
 }
 
-/// A voucher is money: its number is not for logs.
+/// Hides the code, which is worth money and must not be logged.
 impl std::fmt::Debug for CodeView {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("CodeView").field("digits_only", &self.digits_only).finish_non_exhaustive()
     }
 }
 
-/// Why the page is shown again after a POST that changed nothing.
+/// The reason why a page is shown again after a POST that changed nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Notice {
-    /// The form was older than its nonce: please press once more.
+    /// The form's nonce is out of date. The user should submit it again.
     Stale,
-    /// It was certainly not done, and may be in a moment. Where that is not certain the gift is read and shown again
-    /// as it then is.
+    /// The action certainly had no effect, and may succeed soon. After an unknown outcome, the server shows the gift's
+    /// current state instead.
     Unavailable,
 }
 
-/// The form with which a gift is passed on.
+/// The transfer form.
 #[derive(Debug, Clone)]
 pub struct TransferView {
     /// As in [`GiftView`].
     pub token: String,
-    /// The beginning of its links, from [`crate::paths::base_from`].
+    /// As in [`GiftView`].
     pub base: String,
     /// As in [`GiftView`].
     pub language: Language,
@@ -130,16 +119,16 @@ pub struct TransferView {
     pub name: String,
     /// Phone number or e-mail address, as typed; empty at first.
     pub contact: String,
-    /// What is wrong with them; makes it status 422.
+    /// The errors in the input. If there are any, the status is 422.
     pub errors: Vec<FieldError>,
 }
 
-/// A last look at what was typed before a gift is passed on.
+/// The confirmation page of a transfer.
 #[derive(Debug, Clone)]
 pub struct ConfirmView {
     /// As in [`GiftView`].
     pub token: String,
-    /// The beginning of its links, from [`crate::paths::base_from`].
+    /// As in [`GiftView`].
     pub base: String,
     /// As in [`GiftView`].
     pub language: Language,
@@ -162,46 +151,35 @@ pub enum Field {
     Contact,
 }
 
-/// What is wrong with a field.
+/// An error in a form field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FieldError {
-    /// Beside which field it is said.
     pub field: Field,
-    /// What it is.
     pub problem: Problem,
 }
 
-/// What can be wrong with a field; the page says what was expected.
+/// The kind of a [`FieldError`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Problem {
-    /// Nothing was typed.
+    /// The field is empty.
     Missing,
     /// More than `max` characters.
-    TooLong {
-        /// The most there may be.
-        max: usize,
-    },
+    TooLong { max: usize },
     /// Neither a phone number nor an e-mail address.
     NotAContact,
-    /// It is the one who has the gift now.
+    /// The input names the gift's current holder.
     Own,
 }
 
-/// What is answered when there is no gift to show.
+/// The kind of an error page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Failure {
     /// 404: no gift has this token.
     NotFound,
-    /// 400: a form that our page cannot have sent.
+    /// 400: a form that the page cannot have sent.
     BadRequest,
     /// 429, with `Retry-After`.
-    TooManyRequests {
-        /// Seconds after which it is worth another try.
-        retry_after_s: u32,
-    },
-    /// 503, with `Retry-After`: it cannot be looked up at the moment.
-    Unavailable {
-        /// Seconds after which it is worth another try.
-        retry_after_s: u32,
-    },
+    TooManyRequests { retry_after_s: u32 },
+    /// 503, with `Retry-After`: the gift cannot be read right now.
+    Unavailable { retry_after_s: u32 },
 }

@@ -16,6 +16,6 @@ fn a_person_with_a_phone_can_use_every_page() {
 
     let arguments = [format!("http://{address}"), support::DIGITS.into(), support::LETTERS.into()];
     tools.run("gift-page.mjs", &arguments);
-    // The POSTs of its two people, and no GET, changed anything.
+    // Only the POSTs changed anything, and no GET did.
     assert_eq!(house.changes(), ["accepted to-pass-on", "transferred to-pass-on to 이하늘 🌤 <b>"]);
 }

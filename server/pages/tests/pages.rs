@@ -1,4 +1,4 @@
-//! What is on the pages and in their headers, without a browser.
+//! Tests of the content and headers of the pages, without a browser.
 
 mod view;
 
@@ -70,7 +70,7 @@ fn all() -> Vec<Page> {
     pages
 }
 
-/// The part before the body, which is what a messenger reads for its preview.
+/// Returns the document's head, which a messenger reads for its preview.
 fn head(page: &Page) -> &str {
     page.body.split_once("</head>").unwrap().0
 }
@@ -96,7 +96,7 @@ fn a_sender_without_a_name_is_somebody() {
         let gift = pages::GiftView { sender_name: " ".into(), sender_given_name: None, ..with(state) };
         let page = pages::gift(&gift).unwrap();
         assert!(page.body.contains("누군가") && page.body.contains("함께 온 메시지"));
-        // Nobody is addressed by an empty name.
+        // No honorific is attached to an empty name.
         assert!(!page.body.contains("님이") && !page.body.contains("님의"));
     }
 }
@@ -213,7 +213,7 @@ fn forms_post_to_their_route_with_the_nonce_and_in_the_language_of_the_page() {
     let page = pages::confirm_transfer(&confirm()).unwrap();
     assert!(page.body.contains(&format!(r#"method="post" action="/g/{TOKEN}/transfer/confirm?lang=ko""#)));
     assert!(page.body.contains(&format!(r#"formaction="/g/{TOKEN}/transfer?lang=ko" name="edit""#)));
-    // What is shown once more says why.
+    // A page that is shown again explains why.
     for (notice, text) in [(Notice::Stale, "한 번 더 눌러"), (Notice::Unavailable, "잠시 뒤에")] {
         let page = pages::gift(&pages::GiftView { notice: Some(notice), ..arrived() }).unwrap();
         assert!(page.body.contains(text) && page.body.contains(r#"role="alert""#));
@@ -252,7 +252,7 @@ fn what_is_wrong_is_said_beside_its_field_with_what_was_expected() {
     }
     assert_eq!(page.body.matches(r#"aria-invalid="true""#).count(), 2);
     assert!(!page.body.contains("hreflang"), "the other language would lose what was typed");
-    // Every problem has words in both languages.
+    // Every problem has a message in both languages.
     for language in Language::ALL {
         for field in [Field::Name, Field::Contact] {
             for problem in [Problem::Missing, Problem::TooLong { max: 9 }, Problem::NotAContact, Problem::Own] {
@@ -334,7 +334,7 @@ fn a_view_that_cannot_be_shown_is_refused_by_field() {
     for (text, digits_only) in [("", true), ("12A4", true), ("<svg onload=x>", false)] {
         assert_eq!(accepted_with(text, digits_only).unwrap_err().field, "state.code.text");
     }
-    // Whatever passes can be drawn, as wide as it may get.
+    // Every valid code can be drawn, up to the maximum length.
     for digits_only in [true, false] {
         for length in 4..=pages::CODE_MAX {
             let number = if digits_only { "7" } else { "W" }.repeat(length);

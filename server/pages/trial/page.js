@@ -1,5 +1,5 @@
-// The trial page. It plays two parts: the user's browser, which has only a line token, and the business's server, which joins, orders
-// and pays. In production the second part needs an API key, and never runs in a browser.
+// The trial page. It plays two roles: the user's browser, which has only a line token, and the business's server,
+// which joins, orders and pays. In production, the second role needs an API key and never runs in a browser.
 
 import { TEXTS } from './texts.js';
 
@@ -11,7 +11,7 @@ const until = (moment) => say('until', new Date(moment).toLocaleTimeString(langu
 const newId = () => crypto.getRandomValues(new BigUint64Array(1))[0].toString(36);
 const [main, problem] = ['main', '#problem'].map((selector) => document.querySelector(selector));
 
-// What survives a reload: sale, user, token, seen, item, block, seats, order.
+// The state that survives a reload: sale, user, token, seen, item, block, seats, order.
 let me = JSON.parse(sessionStorage.getItem('trial') ?? '{}');
 let timer;
 let turn = Promise.resolve();
@@ -33,7 +33,7 @@ function complain(error) {
   problem.textContent = name in TEXTS ? say(name) : error.message;
 }
 
-// Does one thing after the other, so that an old answer never draws over a newer one. Then shows what is true.
+// Runs actions one at a time, so that an old response never overwrites a newer one. Then renders the current state.
 function step(action) {
   turn = turn.then(async () => {
     clearTimeout(timer);
@@ -62,7 +62,7 @@ function forget() {
 function element(tag, attributes, ...children) {
   const node = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) {
-    // The second half of a double click finds its button gone, and does nothing.
+    // The second click of a double click does nothing, because its button is gone by then.
     if (name.startsWith('on')) node[name] = () => step(() => document.getElementById(node.id) && value(node.value));
     else if (value !== false) node.setAttribute(name, value);
   }
@@ -80,7 +80,7 @@ function choice(id, options, chosen, more = {}) {
   return element('label', {}, say(id), element('select', { id, ...more }, all));
 }
 
-// Draws only what has changed, and keeps the focus and the scroll position of the plan.
+// Renders only if the content has changed, and keeps the focus and the scroll position of the seat map.
 function show(title, ...children) {
   const next = element('div', {}, element('h1', { id: title, tabindex: -1 }, say(title)), ...children);
   if (next.innerHTML === shown) return;
@@ -92,7 +92,7 @@ function show(title, ...children) {
   (document.getElementById(focused) ?? main.firstChild).focus({ preventScroll: true });
 }
 
-// Shows the user's step, and answers the milliseconds until the next look, if there is one.
+// Renders the user's current step, and returns the milliseconds until the next poll, if one is needed.
 async function look() {
   if (!me.sale) return start();
   if (me.order) return order();
@@ -151,7 +151,7 @@ async function choose() {
   const seats = item.seats.length ? plan(item, await ofSale('GET', `/items/${item.id}/seats`)) : [];
   const units = item.seats.length ? me.seats.length : 1;
   const place = async () => {
-    // The same id until it is answered, so that a second try after a lost answer is the same order.
+    // Keep the id until a response arrives, so that a retry does not place a second order.
     me.nextOrder ??= `order-${newId()}`;
     await ofSale('POST', '/orders', { id: me.nextOrder, itemId: item.id, userId: me.user, seats: me.seats }).catch((error) => {
       if (error.reason !== 'ALREADY_EXISTS') throw error;
@@ -170,7 +170,7 @@ async function choose() {
   return 1000;
 }
 
-// One block at a time: a hall may have 100,000 seats.
+// Renders one block at a time: a hall may have 100,000 seats.
 function plan(item, { blocks, seats }) {
   const block = blocks[me.block] ?? blocks[0];
   const limit = Math.min(item.userLimit, 10);

@@ -1,4 +1,4 @@
-// The words of the trial page. Names in capitals are reasons of refusals; {0} and {1} are filled in.
+// The texts of the trial page. Upper-case names are error reasons, and {0} and {1} are placeholders.
 
 export const TEXTS = {
   title: { en: 'Try a concert sale', ko: '콘서트 예매 체험' },

@@ -1,18 +1,18 @@
-//! What the pages say. One file per language; `{name}` stands for what [`fill`] puts there.
+//! The texts of the pages, with one file per language. [`fill`] replaces placeholders such as `{name}`.
 
 mod en;
 mod ko;
 
 use crate::Language;
 
-/// Every text has a name, and every language every text: the compiler sees to it.
+/// Defines a struct with one field per text, so that the compiler checks that every language has every text.
 macro_rules! texts {
     ($($(#[$doc:meta])* $key:ident,)+) => {
         /// The texts of one language.
         pub(crate) struct Texts { $($(#[$doc])* pub $key: &'static str,)+ }
 
         impl Texts {
-            /// All of them by name.
+            /// Returns all texts with their names.
             #[cfg(test)]
             fn all(&self) -> Vec<(&'static str, &'static str)> {
                 vec![$((stringify!($key), self.$key),)+]
@@ -22,7 +22,7 @@ macro_rules! texts {
 }
 
 texts! {
-    /// The language's own name, and Open Graph's name for it.
+    /// The language's own name, and its Open Graph locale.
     language,
     locale,
 
@@ -34,7 +34,7 @@ texts! {
     preview_gift,
     preview_ended,
 
-    /// A gift that waits.
+    /// A gift that is not accepted yet.
     arrived,
     arrived_from,
     arrived_unnamed,
@@ -63,12 +63,12 @@ texts! {
     transfer_link,
     transfer_once,
 
-    /// How long there is.
+    /// The remaining time.
     days_left,
     one_day_left,
     last_day,
 
-    /// Passing it on.
+    /// Transfers.
     transfer,
     transfer_intro,
     name,
@@ -89,11 +89,11 @@ texts! {
     confirm_send,
     confirm_change,
 
-    /// The same page again.
+    /// Notices after a POST that had no effect.
     stale,
     unavailable_now,
 
-    /// A gift that is no more, or not yet.
+    /// A gift that has ended, or is not sent yet.
     not_yet,
     not_yet_text,
     used,
@@ -109,7 +109,7 @@ texts! {
     cancelled,
     cancelled_text,
 
-    /// No gift to show.
+    /// Error pages.
     not_found,
     not_found_text,
     bad_request,
@@ -119,12 +119,12 @@ texts! {
     unavailable,
     unavailable_text,
 
-    /// At the foot of every page with a gift.
+    /// The footer of every page that shows a gift.
     link_caution,
 }
 
 impl Texts {
-    /// Those of a language.
+    /// Returns the texts of a language.
     pub(crate) fn of(language: Language) -> &'static Self {
         match language {
             Language::Korean => &ko::TEXTS,
@@ -133,8 +133,8 @@ impl Texts {
     }
 }
 
-/// A text with `{name}` replaced by what `values` say. What is put in is not looked at again: a sender may well be
-/// called `{message}`.
+/// Replaces each `{name}` in a text with its value. Values are not scanned for placeholders, because a sender could be
+/// named `{message}`.
 pub(crate) fn fill(text: &str, values: &[(&str, &str)]) -> String {
     let mut filled = String::with_capacity(text.len());
     let mut rest = text;
@@ -148,7 +148,7 @@ pub(crate) fn fill(text: &str, values: &[(&str, &str)]) -> String {
     filled + rest
 }
 
-/// The first placeholder, with what is before and after it.
+/// Splits a text at its first placeholder, into the text before it, its name, and the text after it.
 fn placeholder(text: &str) -> Option<(&str, &str, &str)> {
     let (before, rest) = text.split_once('{')?;
     let (name, after) = rest.split_once('}')?;
@@ -185,7 +185,7 @@ mod tests {
         }
     }
 
-    /// A text that was copied and not translated: Hangul in the English file, or none in the Korean one.
+    /// Detects untranslated texts: Hangul in the English file, or none in the Korean one.
     #[test]
     fn texts_are_in_their_language() {
         let hangul = |text: &str| text.chars().any(|character| ('가'..='힣').contains(&character));

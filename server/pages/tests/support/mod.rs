@@ -1,8 +1,8 @@
-//! A small house of gifts, in memory, that serves every page over real HTTP: for the browser test, and for people who
-//! work on how the pages look (`cargo run -p bosingak-pages --example serve`).
+//! A fake gift server that serves every page over HTTP from memory. It is for the browser test, and for work on the
+//! design of the pages (`cargo run -p bosingak-pages --example serve`).
 //!
-//! It keeps the rules that whoever mounts the pages has to keep: GET changes nothing, a nonce counts once, 303 after
-//! a change.
+//! It keeps the same invariants as the real server: GET changes nothing, a nonce is valid once, and a change returns
+//! 303.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -22,12 +22,12 @@ use pages::{
 const NOW: i64 = 1_802_530_802_000;
 const DAY: i64 = 86_400_000;
 
-/// The numbers that the symbols on the pages have to say.
+/// A code of only digits. The bar code and the QR code must decode to it.
 pub const DIGITS: &str = "2602 1400 0912 3458";
-/// One with letters.
+/// A code with letters.
 pub const LETTERS: &str = "7QK3 M9XA 20BC 5TRW";
 
-/// The gifts, and what was done to them.
+/// The fake server's gifts, and a record of their changes.
 #[derive(Clone)]
 pub struct House(Arc<Mutex<Rooms>>);
 
@@ -39,17 +39,16 @@ struct Rooms {
 }
 
 impl House {
-    /// One gift in every state.
+    /// Creates one gift in every state.
     pub fn new() -> Self {
         Self(Arc::new(Mutex::new(Rooms { gifts: gifts(), nonces: BTreeSet::new(), made: 0, changes: Vec::new() })))
     }
 
-    /// What POSTs changed so far, in order.
+    /// Returns the changes that POSTs have made so far, in order.
     pub fn changes(&self) -> Vec<String> {
         self.rooms().changes.clone()
     }
 
-    /// Everything that is mounted.
     pub fn router(self) -> Router {
         Router::new()
             .route(paths::GIFT, get(show))
@@ -97,7 +96,7 @@ fn respond(page: Page) -> Response {
     response.body(Body::from(page.body)).unwrap()
 }
 
-/// Where everything is, for people.
+/// Serves a list of links to all pages.
 async fn index(State(house): State<House>) -> axum::response::Html<String> {
     let mut paths: Vec<&str> = house.rooms().gifts.keys().copied().collect();
     paths.extend(["accepted/transfer", "nobody", "busy", "down", "malformed"]);
@@ -163,7 +162,7 @@ async fn form(
     respond(write(&mut rooms, &token, language, &BTreeMap::new(), Vec::new()))
 }
 
-/// The form with what was typed.
+/// Renders the transfer form with the user's input.
 fn write(
     rooms: &mut Rooms,
     token: &str,

@@ -1,30 +1,26 @@
-//! What opens pages in a real browser: the scripts of `tests/browser` drive the system's Chromium.
+//! Runs the scripts in `tests/browser`, which drive the system's Chromium.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A directory with the `node_modules` of `tests/browser`, or `skip` where no browser can be had.
+/// The variable that names the directory with the `node_modules` of `tests/browser`. `skip` skips the browser tests.
 const WHERE: &str = "BOSINGAK_BROWSER";
 
-/// Node, Chromium, and what drives one from the other.
+/// The locations of Chromium and of the Node modules that drive it.
 pub struct Tools {
     modules: PathBuf,
     chromium: PathBuf,
 }
 
 impl Tools {
-    /// `None` after saying so where the environment says that they cannot be had.
-    ///
-    /// # Panics
-    ///
-    /// If one is nowhere and nobody said that this is all right.
+    /// Finds the tools, and panics if one is missing. If the variable is `skip`, prints a note and returns `None`.
     pub fn find() -> Option<Self> {
         let said = std::env::var_os(WHERE);
         if said.as_deref().is_some_and(|said| said == "skip") {
             eprintln!("skipped: {WHERE}=skip, so no page was opened in a browser");
             return None;
         }
-        // Where ./dev puts them, beside the target directory: this test is target/debug/deps/browser-….
+        // ./dev installs them in `browser` next to the target directory. This test is target/debug/deps/browser-….
         let beside = || std::env::current_exe().ok()?.ancestors().nth(4).map(|target| target.join("browser"));
         let modules = said.map(PathBuf::from).or_else(beside).filter(|dir| dir.join("node_modules/axe-core").is_dir());
         let missing = |what: &str| -> ! {
@@ -42,11 +38,7 @@ impl Tools {
         })
     }
 
-    /// Runs a script of `tests/browser`, to its last check.
-    ///
-    /// # Panics
-    ///
-    /// If a check fails, with what the script said.
+    /// Runs a script of `tests/browser`. Panics with the script's output if a check fails.
     pub fn run(&self, script: &str, arguments: &[String]) {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/browser").join(script);
         let output = Command::new("node")
@@ -58,7 +50,7 @@ impl Tools {
             .unwrap();
         let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
         assert!(output.status.success(), "{}\n{out}\n{err}", output.status);
-        // A script that ended early would have been content with less.
+        // A script that exits early must not count as a pass.
         assert!(out.trim_end().ends_with("every page, every check"), "{out}\n{err}");
     }
 }

@@ -1,4 +1,4 @@
-//! A gift to start from.
+//! A sample gift for tests.
 
 use pages::{GiftState, GiftView, Language, ProductView};
 
@@ -23,7 +23,7 @@ pub fn with(state: GiftState) -> GiftView {
         base: pages::paths::BASE.into(),
         language: Language::Korean,
         zone: "Asia/Seoul".into(),
-        // 30 days before.
+        // 30 days before the expiry.
         now: EXPIRES_AT - 30 * 86_400_000,
         product: product(),
         sender_name: "김민지".into(),
