@@ -1,8 +1,8 @@
-//! Phone numbers, e-mail addresses and languages. Whether a channel can use the result is the domain's to say.
+//! Phone numbers, e-mail addresses and languages. The domain crate decides whether a channel can use the result.
 
 use crate::text::plain;
 
-/// A phone number with its country and nothing between the digits. Without a country it is Korean. Empty stays empty.
+/// Normalizes a phone number to `+` and digits. A number without a country code is Korean. Empty input stays empty.
 pub fn phone(given: &str) -> Option<String> {
     let given = plain(given);
     if given.is_empty() {
@@ -10,11 +10,11 @@ pub fn phone(given: &str) -> Option<String> {
     }
     let number = given.trim_start_matches("tel:").replace([' ', '-', '.', '(', ')'], "");
     let digits = match number.strip_prefix('+') {
-        // Many write +82 010… for +82 10….
+        // People often write +82 010… for +82 10….
         Some(digits) => digits.strip_prefix("820").map_or_else(|| digits.to_owned(), |rest| format!("82{rest}")),
         None => {
             let national = number.strip_prefix('0').filter(|rest| !rest.starts_with('0'))?;
-            // Virtual numbers, such as 0507, may have a digit more than all others.
+            // Virtual numbers, such as 0507, may be one digit longer than other numbers.
             let longest = if national.starts_with("50") { 11 } else { 10 };
             (8..=longest).contains(&national.len()).then(|| format!("82{national}"))?
         }
@@ -22,7 +22,8 @@ pub fn phone(given: &str) -> Option<String> {
     digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| format!("+{digits}"))
 }
 
-/// As [`phone`], of a cell in a spreadsheet. It may have taken a Korean mobile number for a quantity, and dropped the 0 or the plus.
+/// Like [`phone`], for a spreadsheet cell. It restores the leading 0 or + of a Korean mobile number that the
+/// spreadsheet treated as a numeric value.
 pub fn phone_in_cell(given: &str) -> Option<String> {
     let given = plain(given);
     let given = given.trim_start_matches('\'');
@@ -34,14 +35,15 @@ pub fn phone_in_cell(given: &str) -> Option<String> {
     })
 }
 
-/// An e-mail address without what was copied with it. `None` if a dot is doubled or at an end, which is a typing error. Empty stays empty.
+/// Normalizes an e-mail address, and removes `mailto:`. Returns `None` for a doubled, leading or trailing dot, which is
+/// a typing error. Empty input stays empty.
 pub fn email(given: &str) -> Option<String> {
     let given = plain(given);
     let address = given.strip_prefix("mailto:").unwrap_or(&given);
     (given.is_empty() || !address.split(['.', '@']).any(str::is_empty)).then(|| address.to_owned())
 }
 
-/// The language of a tag or a locale: `ko` of `ko-KR` and of `ko_KR.UTF-8`.
+/// Returns the language of a tag or a locale: `ko` for `ko-KR` and for `ko_KR.UTF-8`.
 pub fn language(given: &str) -> String {
     plain(given).split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase()
 }

@@ -1,4 +1,4 @@
-//! Days and times of day as people and spreadsheets write them. What can be read in two ways is refused.
+//! Dates and times of day in the formats that people and spreadsheets use. Ambiguous input is rejected.
 
 use jiff::SignedDuration;
 use jiff::civil::{Date, date};
@@ -19,7 +19,7 @@ const MONTHS: [&str; 12] = [
     "november",
     "december",
 ];
-/// From Monday.
+/// Starts with Monday.
 const WEEKDAYS: [(&str, &str); 7] = [
     ("monday", "월요일"),
     ("tuesday", "화요일"),
@@ -29,11 +29,11 @@ const WEEKDAYS: [(&str, &str); 7] = [
     ("saturday", "토요일"),
     ("sunday", "일요일"),
 ];
-/// The numbers that spreadsheets give to the days from 2000 to 2099.
+/// The spreadsheet serial numbers of the dates from 2000 to 2099.
 const SERIALS: std::ops::Range<f64> = 36_526.0..73_051.0;
 const DAY_SECONDS: f64 = 86_400.0;
 
-/// The order of year, month and day, for dates that do not show it.
+/// The order of year, month and day, for dates in which it is ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Order {
     /// `27.02.14`.
@@ -44,23 +44,21 @@ pub enum Order {
     MonthDayYear,
 }
 
-/// Why a text is no date.
+/// The reason why a text is not a valid date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Error {
-    /// It has no known form, or names a day or time that does not exist.
+    /// The format is unknown, or the date or time does not exist.
     Unreadable,
-    /// Its meaning depends on the [`Order`].
+    /// The meaning depends on the [`Order`].
     Ambiguous,
-    /// It names a weekday that the day is not.
+    /// The weekday does not match the date.
     Weekday,
 }
 
-/// A day, and the time since its midnight if one is given: `2027-02-14 9:30`, `2027. 2. 14. (일) 오후 3시`, `14 Feb 2027 3:30 PM`, `20270214`,
-/// or a spreadsheet's number such as `46432.5`.
+/// Parses a date, and returns it with the time since midnight if one is given.
 ///
-/// # Errors
-///
-/// See [`Error`].
+/// Examples: `2027-02-14 9:30`, `2027. 2. 14. (일) 오후 3시`, `14 Feb 2027 3:30 PM`, `20270214`, and a spreadsheet
+/// serial number such as `46432.5`.
 pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<SignedDuration>), Error> {
     let text = lower(given);
     if let Some(serial) = decimal(&text).filter(|serial| SERIALS.contains(serial)) {
@@ -81,10 +79,11 @@ pub fn day_and_time(given: &str, order: Option<Order>) -> Result<(Date, Option<S
     }
 }
 
-/// The time since midnight: `9:30`, `09:30:00`, `3 PM`, `오후 3시 30분`, `24:00`, or a spreadsheet's part of a day such as `0.375`.
+/// Parses a time of day into the time since midnight: `9:30`, `09:30:00`, `3 PM`, `오후 3시 30분`, `24:00`, or a
+/// spreadsheet's fraction of a day such as `0.375`.
 pub fn time_of_day(given: &str) -> Option<SignedDuration> {
     let text = lower(given);
-    // With two digits it may be 0.30 for half past midnight.
+    // A value with two decimals is ambiguous: 0.30 may mean half past midnight.
     let is_part = |part: &f64| *part < 1.0 && (text.len() != 4 || ["0.25", "0.75"].contains(&text.as_str()));
     decimal(&text).filter(is_part).map(part_of_day).or_else(|| clock(&text))
 }
@@ -98,12 +97,13 @@ fn decimal(text: &str) -> Option<f64> {
     text.replace(',', ".").parse().ok().filter(|_| is_plain)
 }
 
-/// To the second. Spreadsheets save five digits or more, which can be off by half a second.
+/// Converts a fraction of a day, rounded to a second. Spreadsheets save at least five digits, which can be off by half
+/// a second.
 fn part_of_day(part: f64) -> SignedDuration {
     SignedDuration::from_secs((part * DAY_SECONDS).round() as i64)
 }
 
-/// The next run of digits, or of letters.
+/// Consumes and returns the next run of digits or letters.
 fn take<'a>(rest: &mut &'a str) -> &'a str {
     let text = rest.trim_start_matches([' ', '.', ',', '/', '-', '(', ')', '년']);
     let is_number = text.starts_with(|c: char| c.is_ascii_digit());
@@ -116,7 +116,7 @@ fn take<'a>(rest: &mut &'a str) -> &'a str {
 fn take_weekday(rest: &mut &str) -> Option<usize> {
     let mut after = *rest;
     let word = take(&mut after);
-    // Three bytes are three Latin letters, or one syllable.
+    // Three bytes are three Latin letters, or one Hangul syllable.
     let found =
         WEEKDAYS.iter().position(|(en, ko)| word.len() >= 3 && (en.starts_with(word) || ko.starts_with(word)))?;
     *rest = after.trim_start_matches(')');
@@ -181,7 +181,7 @@ fn day_of([year, month, day]: [&str; 3]) -> Result<Date, Error> {
     found().ok_or(Error::Unreadable)
 }
 
-/// A time of day in lower case.
+/// Parses a time of day from lower-case text.
 fn clock(text: &str) -> Option<SignedDuration> {
     let halves = [("오전", 0), ("오후", 12), ("am", 0), ("pm", 12), ("a.m.", 0), ("p.m.", 12)];
     let without = |(word, half)| Some((text.strip_prefix(word).or_else(|| text.strip_suffix(word))?, Some(half)));

@@ -1,4 +1,4 @@
-//! Text files as people save them: UTF-8, UTF-16 with a byte order mark, or CP949 from a Korean Windows.
+//! Text files in UTF-8, UTF-16 with a byte order mark, or CP949 (the Korean Windows encoding).
 
 use std::borrow::Cow;
 use std::io;
@@ -8,20 +8,12 @@ use encoding_rs::{EUC_KR, Encoding, UTF_8};
 
 use crate::text::{is_blank, is_noise, line_feeds};
 
-/// The text of a file, as [`decode`] finds it.
-///
-/// # Errors
-///
-/// It cannot be read, or is no text.
+/// Reads a text file and decodes it with [`decode`].
 pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     decode(&std::fs::read(path)?)
 }
 
-/// The text in the bytes of a file, with LF for line ends.
-///
-/// # Errors
-///
-/// It is in another encoding, or no text.
+/// Decodes the bytes of a text file, and converts its line endings to LF. Fails for other encodings and binary data.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
     let text = in_charset(bytes, "cp949").filter(|text| !text.contains('\0'));
     let wrong = || {
@@ -30,11 +22,11 @@ pub fn decode(bytes: &[u8]) -> io::Result<String> {
     text.map(|text| line_feeds(&text)).ok_or_else(wrong)
 }
 
-/// Text by its byte order mark, or else as UTF-8, or else in the named character set. The name comes last because libraries send their default
-/// with any bytes.
+/// Decodes text by its byte order mark, or else as UTF-8, or else in `charset`. The named charset comes last because
+/// HTTP libraries declare their default charset regardless of the bytes.
 pub fn in_charset<'a>(bytes: &'a [u8], charset: &str) -> Option<Cow<'a, str>> {
     let is_korean = ["cp949", "ms949"].iter().any(|name| name.eq_ignore_ascii_case(charset));
-    // A set of single bytes would take any bytes, and garble them.
+    // A single-byte charset would accept any bytes and garble them.
     let named = if is_korean {
         Some(EUC_KR)
     } else {
@@ -44,17 +36,14 @@ pub fn in_charset<'a>(bytes: &'a [u8], charset: &str) -> Option<Cow<'a, str>> {
     tries.find(|(_, _, is_malformed)| !is_malformed).map(|(text, ..)| text)
 }
 
-/// Parses JSON or TOML. If that fails, parses it again with spaces for the blanks that web pages leave in copied text, outside of quotes.
-///
-/// # Errors
-///
-/// The second error of the parser.
+/// Parses JSON or TOML. If that fails, replaces the unusual spaces of text copied from web pages with ASCII spaces,
+/// except inside quotes, and returns the result of parsing again.
 pub fn parse<T, E>(text: &str, parser: impl Fn(&str) -> Result<T, E>) -> Result<T, E> {
     parser(text).or_else(|_| parser(&plain_blanks(text)))
 }
 
 fn plain_blanks(text: &str) -> String {
-    // What ends the string or the comment that has begun.
+    // The character that ends the current string or comment.
     let (mut end, mut is_escaped) = (None, false);
     let each = |c: char| {
         match (end, c) {

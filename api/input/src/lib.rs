@@ -1,6 +1,20 @@
-//! Input as people type, copy and save it, brought into one form. The server, its pages, the command line and executors share this crate.
+//! Parsing and normalization of text that people type, paste or save in files. The server, its pages, the command line
+//! and executors share this crate.
 //!
-//! Input is changed only where it has one meaning. Apply never calls this crate: its Unicode and zone tables change from build to build.
+//! # Invariants
+//!
+//! - Input is normalized only if it has a single meaning. Ambiguous input is rejected, never guessed.
+//! - Normalizing text a second time changes nothing, because a forwarded call is normalized again.
+//! - The state machine never calls this crate. Its Unicode and time zone tables differ between builds, so replicas
+//!   would diverge.
+//!
+//! # Modules, in reading order
+//!
+//! - [`text`]: Unicode normalization and character counts, which most other modules build on.
+//! - [`number`], [`contact`], [`mod@link`]: amounts, phone numbers, e-mail addresses and gift links.
+//! - [`time`], [`duration`]: the strict time formats of the API.
+//! - [`date_formats`]: the many date formats of spreadsheets, for imports.
+//! - [`mod@file`]: text encodings.
 
 pub mod contact;
 pub mod date_formats;

@@ -1,8 +1,8 @@
-//! Links as they are copied out of a chat.
+//! Links that are copied from a chat message.
 
 use crate::text::plain;
 
-/// The last part of a link, without its query and without the punctuation or Korean words that stood around it.
+/// Returns the last path segment of a link, without its query and without surrounding punctuation or Korean words.
 pub fn token(given: &str) -> String {
     let is_foreign = |c: char| !c.is_ascii_alphanumeric() && !matches!(c, '-' | '_');
     let given = plain(given);

@@ -1,4 +1,4 @@
-//! Moments, local times and zones.
+//! Timestamps, local times and time zones.
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
@@ -6,40 +6,41 @@ use jiff::tz::{TimeZone, TimeZoneDatabase};
 
 use crate::text::plain;
 
-/// Where people are who do not say so.
+/// The default time zone.
 pub const HOME: &str = "Asia/Seoul";
 
-/// A moment in RFC 3339.
+/// Parses an RFC 3339 timestamp.
 pub fn moment(given: &str) -> Option<Timestamp> {
     plain(given).parse().ok()
 }
 
-/// A moment from a query string, where the plus of its offset has become a blank.
+/// Restores the `+` of a timestamp's offset, which decoding a query string turns into a space. Other text is returned
+/// unchanged.
 pub fn with_plus(given: String) -> String {
     let mended = given.rsplit_once(' ').map(|(time, offset)| format!("{time}+{offset}"));
     mended.filter(|mended| moment(mended).is_some()).unwrap_or(given)
 }
 
-/// A day, written as 2027-02-14.
+/// Parses a date in the format 2027-02-14.
 pub fn day(given: &str) -> Option<Date> {
     let given = plain(given);
     given.parse().ok().filter(|day: &Date| day.to_string() == given)
 }
 
-/// A day and a time without an offset, with a `T` or a blank between them. 24:00 is the end of the day.
+/// Parses a date and a time without an offset, separated by `T` or a space. 24:00 means the end of the day.
 pub fn date_time(given: &str) -> Option<DateTime> {
     let given = plain(given);
     let (date, time) = given.split_once(['T', ' '])?;
     if matches!(time, "24:00" | "24:00:00") {
         return Some(day(date)?.tomorrow().ok()?.into());
     }
-    // jiff also takes an hour alone and an offset, whose meaning here would be a guess.
+    // jiff also accepts a bare hour or an offset, which would be ambiguous here.
     let is_plain = time.contains(':') && time.bytes().all(|byte| byte.is_ascii_digit() || b":.".contains(&byte));
     Some(day(date)?.to_datetime(time.parse().ok().filter(|_| is_plain)?))
 }
 
-/// Splits `2027-02-14 09:00 Asia/Seoul` or `2027-02-14T09:00[Asia/Seoul]` into a text for [`date_time`] and a zone, which may be empty.
-/// A day alone is its first minute.
+/// Splits `2027-02-14 09:00 Asia/Seoul` or `2027-02-14T09:00[Asia/Seoul]` into a text for [`date_time`] and a zone,
+/// which may be empty. A date without a time means 00:00.
 pub fn local(given: &str) -> Option<(String, String)> {
     let given = plain(given);
     let bracketed = given.strip_suffix(']').and_then(|text| text.split_once('['));
@@ -49,7 +50,8 @@ pub fn local(given: &str) -> Option<(String, String)> {
     date_time(&time).map(|_| (time, zone.trim().to_owned()))
 }
 
-/// A zone of the built-in data, which has old names too. The system's data may be older, and is asked only for other names.
+/// Looks up a time zone in the bundled database, which includes obsolete names. The system's database may be older, so
+/// it is only a fallback.
 pub fn zone(name: &str) -> Option<TimeZone> {
     TimeZoneDatabase::bundled().get(name).or_else(|_| TimeZone::get(name)).ok().filter(|zone| !zone.is_unknown())
 }

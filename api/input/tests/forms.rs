@@ -1,4 +1,4 @@
-//! Forms of input, and what each is read as. The server's tests have those that reach a call.
+//! Tests of the accepted input formats. The server's tests cover input that arrives in calls.
 
 use input::{contact, date_formats, file, link, number, text, time};
 use proptest::prelude::*;
@@ -156,7 +156,7 @@ fn a_time_is_never_guessed() {
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: prop::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
-    /// An answer may be sent back, and a call is read again by the node that it is passed on to.
+    /// A response may be sent back in a request, and a forwarded call is normalized again.
     #[test]
     fn a_second_reading_changes_nothing(given in "(.|[ \r\n\u{200b}\u{200d}\u{3164}\u{301}\u{1100}\u{1161}a/.]){0,12}") {
         for read in [text::line, text::lines, text::plain] {

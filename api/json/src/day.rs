@@ -1,14 +1,11 @@
-//! A moment that people say as a day: `{"date": "2027-02-14", "time": "09:30"}` in place of a local time.
+//! The shorthand `{"date": "2027-02-14", "time": "09:30"}` for a local time.
 
 use serde_json::{Map, Value, json};
 
 use crate::Wrong;
 
-/// The same object with a local time instead of a day. A day alone stays one: it is its midnight.
-///
-/// # Errors
-///
-/// It is no day or no time, or another moment is there too.
+/// Replaces `date` and `time` in an object with a local time. A date without a time means its midnight. Fails if either
+/// is invalid, or if the object also has another kind of time.
 pub(crate) fn as_local_time(path: &str, mut object: Map<String, Value>) -> Result<Map<String, Value>, Wrong> {
     let mut take = |name: &str| object.remove(name).filter(|value| !value.is_null());
     let (date, time) = (take("date"), take("time"));

@@ -1,4 +1,5 @@
-//! How fields are in JSON over HTTP, where that is not ProtoJSON: the option `bosingak.call.v1.json` of their .proto file.
+//! The differences between the JSON of the HTTP API and ProtoJSON, which the field option `bosingak.call.v1.json`
+//! declares.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -8,24 +9,24 @@ use serde_json::{Number, Value};
 
 use crate::POOL;
 
-/// What is said of a field.
+/// The JSON options of a field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Form {
-    /// Its name; empty: that of ProtoJSON.
+    /// The field's name in JSON. Empty means its ProtoJSON name.
     pub name: String,
-    /// A number, also with 64 bits.
+    /// A 64-bit integer is written as a number instead of a string.
     pub number: bool,
-    /// Requests have to say it.
+    /// Requests must include the field.
     pub required: bool,
-    /// Requests may say a day and a time in place of a local time.
+    /// Requests may give a date and a time instead of a local time.
     pub day: bool,
-    /// Bytes that are mostly text: they can be said and are answered as text, too.
+    /// The bytes are usually text, so requests and responses may also have them as a string.
     pub text: bool,
-    /// A written 0 or empty list becomes [`proto::NONE`].
+    /// A 0 or an empty list in JSON becomes [`proto::NONE`].
     pub none: bool,
 }
 
-/// Of fields that have the option, by their full names.
+/// The options of all fields that have them, by full field name.
 static FORMS: LazyLock<HashMap<String, Form>> = LazyLock::new(|| {
     let Some(option) = POOL.get_extension_by_name("bosingak.call.v1.json") else { return HashMap::new() };
     let fields = POOL.all_messages().flat_map(|message| message.fields().collect::<Vec<_>>());
@@ -50,25 +51,25 @@ fn read(said: &DynamicMessage) -> Form {
     }
 }
 
-/// What is said of this field.
+/// Returns the JSON options of a field.
 pub fn form(field: &FieldDescriptor) -> &'static Form {
     static NOTHING: LazyLock<Form> = LazyLock::new(Form::default);
     FORMS.get(field.full_name()).unwrap_or(&NOTHING)
 }
 
-/// What a field is called.
+/// Returns the name of a field in the HTTP API.
 pub fn name(field: &FieldDescriptor) -> String {
     let name = form(field).name.as_str();
     if name.is_empty() { field.json_name().to_owned() } else { name.to_owned() }
 }
 
-/// The field that is called so: here, in ProtoJSON, or in the .proto file.
+/// Finds a field by its name in the HTTP API, in ProtoJSON, or in the .proto file.
 pub fn called(message: &MessageDescriptor, given: &str) -> Option<FieldDescriptor> {
     let by_form = || message.fields().find(|field| form(field).name == given);
     message.get_field_by_json_name(given).or_else(|| message.get_field_by_name(given)).or_else(by_form)
 }
 
-/// Makes "none" mean "not set", as the first release reads it: its nodes refuse [`proto::NONE`].
+/// Replaces "none" with "not set", for nodes of the first release, which reject [`proto::NONE`].
 pub fn unset_nones(message: &mut DynamicMessage) {
     for (field, value) in message.fields_mut() {
         match value {
@@ -80,7 +81,7 @@ pub fn unset_nones(message: &mut DynamicMessage) {
     }
 }
 
-/// Changes ProtoJSON to what HTTP answers.
+/// Converts the ProtoJSON of a message into the JSON of the HTTP API.
 pub(crate) fn shape(message: &DynamicMessage, json: &mut Value) {
     let Value::Object(object) = json else { return };
     for (field, value) in message.fields() {

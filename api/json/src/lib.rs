@@ -1,7 +1,20 @@
-//! Messages of the public protocol in JSON, for HTTP and the command line.
+//! Conversion between protocol messages and JSON, for the HTTP API and the command line.
 //!
-//! What is written is ProtoJSON, with fields at their default; over HTTP some fields are written otherwise ([`form`]). What is read is that and what people write: moments with their zone, lengths of
-//! time as `5m`, enums by their short names. `docs/reference/http.md` says it to users.
+//! The output is ProtoJSON, including fields with default values. In HTTP responses, some fields have another [`Form`].
+//! The input may also use local times with a zone, durations such as `5m`, and short enum names.
+//! `docs/reference/http.md` describes the format for users.
+//!
+//! # Invariants
+//!
+//! - Conversion is driven by the protocol's descriptors ([`POOL`]), so a new message needs no code here.
+//! - Unknown fields are rejected. An error gives the path of the field and the expected value.
+//!
+//! # Modules, in reading order
+//!
+//! - `syntax`: parses text into a JSON object.
+//! - `reader`: converts an object into a message.
+//! - `text`, `day`: timestamps, durations, enum names and dates.
+//! - `form`: the per-field differences from ProtoJSON.
 
 mod day;
 mod form;
@@ -21,82 +34,57 @@ pub use reader::{read, scalar};
 pub use syntax::object;
 pub use text::{find_name, length, moment};
 
-/// The protocol's own description of its messages.
+/// The descriptors of all protocol messages.
 pub static POOL: LazyLock<DescriptorPool> =
     LazyLock::new(|| DescriptorPool::decode(proto::DESCRIPTORS).expect("the descriptors are made by the build"));
 
-/// What is wrong with a value.
+/// A value that cannot be converted.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field}{}{expected}", if field.is_empty() { "" } else { ": " })]
 pub struct Wrong {
-    /// Path of the field, such as `items[0].stock`; empty: the whole.
+    /// The path of the field, such as `items[0].stock`. Empty for the whole message.
     pub field: String,
-    /// What was expected, and what was found.
+    /// A description of the expected value and the actual one.
     pub expected: String,
 }
 
 impl Wrong {
-    /// About this field.
     pub fn field(field: impl Into<String>, expected: impl Into<String>) -> Wrong {
         Wrong { field: field.into(), expected: expected.into() }
     }
 }
 
-/// The description of a message, by its full name.
-///
-/// # Errors
-///
-/// There is no such message.
+/// Returns the descriptor of a message, given its full name.
 pub fn describe(name: &str) -> Result<MessageDescriptor, Wrong> {
     POOL.get_message_by_name(name).ok_or_else(|| Wrong::field("", format!("{name} is no message of the protocol")))
 }
 
-/// The message in an object.
-///
-/// # Errors
-///
-/// A field is not known, or has another value than it can have.
+/// Converts a JSON object into a message. Fails on an unknown field or an invalid value.
 pub fn message<M: Name + Default>(object: Map<String, Value>) -> Result<M, Wrong> {
     let read = read(describe(&M::full_name())?, object)?;
     read.transcode_to().map_err(|error| Wrong::field("", error.to_string()))
 }
 
-/// A message as it is written.
-///
-/// # Errors
-///
-/// It is no message of the protocol.
+/// Converts a protocol message into ProtoJSON.
 pub fn value<M: Name>(message: &M) -> Result<Value, Wrong> {
     let read = DynamicMessage::decode(describe(&M::full_name())?, message.encode_to_vec().as_slice());
     written(&read.map_err(|error| Wrong::field("", error.to_string()))?)
 }
 
-/// As [`value`], of a message that is known by its description.
-///
-/// # Errors
-///
-/// It holds what has no form in JSON.
+/// Like [`value`], for a dynamic message. Fails if a value has no JSON representation.
 pub fn written(message: &DynamicMessage) -> Result<Value, Wrong> {
     let options = SerializeOptions::new().skip_default_fields(false);
     let written = message.serialize_with_options(serde_json::value::Serializer, &options);
     written.map_err(|error| Wrong::field("", error.to_string()))
 }
 
-/// A message as HTTP answers it.
-///
-/// # Errors
-///
-/// It is no message of the protocol.
+/// Converts a protocol message into the JSON of an HTTP response.
 pub fn answer<M: Name>(message: &M) -> Result<Value, Wrong> {
     let read = DynamicMessage::decode(describe(&M::full_name())?, message.encode_to_vec().as_slice());
     answered(&read.map_err(|error| Wrong::field("", error.to_string()))?)
 }
 
-/// As [`answer`], of a message that is known by its description.
-///
-/// # Errors
-///
-/// It holds what has no form in JSON.
+/// Like [`answer`], for a dynamic message. Fails if a value has no JSON representation.
 pub fn answered(message: &DynamicMessage) -> Result<Value, Wrong> {
     let mut json = written(message)?;
     form::shape(message, &mut json);

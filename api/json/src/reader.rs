@@ -1,4 +1,4 @@
-//! Reads messages. What is wrong is said with the path of the field and what was expected.
+//! Converts JSON into messages. An error gives the path of the field and the expected value.
 
 use std::collections::BTreeSet;
 
@@ -12,20 +12,16 @@ use crate::text::{find_name, length, moment};
 use crate::{Wrong, day};
 use proto::v1::LocalTime;
 
-/// Where a moment may be a local time.
+/// The expected value of a timestamp field that also accepts a local time.
 const MOMENT_OR_LOCAL: &str =
     "a moment such as \"2027-02-13T15:00:00Z\", or a local time with its zone such as \"2027-02-14T00:00 Asia/Seoul\"";
 
-/// The message in an object.
-///
-/// # Errors
-///
-/// A field is not known, or is no such value.
+/// Converts a JSON object into a dynamic message. Fails on an unknown field or an invalid value.
 pub fn read(descriptor: MessageDescriptor, object: Map<String, Value>) -> Result<DynamicMessage, Wrong> {
     message(descriptor, object, "")
 }
 
-/// A value in text, as queries have it.
+/// Parses the value of a field from text, such as a query parameter.
 pub fn scalar(field: &FieldDescriptor, path: &str, text: String) -> Result<Field, Wrong> {
     let text = if field.kind() == Kind::String { text } else { input::time::with_plus(text) };
     single(field, path, Value::String(text))
@@ -38,7 +34,7 @@ fn message(descriptor: MessageDescriptor, object: Map<String, Value>, within: &s
         let path = join(within, &name);
         if let Some((field, bytes)) = bytes_in(&descriptor, &name, &path, &value)? {
             let Some(bytes) = bytes else { continue };
-            // Answers have the same bytes twice, and may be sent back.
+            // A response has the same bytes in two fields, and may be sent back as a request.
             if !given.insert(field.name().to_owned()) && *read.get_field(&field) != bytes {
                 let name = field.json_name();
                 return Err(Wrong::field(name, format!("expected one of {name}, {name}Text, {name}Json, got more")));
@@ -84,7 +80,8 @@ fn message(descriptor: MessageDescriptor, object: Map<String, Value>, within: &s
     }
 }
 
-/// The field for bytes that are said in base64, as text, or as any JSON, which is stored without spaces; and the bytes, unless they are null.
+/// Reads a bytes field that is given as base64, as text (suffix `Text`), or as any JSON value (suffix `Json`), which is
+/// stored compactly. Returns the field, and its bytes unless the value is null. Returns `None` for other fields.
 fn bytes_in(
     descriptor: &MessageDescriptor,
     name: &str,
@@ -108,7 +105,7 @@ fn join(path: &str, name: &str) -> String {
     if path.is_empty() { name.to_owned() } else { format!("{path}.{name}") }
 }
 
-/// What a field that is missing should have.
+/// Describes the expected value of a missing field.
 fn kind_of(field: &FieldDescriptor) -> &'static str {
     if field.kind() == Kind::Bool { "true or false" } else { "a value" }
 }
@@ -147,7 +144,7 @@ fn single(field: &FieldDescriptor, path: &str, value: Value) -> Result<Field, Wr
         },
         Kind::String => of_text("text", |text| Some(Field::String(text.to_owned()))),
         Kind::Bytes => of_text("base64", |text| {
-            // Both alphabets, with padding or without, and in lines as `base64` prints it.
+            // Accept both alphabets, optional padding, and the line breaks that `base64` prints.
             let text = text.replace('-', "+").replace('_', "/").replace(['\r', '\n'], "");
             Some(Field::Bytes(STANDARD_NO_PAD.decode(text.trim_end_matches('=')).ok()?.into()))
         }),
@@ -184,15 +181,15 @@ fn single(field: &FieldDescriptor, path: &str, value: Value) -> Result<Field, Wr
                 message(inner, object, path).map(Field::Message)
             }
         },
-        // None of ours has such a field.
+        // No request has a field of another kind.
         kind => Err(Wrong::field(path, format!("no value of kind {kind:?} can be read"))),
     }
 }
 
-/// A whole number, which may be in text or have a fraction of zero.
+/// Reads a whole number, which may be a string or have a fraction of zero.
 fn number(field: &FieldDescriptor, path: &str, value: &Value, max: u64) -> Result<u64, Wrong> {
     let form = form::form(field);
-    // A larger one may have been rounded.
+    // A larger float may have been rounded.
     let is_whole = |number: &f64| number.fract() == 0.0 && (0.0..1e15).contains(number);
     let number = match value {
         Value::String(text) if form.number => input::number::won(text),
@@ -207,7 +204,7 @@ fn number(field: &FieldDescriptor, path: &str, value: &Value, max: u64) -> Resul
     }
 }
 
-/// PHP writes an empty object as `[]`.
+/// Reads an object. Also accepts `[]`, which PHP writes for an empty object.
 fn object(path: &str, value: Value) -> Result<Map<String, Value>, Wrong> {
     match value {
         Value::Object(object) => Ok(object),
@@ -216,7 +213,7 @@ fn object(path: &str, value: Value) -> Result<Map<String, Value>, Wrong> {
     }
 }
 
-/// Lua writes an empty list as `{}`.
+/// Reads a list. Also accepts `{}`, which Lua writes for an empty list.
 fn list(path: &str, value: Value) -> Result<Vec<Value>, Wrong> {
     match value {
         Value::Array(items) => Ok(items),
@@ -225,14 +222,14 @@ fn list(path: &str, value: Value) -> Result<Vec<Value>, Wrong> {
     }
 }
 
-/// The field for the local time that a moment may be instead, and what it is.
+/// Returns the `_local` field that is an alternative to a timestamp field, and its kind.
 fn local_sibling(descriptor: &MessageDescriptor, field: &FieldDescriptor) -> Option<(FieldDescriptor, Kind)> {
     let sibling = descriptor.get_field_by_name(&format!("{}_local", field.name()))?;
     let kind = sibling.kind();
     Some((sibling, kind))
 }
 
-/// `2027-02-14T00:00 Asia/Seoul`, also with brackets, and with a space before the time or without a time.
+/// Parses `2027-02-14T00:00 Asia/Seoul`. The zone may be in brackets, and the time may follow a space or be omitted.
 fn local_time(text: &str) -> Option<LocalTime> {
     let (date_time, time_zone) = input::time::local(text).filter(|(_, zone)| !zone.is_empty())?;
     Some(LocalTime { date_time, time_zone, ..LocalTime::default() })
@@ -241,7 +238,7 @@ fn local_time(text: &str) -> Option<LocalTime> {
 fn transcoded(kind: Kind, message: &impl prost::Message) -> DynamicMessage {
     let descriptor = kind.as_message().cloned().expect("a field for a message");
     let mut read = DynamicMessage::new(descriptor);
-    // Both are made of the same description.
+    // This cannot fail, because both types come from the same descriptor.
     let _ = read.transcode_from(message);
     read
 }

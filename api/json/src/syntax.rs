@@ -1,14 +1,10 @@
-//! From text to an object, with plain words for what is no JSON.
+//! Parses text into a JSON object, with clear messages for syntax errors.
 
 use serde_json::{Map, Value};
 
 use crate::Wrong;
 
-/// The object in a text. Nothing, `null` and `[]` are an empty one.
-///
-/// # Errors
-///
-/// It is no object in JSON.
+/// Parses a JSON object. Empty text, `null` and `[]` count as an empty object.
 pub fn object(text: &str) -> Result<Map<String, Value>, Wrong> {
     input::file::parse(text, |text| {
         let begins = text.trim();

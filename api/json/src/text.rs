@@ -1,8 +1,8 @@
-//! Moments, lengths of time and names, as people write them.
+//! Parsers for timestamps, durations and enum names.
 
 use prost_types::{Duration, Timestamp};
 
-/// A moment in RFC 3339.
+/// Parses an RFC 3339 timestamp.
 pub fn moment(text: &str) -> Option<Timestamp> {
     let moment = input::time::moment(text)?;
     let nanos = moment.as_nanosecond();
@@ -11,13 +11,13 @@ pub fn moment(text: &str) -> Option<Timestamp> {
     Some(Timestamp { seconds, nanos })
 }
 
-/// A length of time: `90s`, `0.250s`, `250ms`, `5m`, `1h30m`, `30d`, `2w`.
+/// Parses a duration: `90s`, `0.250s`, `250ms`, `5m`, `1h30m`, `30d`, `2w`.
 pub fn length(text: &str) -> Option<Duration> {
     input::duration::parse(text)?.try_into().ok()
 }
 
-/// The value of a name in any case, with or without what all names begin with: `PRIORITY_HIGH`, `HIGH`, `high`. The first text ends in
-/// `UNSPECIFIED`, and what is before that is the beginning of all.
+/// Finds an enum value by name, ignoring case, with or without the common prefix: `PRIORITY_HIGH`, `HIGH`, `high`. The
+/// first name in `texts` must be that prefix followed by `UNSPECIFIED`.
 pub fn find_name<T: Copy>(texts: &[(&str, T)], given: &str) -> Option<T> {
     let prefix = texts.first()?.0.strip_suffix("UNSPECIFIED")?;
     let given = input::text::plain(given).to_ascii_uppercase().replace('-', "_");

@@ -1,74 +1,73 @@
-//! Calls that are declared in their .proto file alone: what [`bosingak/call/v1/call.proto`] says about each.
+//! Metadata of the declared calls: the unary calls that have the option of [`bosingak/call/v1/call.proto`].
 //!
-//! [`bosingak/call/v1/call.proto`]: https://github.com/bosingak/bosingak/blob/main/api/proto/proto/bosingak/call/v1/call.proto
+//! [`bosingak/call/v1/call.proto`]:
+//! https://github.com/bosingak/bosingak/blob/main/api/proto/proto/bosingak/call/v1/call.proto
 
 /// A declared call.
 #[derive(Clone, Copy, Debug)]
 pub struct Call {
     /// `package.Service`.
     pub service: &'static str,
-    /// Name of the method.
+    /// The method name.
     pub name: &'static str,
     /// `/package.Service/Method`.
     pub path: &'static str,
-    /// Roles of the keys that may call it, beside operators and nodes.
+    /// The roles that may make the call, in addition to operators and nodes.
     pub roles: &'static [&'static str],
-    /// Of HTTP; empty: it is for gRPC alone.
+    /// The HTTP method. Empty if the call is available only over gRPC.
     pub verb: &'static str,
-    /// Path over HTTP, with fields of the request in braces.
+    /// The HTTP path, with request fields in braces.
     pub route: &'static str,
-    /// The field of the request that is the body: `*` for all that are not in the path; empty for none.
+    /// The request field that is the HTTP body. `*` means all fields that are not in the path, and empty means no body.
     pub body: &'static str,
-    /// The field of the response that is the answer over HTTP; empty: the response itself.
+    /// The response field that is the HTTP body. Empty means the whole response.
     pub response_body: &'static str,
-    /// The field of the request with the id of the record that it is about, if it is about one.
+    /// The request field that holds the id of the call's record, if it has one.
     pub record: &'static str,
-    /// The field of the request with the id of what is created, if something is.
+    /// The request field that holds the id of the created record, if the call creates one.
     pub creates: &'static str,
-    /// Over HTTP a line token stands for an API key.
+    /// Whether a line token is accepted instead of an API key over HTTP.
     pub line_token: bool,
-    /// What the OpenAPI description calls it; empty: the name of the method.
+    /// The operationId in the OpenAPI description. Empty means the method name in snake case.
     pub operation: &'static str,
-    /// Full name of the request.
+    /// The full name of the request message.
     pub request: &'static str,
-    /// Full name of the response.
+    /// The full name of the response message.
     pub response: &'static str,
 }
 
-/// Which node answers.
+/// The node that handles a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place<'a> {
     /// The leader of the partition of the record with this id.
     Record(&'a str),
-    /// The leader of the partition that this code says.
+    /// The leader of the partition encoded in this code.
     Code(&'a str),
-    /// The leader of the partition that this link says.
+    /// The leader of the partition encoded in this link.
     Link(&'a str),
-    /// The leader of partition 0, which keeps the settings of topics.
+    /// The leader of partition 0, which stores the topic settings.
     Settings,
-    /// Any.
+    /// Any node.
     Anywhere,
 }
 
 /// The request of a declared call.
 pub trait Request: prost::Message + Clone + Default + 'static {
-    /// What it is answered with.
     type Response: prost::Message + Default + 'static;
-    /// What is declared.
     const CALL: &'static Call;
-    /// The namespace, if the call is about one; empty means "default".
+    /// Returns the namespace field, if the request has one. Empty means "default".
     fn namespace(&mut self) -> Option<&mut String>;
-    /// Which node answers.
+    /// Returns the node that handles this request.
     fn place(&self) -> Place<'_>;
-    /// What makes a repeat the same request, when that is not an id of another kind.
+    /// Returns the `request_id` field, if this request uses it as its idempotency key.
     fn request_id(&mut self) -> Option<&mut String>;
-    /// The id of what is created, if it is drawn when it is left out.
+    /// Returns the id field of the created record, if an empty id is to be generated.
     fn drawn_id(&mut self) -> Option<&mut String>;
-    /// Whether it can be repeated after an unknown outcome. If not, the repeat would be refused.
+    /// Returns whether it is safe to retry the request after an unknown outcome.
     fn is_repeatable(&self) -> bool;
 }
 
-/// The record that a payment is with: the gift, or the sale of the order `SALE=ORDER`.
+/// Returns the id of the record that stores a payment: the gift, or the sale of the order `SALE=ORDER`.
 fn paid_for(payment: &str) -> &str {
     payment.split_once('=').map_or(payment, |(sale, _)| sale)
 }

@@ -1,7 +1,7 @@
-//! The codec of gRPC calls: protobuf, read from and written to one piece of memory.
+//! A protobuf codec for gRPC that encodes to, and decodes from, a contiguous buffer.
 //!
-//! tonic's own codec lets prost work on the buffers of the connection, which costs a call for each byte of a number. Lists of
-//! deliveries and outcomes are mostly numbers.
+//! tonic's own codec runs prost directly on the connection's buffers, which costs a function call for each byte of a
+//! varint. Lists of deliveries and outcomes consist mostly of varints.
 
 use std::marker::PhantomData;
 
@@ -10,7 +10,7 @@ use prost::Message;
 use tonic::Status;
 use tonic::codec::{self, DecodeBuf, EncodeBuf};
 
-/// Sends `Out` and receives `In`. The bytes and errors are those of tonic's codec.
+/// A codec that sends `Out` and receives `In`. Its bytes and errors are the same as those of tonic's codec.
 #[derive(Debug)]
 pub struct Codec<Out, In>(PhantomData<fn(Out) -> In>);
 

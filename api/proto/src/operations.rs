@@ -1,10 +1,10 @@
-//! Requests about triggers as operations of a Transact, and what servers and clients both ask about them.
+//! Helpers for trigger requests and Transact operations, shared by the server and clients.
 
 use crate::v1::operation::Operation as Kind;
 use crate::v1::{CancelRequest, IfExists, Operation, RescheduleRequest, RunNowRequest, ScheduleRequest};
 
 impl ScheduleRequest {
-    /// Whether it replaces or restarts a trigger with the same id. Only then does its `request_id` count.
+    /// Returns whether `if_exists` is REPLACE or RESTART. Only then is `request_id` used.
     pub fn replaces(&self) -> bool {
         matches!(self.if_exists(), IfExists::Replace | IfExists::Restart)
     }
@@ -16,7 +16,7 @@ impl ScheduleRequest {
 }
 
 impl Operation {
-    /// The id of its trigger; empty if it is of no kind.
+    /// Returns the id of the operation's trigger, or an empty string if no operation is set.
     pub fn id(&self) -> &str {
         match &self.operation {
             Some(Kind::Schedule(request)) => &request.id,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Connector, Error, Pem};
 
-/// All that a caller needs to reach a cluster: addresses, CA, certificate and API key, from one TOML file.
+/// The contents of an access file: the addresses, CA, certificate and API key that a client needs, in TOML.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Access {
@@ -21,12 +21,12 @@ pub struct Access {
 }
 
 impl Access {
-    /// Reads a file. The error names the file and the field, and quotes no secret.
+    /// Reads an access file. An error names the file and the field, and never quotes a secret.
     pub fn read(path: impl AsRef<Path>) -> Result<Access, Error> {
         let file = path.as_ref().display().to_string();
         let text = input::file::read(path).map_err(|error| Error::new(&file, error))?;
         let access: Access = input::file::parse(&text, |text| toml::from_str(text)).map_err(|error| {
-            // A file with only an API key is a likely mistake, and the whole error would quote it.
+            // The full error quotes the input, which may be a bare API key.
             let reason = error.message();
             Error::new(&file, format!("expected an access file, as `bosingak setup` writes it: {reason}"))
         })?;
@@ -39,22 +39,22 @@ impl Access {
         Ok(Access { file, ..access })
     }
 
-    /// The nodes to begin with.
+    /// Returns the addresses of the seed nodes.
     pub fn addresses(&self) -> &[String] {
         &self.addresses
     }
 
-    /// The API key, `ID.SECRET`.
+    /// Returns the API key, as `ID.SECRET`.
     pub fn api_key(&self) -> Option<&str> {
         self.api_key.as_deref()
     }
 
-    /// Whether it is for a cluster with TLS.
+    /// Returns whether the cluster uses TLS.
     pub fn needs_tls(&self) -> bool {
         self.ca.is_some() || self.certificate.is_some() || self.addresses.iter().any(|it| it.starts_with("https://"))
     }
 
-    /// A connector that trusts its CA and presents its certificate.
+    /// Returns a connector that trusts the file's CA and presents its certificate.
     pub fn connector(&self) -> Result<Connector, Error> {
         let pem = |field, text: &Option<String>| Some(Pem::new(format!("`{field}` of {}", self.file), text.as_ref()?));
         let pair = pem("certificate", &self.certificate).zip(pem("private_key", &self.private_key));

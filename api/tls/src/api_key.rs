@@ -1,41 +1,40 @@
-//! New API keys, and their rows in `api.keys_file`.
+//! Generation of API keys, and of their entries in `api.keys_file`.
 
 use sha2::{Digest, Sha256};
 
-/// A key with its secret.
+/// An API key, including its secret.
 #[derive(Clone)]
 pub struct ApiKey {
-    /// Its name: a to z, 0 to 9, - and _.
+    /// The key's name, made of a to z, 0 to 9, - and _.
     pub id: String,
-    /// What only the caller knows.
+    /// The secret, which only the caller keeps.
     pub secret: String,
-    /// The name of its role.
     pub role: &'static str,
-    /// The namespaces it is limited to; empty for all.
+    /// The namespaces that the key is limited to. Empty means all.
     pub namespaces: Vec<String>,
-    /// The topics it is limited to; empty for all.
+    /// The topics that the key is limited to. Empty means all.
     pub topics: Vec<String>,
-    /// The shop it is bound to, with the role `shop`.
+    /// The shop that a key with the role `shop` is bound to.
     pub shop: Option<String>,
 }
 
 impl ApiKey {
-    /// A key with a new secret, for all namespaces and topics.
+    /// Creates a key with a new secret, for all namespaces and topics.
     pub fn new(id: &str, role: &'static str) -> ApiKey {
         ApiKey { id: id.into(), secret: new_secret(), role, namespaces: Vec::new(), topics: Vec::new(), shop: None }
     }
 
-    /// What the caller shows: `ID.SECRET`.
+    /// Returns the bearer token: `ID.SECRET`.
     pub fn token(&self) -> String {
         format!("{}.{}", self.id, self.secret)
     }
 
-    /// What nodes know of the secret.
+    /// Returns the hash of the secret, which is all that nodes store.
     pub fn sha256(&self) -> String {
         sha256(self.secret.as_bytes())
     }
 
-    /// Its row in the keys file, without a last line end.
+    /// Returns the key's entry for the keys file, without a trailing newline.
     pub fn row(&self) -> String {
         let mut row =
             format!("[[keys]]\nid = \"{}\"\nsha256 = \"{}\"\nrole = \"{}\"", self.id, self.sha256(), self.role);
@@ -51,7 +50,7 @@ impl ApiKey {
     }
 }
 
-/// 256 random bits as hexadecimal digits: too many to be guessed, so that a plain hash of them can be kept.
+/// Returns 256 random bits in hexadecimal. They cannot be guessed, so it is safe to store an unsalted hash of them.
 pub fn new_secret() -> String {
     hex(&rand::random::<[u8; 32]>())
 }

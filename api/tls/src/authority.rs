@@ -13,10 +13,10 @@ use crate::{Error, Pem};
 
 const YEAR: Duration = Duration::from_secs(31_557_600);
 const CERTIFICATE_YEARS: u32 = 10;
-/// Longer than what it issues, so that a renewal needs no new CA.
+/// The CA outlives the certificates that it issues, so that a renewal needs no new CA.
 const CA_YEARS: u32 = 30;
 
-/// Issues certificates. Its name is derived from its key, so the key is all it needs.
+/// A certificate authority. Its name is derived from its private key, so that key is enough to restore it.
 pub struct Authority {
     key: KeyPair,
     now: SystemTime,
@@ -24,37 +24,35 @@ pub struct Authority {
 
 /// A certificate and its private key, in PEM format.
 pub struct Pair {
-    /// The certificate.
     pub certificate: String,
-    /// Its key.
     pub private_key: String,
 }
 
 impl Authority {
-    /// A new one. Lifetimes count from `now`.
+    /// Generates a new CA. Certificate lifetimes count from `now`.
     pub fn generate(now: SystemTime) -> Result<Authority, Error> {
         Ok(Authority { key: KeyPair::generate().map_err(failed)?, now })
     }
 
-    /// The one with this private key.
+    /// Restores a CA from its private key.
     pub fn with_key(key: &Pem, now: SystemTime) -> Result<Authority, Error> {
         let parsed = KeyPair::from_pem(key.text());
         Ok(Authority { key: parsed.map_err(|_| key.error("expected the key that `bosingak setup` wrote"))?, now })
     }
 
-    /// Its own certificate and key.
+    /// Returns the CA's own certificate and key.
     pub fn pair(&self) -> Result<Pair, Error> {
         let certificate = self.own_params()?.self_signed(&self.key).map_err(failed)?;
         Ok(Pair { certificate: certificate.pem(), private_key: self.key.serialize_pem() })
     }
 
-    /// A pair for a node that callers reach under these host names and addresses.
+    /// Issues a certificate for a node that clients reach at these host names and addresses.
     pub fn node(&self, node: u64, hosts: &[String]) -> Result<Pair, Error> {
         let name = node_name(node);
         self.issue(&name, [std::slice::from_ref(&name), hosts].concat(), vec![ServerAuth, ClientAuth])
     }
 
-    /// A pair for a caller. It names no host, so it cannot pass for a node.
+    /// Issues a client certificate. It names no host, so it cannot be used to impersonate a node.
     pub fn caller(&self, name: &str) -> Result<Pair, Error> {
         self.issue(name, Vec::new(), vec![ClientAuth])
     }
@@ -64,7 +62,7 @@ impl Authority {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = purposes;
-        // Strict verifiers, such as Python's, require it.
+        // Strict verifiers, such as Python's, require this extension.
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate().map_err(failed)?;
         let certificate = params.signed_by(&key, &Issuer::new(self.own_params()?, &self.key)).map_err(failed)?;

@@ -14,26 +14,27 @@ use webpki::EndEntityCert;
 
 use crate::{Error, explain, provider};
 
-/// What the names of nodes end with.
+/// The suffix of the node names in certificates.
 pub const NODE_DOMAIN: &str = ".bosingak.internal";
 
-/// Text in PEM format, and where it is from. It has no `Debug`, because it may be a private key.
+/// PEM text and its origin. It does not implement `Debug`, because it may hold a private key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Pem {
-    /// How errors name it.
+    /// The name of the source, for error messages.
     pub origin: String,
     text: String,
 }
 
 impl Pem {
-    /// Takes text as people paste it, with indented lines too.
+    /// Normalizes pasted PEM text, which may have indented lines.
     pub fn new(origin: impl Into<String>, text: &str) -> Pem {
-        // `cat` of files without a last line end joins two markers, and leaves byte order marks in the middle.
+        // Concatenated files may have joined markers (if a trailing newline is missing) and byte order marks in the
+        // middle.
         let text = text.replace('\u{feff}', "").replace("----------", "-----\n-----");
         Pem { origin: origin.into(), text: text.lines().flat_map(|line| [line.trim(), "\n"]).collect() }
     }
 
-    /// Reads a file, which errors call `origin`.
+    /// Reads a PEM file. Errors refer to it as `origin`.
     pub fn read(origin: String, path: &Path) -> Result<Pem, Error> {
         match input::file::read(path) {
             Ok(text) => Ok(Pem::new(origin, &text)),
@@ -41,12 +42,11 @@ impl Pem {
         }
     }
 
-    /// The text.
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// Its certificates: at least one.
+    /// Returns the certificates. Fails if there is none.
     pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         match CertificateDer::pem_slice_iter(self.text.as_bytes()).collect::<Result<Vec<_>, _>>() {
             Ok(found) if !found.is_empty() => Ok(found),
@@ -54,7 +54,7 @@ impl Pem {
         }
     }
 
-    /// Its certificates as trusted CAs.
+    /// Returns the certificates as a store of trusted CAs.
     pub fn roots(&self) -> Result<Arc<RootCertStore>, Error> {
         let mut roots = RootCertStore::empty();
         for certificate in self.certificates()? {
@@ -63,7 +63,7 @@ impl Pem {
         Ok(Arc::new(roots))
     }
 
-    /// Its certificates with the private key of the first. Fails if the key belongs to another certificate.
+    /// Pairs the certificate chain with the private key of its first certificate. Fails if the key does not match.
     pub fn with_key(&self, key: &Pem) -> Result<Arc<CertifiedKey>, Error> {
         let chain = self.certificates()?;
         let private = PrivateKeyDer::from_pem_slice(key.text.as_bytes()).map_err(|_| {
@@ -78,13 +78,13 @@ impl Pem {
         })
     }
 
-    /// When the first of its certificates expires, in seconds since 1970.
+    /// Returns the earliest expiry among the certificates, in seconds since 1970.
     pub fn expires(&self) -> Result<i64, Error> {
         let earlier = |end: i64, certificate| Ok(end.min(not_after(certificate).map_err(|error| self.error(error))?));
         self.certificates()?.iter().try_fold(i64::MAX, earlier)
     }
 
-    /// Checks that nodes that trust `ca` accept it from this node, as a server and as a client.
+    /// Checks that the certificate is valid for `node` under `ca`, both as a server and as a client.
     pub fn verify_node(&self, node: u64, ca: &Pem, now: UnixTime) -> Result<(), Error> {
         let (chain, name) = (self.certificates()?, node_name(node));
         let (leaf, intermediates) = (&chain[0], &chain[1..]);
@@ -104,18 +104,18 @@ impl Pem {
         client.verify_client_cert(leaf, intermediates, now).map(drop).map_err(refused)
     }
 
-    /// An error about this text.
+    /// Returns an error that names this text's origin.
     pub fn error(&self, reason: impl std::fmt::Display) -> Error {
         Error::new(&self.origin, reason)
     }
 }
 
-/// The name in the certificate of a node.
+/// Returns the name in a node's certificate.
 pub fn node_name(node: u64) -> String {
     format!("node-{node}{NODE_DOMAIN}")
 }
 
-/// The node that a certificate names. A wildcard, or the names of several nodes, count as none.
+/// Returns the node that a certificate names, or `None` if it has a wildcard or names several nodes.
 pub fn node_of(certificate: &CertificateDer<'_>) -> Option<u64> {
     let names = names(certificate);
     let mut ours = names.iter().filter_map(|name| name.strip_suffix(NODE_DOMAIN));
@@ -123,7 +123,7 @@ pub fn node_of(certificate: &CertificateDer<'_>) -> Option<u64> {
     ours.next().is_none().then_some(node)
 }
 
-/// Whether a certificate is for this host, by name or by wildcard.
+/// Returns whether a certificate is valid for a host, by name or by wildcard.
 pub fn is_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
     let (Ok(certificate), Ok(host)) = (EndEntityCert::try_from(certificate), ServerName::try_from(host)) else {
         return false;
@@ -131,7 +131,7 @@ pub fn is_for(certificate: &CertificateDer<'_>, host: &str) -> bool {
     certificate.verify_is_valid_for_subject_name(&host).is_ok()
 }
 
-/// Whether a certificate can be issued for this text: a host name or an IP address.
+/// Returns whether a text is a valid host name or IP address for a certificate.
 pub fn is_host(text: &str) -> bool {
     ServerName::try_from(text).is_ok()
 }
@@ -141,7 +141,7 @@ fn names(certificate: &CertificateDer<'_>) -> Vec<String> {
     certificate.valid_dns_names().map(str::to_ascii_lowercase).collect()
 }
 
-/// `tbsCertificate.validity.notAfter` of RFC 5280, section 4.1.
+/// Reads `tbsCertificate.validity.notAfter` (RFC 5280, section 4.1).
 fn not_after(certificate: &CertificateDer<'_>) -> yasna::ASN1Result<i64> {
     let field = |sequence: &[u8], index: usize| {
         let fields = yasna::parse_der(sequence, |reader| reader.collect_sequence_of(|field| field.read_der()))?;

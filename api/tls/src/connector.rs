@@ -1,4 +1,4 @@
-//! The caller's side of a handshake, and errors that say what to do.
+//! The client side of a TLS handshake, with error messages that suggest a fix.
 
 use std::io;
 use std::sync::Arc;
@@ -13,25 +13,25 @@ use tokio_rustls::client::TlsStream;
 
 use crate::{Error, Pem, provider};
 
-/// Starts TLS for HTTP/2 on connections. It always verifies the server. Cheap to clone.
+/// A TLS connector for HTTP/2 that always verifies the server. It is cheap to clone.
 #[derive(Clone)]
 pub struct Connector {
     inner: TlsConnector,
     trusted: Arc<str>,
 }
 
-/// Why a handshake failed.
+/// The error of a TLS handshake.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
-    /// The other side closed the connection, or answered with something else than TLS.
+    /// The server closed the connection, or did not respond with TLS.
     #[error("TLS: no handshake ({0}); does that node have tls.certificate_file?")]
     NoTls(String),
-    /// The other side speaks TLS, and one side refused the other.
+    /// The server uses TLS, and one side rejected the other.
     #[error("TLS with {name}: {reason}")]
     Refused {
-        /// The expected name.
+        /// The expected server name.
         name: String,
-        /// What is wrong, and what fixes it.
+        /// The problem and how to fix it.
         reason: String,
     },
 }
@@ -43,7 +43,8 @@ impl From<HandshakeError> for io::Error {
 }
 
 impl Connector {
-    /// Trusts only the CAs in `ca`, or without it those of the system. Presents `identity` to servers that ask.
+    /// Creates a connector that trusts only the CAs in `ca`, or the system's CAs if that is `None`. It presents
+    /// `identity` to servers that request a client certificate.
     pub fn new(ca: Option<&Pem>, identity: Option<Arc<CertifiedKey>>) -> Result<Connector, Error> {
         let trusted = ca.map_or("the system's trust store", |ca| &ca.origin);
         let failed = |error| Error::new(trusted, error);
@@ -61,7 +62,7 @@ impl Connector {
         Ok(Connector { inner: Arc::new(config).into(), trusted: trusted.into() })
     }
 
-    /// Makes the handshake with a server that must have a certificate for `name`, a host name or an IP address.
+    /// Performs the handshake. The server must have a certificate for `name`, a host name or an IP address.
     pub async fn connect<S>(&self, name: &str, stream: S) -> Result<TlsStream<S>, HandshakeError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
@@ -78,7 +79,7 @@ impl Connector {
     }
 }
 
-/// Says why a certificate was refused and what fixes it. `trusted` names the file of the CAs.
+/// Explains why a certificate was rejected and how to fix it. `trusted` names the CA file.
 pub fn explain(error: &rustls::Error, trusted: &str) -> String {
     let rustls::Error::InvalidCertificate(error) = error else { return error.to_string() };
     match error {

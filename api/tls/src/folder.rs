@@ -1,6 +1,6 @@
-//! The folder with the secrets of a cluster: its CA, a folder for each node, and access files.
+//! The folder that holds a cluster's secrets: its CA, a subfolder for each node, and access files.
 //!
-//! Each file is written whole or not at all, and what is missing is written by the next run.
+//! Each file is written atomically. After an interrupted run, the next run writes the missing files.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::Write;
@@ -22,11 +22,11 @@ pub const KEYS: &str = "keys.toml";
 pub const GIFT_KEY: &str = "gift.key";
 /// The id and the role of the first key.
 pub const OPERATOR: &str = "operator";
-/// The options that name the files of TLS, and those files in the folder of a node.
+/// The TLS options of a node, each with the name of its file in the node's folder.
 pub const TLS_FILES: [(&str, &str); 3] =
     [("tls.ca_file", CA), ("tls.certificate_file", CERTIFICATE), ("tls.private_key_file", PRIVATE_KEY)];
 
-/// See the module. Another process that opens the folder waits until this is dropped.
+/// An open secrets folder. It holds a lock, so another process that opens the folder waits until this is dropped.
 pub struct Folder {
     dir: PathBuf,
     authority: Authority,
@@ -36,7 +36,7 @@ pub struct Folder {
 }
 
 impl Folder {
-    /// Opens the folder. Creates it and its CA if there are none. Lifetimes count from `now`.
+    /// Opens the folder, and creates it and its CA if needed. Certificate lifetimes count from `now`.
     pub fn open(dir: &Path, now: SystemTime) -> Result<Folder, Error> {
         create_dir(dir)?;
         let lock = File::open(dir).and_then(|file| file.lock().map(|()| file)).map_err(about(dir))?;
@@ -54,33 +54,33 @@ impl Folder {
             written.push(ca.clone());
         }
         let ca = pem(&ca)?;
-        // Finds a key of another CA before it replaces anything that works.
+        // Detect a key that belongs to another CA, before any working certificate is replaced.
         let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
         Pem::new(key.display().to_string(), &authority.node(1, &[])?.certificate).verify_node(1, &ca, now)?;
         Ok(Folder { dir: dir.into(), authority, ca, written, _lock: lock })
     }
 
-    /// The trusted CAs.
+    /// Returns the trusted CAs.
     pub fn ca(&self) -> &Pem {
         &self.ca
     }
 
-    /// The files that were written since it was opened.
+    /// Returns the files that were written since the folder was opened.
     pub fn written(&self) -> &[PathBuf] {
         &self.written
     }
 
-    /// The folder of a node.
+    /// Returns the path of a node's folder.
     pub fn node(&self, node: u64) -> PathBuf {
         self.dir.join(format!("node-{node}"))
     }
 
-    /// The access file of a key.
+    /// Returns the path of a key's access file.
     pub fn access(&self, id: &str) -> PathBuf {
         self.dir.join(format!("{id}.access"))
     }
 
-    /// Writes a file that only its owner can read, unless it has this text already.
+    /// Writes a file that only its owner can read, unless it already has this content.
     pub fn write(&mut self, path: PathBuf, text: &str) -> Result<(), Error> {
         if !fs::read(&path).is_ok_and(|found| found == text.as_bytes()) {
             write(&path, text)?;
@@ -89,7 +89,8 @@ impl Folder {
         Ok(())
     }
 
-    /// Gives a node the CA and a pair for `hosts`. It keeps a pair that it has, unless `renew` is set.
+    /// Writes the CA certificate, and a certificate and key for `hosts`, to a node's folder. Existing files are kept
+    /// unless `renew` is set.
     pub fn certify(&mut self, node: u64, hosts: &[String], renew: bool) -> Result<(), Error> {
         create_dir(&self.node(node))?;
         let [ca, certificate, key] = [CA, CERTIFICATE, PRIVATE_KEY].map(|name| self.node(node).join(name));
@@ -98,7 +99,8 @@ impl Folder {
         }
         if renew || !certificate.exists() || !key.exists() {
             let pair = self.authority.node(node, hosts)?;
-            // A run that is killed between the two files leaves half a pair, which the next run replaces.
+            // Remove the old certificate first. A run that is killed here then leaves an incomplete pair, which the
+            // next run replaces.
             if certificate.exists() {
                 fs::remove_file(&certificate).map_err(about(&certificate))?;
             }
@@ -108,12 +110,13 @@ impl Folder {
         Ok(())
     }
 
-    /// Gives the gift key to the nodes that lack it. Creates it if none has it.
+    /// Copies the gift key to the nodes that lack it. Generates it if no node has it.
     pub fn share_gift_key(&mut self, nodes: &[u64]) -> Result<(), Error> {
         self.share(nodes, GIFT_KEY, |_| Ok(new_secret() + "\n"))
     }
 
-    /// Gives the keys file to the nodes that lack it. If none has it, creates it with the operator's key and access file.
+    /// Copies the keys file to the nodes that lack it. If no node has it, creates it with an operator key, and writes
+    /// that key's access file.
     pub fn share_keys(&mut self, nodes: &[u64], addresses: &[String]) -> Result<(), Error> {
         self.share(nodes, KEYS, |folder| {
             let key = ApiKey::new(OPERATOR, OPERATOR);
@@ -124,15 +127,15 @@ impl Folder {
 
     /// Adds a key to the keys file of every node, and writes its access file.
     ///
-    /// A repeated call finishes an interrupted one, and changes nothing after a finished one. If another key has the
-    /// id, nothing is written.
+    /// The call is idempotent: it completes an interrupted call, and changes nothing after a completed one. If another
+    /// key has the same id, nothing is written.
     pub fn add_key(&mut self, nodes: &[u64], key: &ApiKey, addresses: &[String]) -> Result<(), Error> {
         let mut files = Vec::new();
         for path in nodes.iter().map(|node| self.node(*node).join(KEYS)) {
             let text = input::file::read(&path).map_err(about(&path))?;
             files.push((row_of(&key.id, &text, &path)?, path, text));
         }
-        // The draft keeps the secret until all nodes have its row.
+        // The draft holds the secret until all nodes have the key's entry.
         let (access, draft) = (self.access(&key.id), self.dir.join(format!("{}.access.part", key.id)));
         let is_finished = !draft.exists() && files.iter().all(|(row, ..)| row.is_some());
         let is_begun = files.iter().any(|(row, ..)| row.is_some());
@@ -151,7 +154,7 @@ impl Folder {
         let mut changed = Vec::new();
         for (_, path, text) in files.into_iter().filter(|(row, ..)| row.is_none()) {
             let text = format!("{}\n\n{}\n", text.trim_end(), key.row());
-            // A file that lists its keys inline cannot take this row.
+            // Fails if the file lists its keys in an inline array, to which an entry cannot be appended.
             row_of(&key.id, &text, &path)?;
             changed.push((path, text));
         }
@@ -162,7 +165,8 @@ impl Folder {
         Ok(())
     }
 
-    /// Gives every access file the current CAs, these addresses and a new pair. API keys stay.
+    /// Rewrites every access file with the current CAs, these addresses and a new client certificate. API keys are
+    /// kept.
     pub fn renew_access(&mut self, addresses: &[String]) -> Result<(), Error> {
         let entries = fs::read_dir(&self.dir).and_then(Iterator::collect::<Result<Vec<_>, _>>);
         for entry in entries.map_err(about(&self.dir))? {
@@ -208,7 +212,7 @@ impl Folder {
     }
 }
 
-/// Returns the row of a key in the text of a keys file.
+/// Returns the entry of a key in the text of a keys file.
 fn row_of(id: &str, text: &str, path: &Path) -> Result<Option<toml::Value>, Error> {
     let table: toml::Table = input::file::parse(text, |text| toml::from_str(text))
         .map_err(|error| Error::new(path.display(), error.message()))?;

@@ -1,4 +1,18 @@
-//! Certificates, access files and TLS connections, for nodes and their callers. See docs/operations/tls.md.
+//! Certificates, access files and TLS connections, for nodes, clients and `bosingak setup`. See docs/operations/tls.md.
+//!
+//! # Invariants
+//!
+//! - A client always verifies the server's certificate.
+//! - A node's certificate names exactly one node. A client certificate names no host, so it cannot impersonate a node.
+//! - Errors and `Debug` output contain no secrets. Files are written atomically, and only their owner can read them.
+//!
+//! # Modules, in reading order
+//!
+//! - [`certificate`]: reads and verifies PEM certificates and keys.
+//! - `connector`: the client side of a handshake.
+//! - `access`: access files, which hold everything that a client needs.
+//! - `authority`, `api_key`: generate certificates and API keys.
+//! - [`folder`]: the files that `bosingak setup` writes.
 
 mod access;
 mod api_key;
@@ -16,24 +30,22 @@ pub use authority::{Authority, Pair};
 pub use certificate::Pem;
 pub use connector::{Connector, HandshakeError, explain};
 
-/// A file that cannot be used. The message names it and says what was expected.
+/// An error in a file. The message names the file and the expected content.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{file}: {reason}")]
 pub struct Error {
     /// The file, and the option or field that names it.
     pub file: String,
-    /// What is wrong.
     pub reason: String,
 }
 
 impl Error {
-    /// An error about this file.
     pub fn new(file: impl Display, reason: impl Display) -> Error {
         Error { file: file.to_string(), reason: reason.to_string() }
     }
 }
 
-/// The ciphers of all our connections.
+/// Returns the crypto provider that all connections use.
 pub fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
