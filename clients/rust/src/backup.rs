@@ -6,7 +6,7 @@ use proto::admin::v1::backup_response::Part;
 use proto::admin::v1::recovery_service_client::RecoveryServiceClient;
 use proto::admin::v1::{BackupRequest, BackupResponse};
 
-use crate::call::{Client, How, MESSAGE_BYTES_MAX};
+use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 
 /// A backup that is being streamed from one node. It cannot be resumed after an error.
@@ -18,7 +18,7 @@ impl Client {
         let open = |channel, request| async move {
             RecoveryServiceClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).backup(request).await
         };
-        self.call(How::repeatable(), BackupRequest {}, open).await.map(Backup)
+        self.call(CallOptions::repeatable(), BackupRequest {}, open).await.map(Backup)
     }
 }
 

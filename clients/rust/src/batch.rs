@@ -7,7 +7,7 @@ use proto::v1::{
     batch_cancel_result, batch_schedule_result,
 };
 
-use crate::call::{Client, How};
+use crate::call::{CallOptions, Client};
 use crate::error::{Error, Repeat};
 use crate::retry::verdict;
 use crate::triggers::service;
@@ -82,7 +82,7 @@ impl Client {
         let send = |items: Vec<ScheduleRequest>| async {
             let request = BatchScheduleRequest { items };
             let answer = self
-                .call(How::repeatable(), request, |channel, request| async move {
+                .call(CallOptions::repeatable(), request, |channel, request| async move {
                     service(channel).batch_schedule(request).await
                 })
                 .await?;
@@ -110,7 +110,7 @@ impl Client {
         let send = |items: Vec<CancelRequest>| async {
             let request = BatchCancelRequest { items };
             let answer = self
-                .call(How::repeatable(), request, |channel, request| async move {
+                .call(CallOptions::repeatable(), request, |channel, request| async move {
                     service(channel).batch_cancel(request).await
                 })
                 .await?;

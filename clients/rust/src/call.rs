@@ -43,7 +43,7 @@ pub(crate) struct Inner {
 
 /// The routing and retry options of one call.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct How {
+pub(crate) struct CallOptions {
     /// The partition that the call is for, if known.
     pub partition: Option<u32>,
     /// Whether the call is idempotent.
@@ -52,15 +52,15 @@ pub(crate) struct How {
     pub patience: Duration,
 }
 
-impl How {
+impl CallOptions {
     /// Returns the options for an idempotent call to any node.
     pub(crate) fn repeatable() -> Self {
-        How { repeatable: true, ..How::default() }
+        CallOptions { repeatable: true, ..CallOptions::default() }
     }
 
     /// Returns the options for a call that is not idempotent.
     pub(crate) fn once() -> Self {
-        How::default()
+        CallOptions::default()
     }
 }
 
@@ -110,7 +110,7 @@ impl Client {
     /// Fetches the leader of each partition, and updates the leader cache.
     pub async fn leaders(&self) -> Result<LeadersResponse, Error> {
         let answer = self
-            .call(How::repeatable(), LeadersRequest {}, |channel, request| async move {
+            .call(CallOptions::repeatable(), LeadersRequest {}, |channel, request| async move {
                 ExecutorServiceClient::new(channel).leaders(request).await
             })
             .await?;
@@ -149,10 +149,10 @@ impl Client {
     }
 
     /// Returns the options for an idempotent call to the leader for an id.
-    pub(crate) fn about(&self, namespace: &str, id: &str) -> How {
+    pub(crate) fn about(&self, namespace: &str, id: &str) -> CallOptions {
         let partition =
             if self.inner.settings.routing { route::partition(namespace, id, self.partitions()) } else { None };
-        How { partition, ..How::repeatable() }
+        CallOptions { partition, ..CallOptions::repeatable() }
     }
 
     /// Returns the endpoint that a call for this id would try first. Use it to group the items of a batch by node.
@@ -163,7 +163,7 @@ impl Client {
     }
 
     /// Makes a call, and retries it as the policy allows. `request` is cloned for each attempt.
-    pub(crate) async fn call<Req, Res, F, Fut>(&self, how: How, request: Req, send: F) -> Result<Res, Error>
+    pub(crate) async fn call<Req, Res, F, Fut>(&self, how: CallOptions, request: Req, send: F) -> Result<Res, Error>
     where
         Req: Clone,
         F: Fn(Connection, Request<Req>) -> Fut,
@@ -216,11 +216,11 @@ impl Client {
         request.set_timeout(timeout);
         match tokio::time::timeout(timeout, send(channel, request)).await {
             Ok(Ok(response)) => {
-                self.inner.time.told(self.now(), response.metadata());
+                self.inner.time.observe(self.now(), response.metadata());
                 Ok(response.into_inner())
             }
             Ok(Err(status)) => {
-                self.inner.time.told(self.now(), status.metadata());
+                self.inner.time.observe(self.now(), status.metadata());
                 Err(Error::from_status(&status, endpoint, timeout))
             }
             Err(_) => Err(Error::TimedOut { after: timeout }),
@@ -249,7 +249,7 @@ impl Client {
     }
 
     /// Refreshes the leader cache in a background task, if the call is routed by partition and a refresh is due.
-    fn refresh_in_background(&self, how: How) {
+    fn refresh_in_background(&self, how: CallOptions) {
         if how.partition.is_none() || !self.inner.leaders().take_refresh(self.now()) {
             return;
         }

@@ -7,7 +7,7 @@ use proto::admin::v1::{
     RemoveNodeResponse, StatusRequest, StatusResponse, TransferLeaderRequest, TransferLeaderResponse,
 };
 
-use crate::call::{Client, How, MESSAGE_BYTES_MAX};
+use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
 use crate::connection::Connection;
 use crate::error::Error;
 
@@ -34,52 +34,49 @@ impl Client {
 
     /// Moves the leadership of a partition and pins it there. The call is retried only if it names the target.
     pub async fn transfer_leader(&self, request: TransferLeaderRequest) -> Result<TransferLeaderResponse, Error> {
-        let how = How { partition: Some(request.partition), repeatable: request.to != 0, ..How::default() };
+        let how =
+            CallOptions { partition: Some(request.partition), repeatable: request.to != 0, ..CallOptions::default() };
         self.call(how, request, |channel, request| async move { service(channel).transfer_leader(request).await }).await
     }
 
     /// Adds a running, empty node to every partition. Returns when it is a voter in all of them, which may take longer
     /// than the default timeout.
     pub async fn add_node(&self, request: AddNodeRequest) -> Result<AddNodeResponse, Error> {
-        self.call(
-            How::repeatable(),
-            request,
-            |channel, request| async move { service(channel).add_node(request).await },
-        )
+        self.call(CallOptions::repeatable(), request, |channel, request| async move {
+            service(channel).add_node(request).await
+        })
         .await
     }
 
     /// Removes a node from every partition.
     pub async fn remove_node(&self, request: RemoveNodeRequest) -> Result<RemoveNodeResponse, Error> {
-        self.call(
-            How::repeatable(),
-            request,
-            |channel, request| async move { service(channel).remove_node(request).await },
-        )
+        self.call(CallOptions::repeatable(), request, |channel, request| async move {
+            service(channel).remove_node(request).await
+        })
         .await
     }
 
     /// Moves leadership off a node. With `undo`, lets the node lead again.
     pub async fn drain_node(&self, request: DrainNodeRequest) -> Result<DrainNodeResponse, Error> {
-        self.call(
-            How::repeatable(),
-            request,
-            |channel, request| async move { service(channel).drain_node(request).await },
-        )
+        self.call(CallOptions::repeatable(), request, |channel, request| async move {
+            service(channel).drain_node(request).await
+        })
         .await
     }
 
     /// Accepts the clock of a partition's leader after a jump that no majority confirmed. It is not retried after an
     /// unknown outcome, because the clock may have changed again.
     pub async fn accept_clock(&self, request: AcceptClockRequest) -> Result<AcceptClockResponse, Error> {
-        let how = How { partition: Some(request.partition), ..How::once() };
+        let how = CallOptions { partition: Some(request.partition), ..CallOptions::once() };
         self.call(how, request, |channel, request| async move { service(channel).accept_clock(request).await }).await
     }
 
     /// Advances the virtual clock. It is not retried after an unknown outcome, because the clock would move twice. The
     /// call lasts until the work that becomes due is done; use [`Client::with_policy`] to allow more time.
     pub async fn advance_clock(&self, request: AdvanceClockRequest) -> Result<AdvanceClockResponse, Error> {
-        self.call(How::once(), request, |channel, request| async move { service(channel).advance_clock(request).await })
-            .await
+        self.call(CallOptions::once(), request, |channel, request| async move {
+            service(channel).advance_clock(request).await
+        })
+        .await
     }
 }

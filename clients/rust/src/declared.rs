@@ -4,7 +4,7 @@ use http::uri::PathAndQuery;
 use proto::calls::{Place, Request};
 use tonic::Status;
 
-use crate::call::{Client, How, MESSAGE_BYTES_MAX};
+use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
 use crate::error::Error;
 
 impl Client {
@@ -31,9 +31,9 @@ impl Client {
         let namespace = request.namespace().cloned().unwrap_or_default();
         let about = match request.place() {
             Place::Record(id) => self.about(&namespace, id),
-            Place::Code(_) | Place::Link(_) | Place::Settings | Place::Anywhere => How::repeatable(),
+            Place::Code(_) | Place::Link(_) | Place::Settings | Place::Anywhere => CallOptions::repeatable(),
         };
-        let how = How { repeatable: request.is_repeatable(), ..about };
+        let how = CallOptions { repeatable: request.is_repeatable(), ..about };
         let call = |channel, request| async move {
             let mut service = tonic::client::Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
             let closed = |error: tonic::transport::Error| Status::from_error(error.into());

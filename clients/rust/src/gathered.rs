@@ -23,7 +23,7 @@ const WAITING_BYTES_MAX: usize = 256 << 10;
 /// The largest buffer that an idle connection keeps.
 const KEPT_BYTES_MAX: usize = 16 << 10;
 /// How long buffered bytes may take to be sent after the stream is dropped or shut down.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+const LINGER: Duration = Duration::from_secs(1);
 
 /// A TCP stream that coalesces the writes of tasks that are ready at the same time.
 ///
@@ -158,7 +158,7 @@ async fn send(outbox: Arc<Outbox>, mut write: OwnedWriteHalf) {
                 }
                 tokio::select! {
                     sent = write.write_all(&chunk) => sent?,
-                    () = closed_for(&outbox, LAST_WORDS) => return Err(io::ErrorKind::TimedOut.into()),
+                    () = closed_for(&outbox, LINGER) => return Err(io::ErrorKind::TimedOut.into()),
                 }
             }
         }

@@ -7,7 +7,7 @@ use proto::gift::v1::{
 };
 
 use crate::batch::no_answer;
-use crate::call::{Client, How, MESSAGE_BYTES_MAX};
+use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
 use crate::connection::Connection;
 use crate::error::Error;
 use crate::retry::Policy;
@@ -32,7 +32,8 @@ impl Client {
         for item in &mut items {
             self.fill_namespace(&mut item.namespace);
         }
-        let how = items.first().map_or_else(How::repeatable, |first| self.about(&first.namespace, &first.gift_id));
+        let how =
+            items.first().map_or_else(CallOptions::repeatable, |first| self.about(&first.namespace, &first.gift_id));
         let once = self.with_policy(Policy { attempts_max: 1, ..self.policy });
         let asked = items.len();
         let request = BatchBeginSendRequest { items };

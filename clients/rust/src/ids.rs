@@ -7,7 +7,7 @@ use std::time::Duration;
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
-use crate::call::{Client, How};
+use crate::call::{CallOptions, Client};
 use crate::connection::Connection;
 use crate::error::{Error, Reason};
 
@@ -18,10 +18,10 @@ pub fn new_id() -> String {
 
 /// The server's time, estimated from its last response.
 #[derive(Debug, Default)]
-pub(crate) struct ServerTime(Mutex<Option<Told>>);
+pub(crate) struct ServerTime(Mutex<Option<Sample>>);
 
 #[derive(Clone, Copy, Debug)]
-struct Told {
+struct Sample {
     unix_ms: u64,
     /// The time of the response on the client's own clock.
     at: Duration,
@@ -29,24 +29,24 @@ struct Told {
 
 impl ServerTime {
     /// Records the server time in the headers of a response.
-    pub(crate) fn told(&self, now: Duration, headers: &MetadataMap) {
+    pub(crate) fn observe(&self, now: Duration, headers: &MetadataMap) {
         let time = headers.get(proto::TIME_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
         if let Some(unix_ms) = time {
-            *self.lock() = Some(Told { unix_ms, at: now });
+            *self.lock() = Some(Sample { unix_ms, at: now });
         }
     }
 
     /// Returns a new UUIDv7 with the server's current time, or this machine's until a server has responded. The server
     /// uses that timestamp to reject retries that are too old to deduplicate.
     pub(crate) fn new_id(&self, now: Duration) -> String {
-        let Some(Told { unix_ms, at }) = *self.lock() else { return new_id() };
+        let Some(Sample { unix_ms, at }) = *self.lock() else { return new_id() };
         let since = u64::try_from(now.saturating_sub(at).as_millis()).unwrap_or(u64::MAX);
         uuid::Builder::from_unix_timestamp_millis(unix_ms.saturating_add(since), &rand::random())
             .into_uuid()
             .to_string()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Told>> {
+    fn lock(&self) -> MutexGuard<'_, Option<Sample>> {
         // The value stays valid after a panic.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -57,7 +57,7 @@ impl Client {
     /// request's id field, if it has one. An empty id is generated.
     pub(crate) async fn change<Req, Res, F, Fut>(
         &self,
-        how: How,
+        how: CallOptions,
         mut request: Req,
         id: fn(&mut Req) -> Option<&mut String>,
         send: F,
@@ -109,7 +109,7 @@ mod tests {
         let mut headers = MetadataMap::new();
         for (said, expected) in [("1000000", 1_005_000), ("soon", 1_005_000), ("7000", 12_000)] {
             headers.insert(proto::TIME_HEADER, said.parse().expect("a value"));
-            time.told(Duration::from_secs(1), &headers);
+            time.observe(Duration::from_secs(1), &headers);
             assert_eq!(time_of(time.new_id(Duration::from_secs(6))), expected, "{said}");
         }
     }

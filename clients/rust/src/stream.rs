@@ -20,9 +20,9 @@ use crate::triggers::service;
 use crate::window::{Answered, Window};
 
 /// The server's limit on items in flight on one stream.
-const UNANSWERED_MAX: usize = 8_192;
+const IN_FLIGHT_MAX: usize = 8_192;
 /// The maximum number of items received from callers at once.
-const GATHER: usize = 512;
+const BATCH_MAX: usize = 512;
 
 /// The settings of a [`StreamScheduler`].
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +74,7 @@ impl Client {
             let _ = self.leaders().await;
         }
         let lanes = if options.per_partition { self.partitions().max(1) } else { 1 };
-        let window = options.window.clamp(1, UNANSWERED_MAX);
+        let window = options.window.clamp(1, IN_FLIGHT_MAX);
         let lanes = (0..lanes).map(|lane| {
             let partition = (lanes > 1).then_some(lane);
             let (offers, taken) = mpsc::unbounded_channel();
@@ -143,7 +143,7 @@ impl Driver {
     }
 
     async fn run(mut self, mut offers: mpsc::UnboundedReceiver<Offer>) {
-        let mut gathered = Vec::with_capacity(GATHER);
+        let mut gathered = Vec::with_capacity(BATCH_MAX);
         let mut accepting = true;
         while accepting || !self.window.is_empty() {
             self.tick();
@@ -155,7 +155,7 @@ impl Driver {
             }
             let wake = self.wake();
             tokio::select! {
-                count = offers.recv_many(&mut gathered, GATHER), if accepting => {
+                count = offers.recv_many(&mut gathered, BATCH_MAX), if accepting => {
                     accepting = count > 0;
                     let now = self.client.now();
                     for offer in gathered.drain(..) {

@@ -4,7 +4,7 @@ use futures::Stream;
 use proto::v1::{WatchRequest, WatchResponse};
 use std::time::Duration;
 
-use crate::call::{Client, How};
+use crate::call::{CallOptions, Client};
 use crate::error::Error;
 use crate::retry::{Attempts, Next};
 use crate::triggers::service;
@@ -104,7 +104,7 @@ impl Watch {
 
     fn next_endpoint(&mut self) -> String {
         let how = match self.request.id.as_str() {
-            "" => How::repeatable(),
+            "" => CallOptions::repeatable(),
             id => self.client.about(&self.request.namespace, id),
         };
         let picked = || self.client.inner.pick(self.client.now(), how.partition);

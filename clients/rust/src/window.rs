@@ -16,8 +16,8 @@ pub struct Window<T> {
     /// The items that are ready to be sent, oldest first.
     unsent: BTreeSet<u64>,
     /// The items in backoff, by the time at which it ends.
-    resting: BTreeSet<(Duration, u64)>,
-    under_way: usize,
+    backing_off: BTreeSet<(Duration, u64)>,
+    in_flight: usize,
     /// The time of the last response, or at which the first item in flight was sent, whichever is later.
     progress_at: Duration,
 }
@@ -33,8 +33,8 @@ struct Item<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Unsent,
-    UnderWay,
-    Resting(Duration),
+    InFlight,
+    BackingOff(Duration),
 }
 
 /// The action to take after a response.
@@ -58,8 +58,8 @@ impl<T> Window<T> {
             next_sequence: 1,
             items: BTreeMap::new(),
             unsent: BTreeSet::new(),
-            resting: BTreeSet::new(),
-            under_way: 0,
+            backing_off: BTreeSet::new(),
+            in_flight: 0,
             progress_at: Duration::ZERO,
         }
     }
@@ -93,11 +93,11 @@ impl<T> Window<T> {
             if item.attempts.begin(now).is_none() {
                 continue;
             }
-            if self.under_way == 0 {
+            if self.in_flight == 0 {
                 self.progress_at = now;
             }
-            self.under_way += 1;
-            item.state = State::UnderWay;
+            self.in_flight += 1;
+            item.state = State::InFlight;
             break sequence;
         };
         self.items.get(&sequence).map(|item| (sequence, &item.value))
@@ -114,20 +114,20 @@ impl<T> Window<T> {
         let Some(item) = self.items.get_mut(&sequence) else {
             return Answered::Unknown;
         };
-        if item.state == State::UnderWay {
-            self.under_way -= 1;
+        if item.state == State::InFlight {
+            self.in_flight -= 1;
         }
         let next = refused.map(|error| (item.attempts.failed(now, error, random), error));
         if let Some((Next::Again { after, target }, error)) = next {
             item.last_error = Some(error.clone());
             // A duplicate response must not queue the item twice.
-            if let State::Resting(until) = item.state {
-                self.resting.remove(&(until, sequence));
+            if let State::BackingOff(until) = item.state {
+                self.backing_off.remove(&(until, sequence));
             }
             self.unsent.remove(&sequence);
             let until = now.saturating_add(after);
-            item.state = State::Resting(until);
-            self.resting.insert((until, sequence));
+            item.state = State::BackingOff(until);
+            self.backing_off.insert((until, sequence));
             return Answered::Again(target);
         }
         let Some(item) = self.forget(sequence) else { return Answered::Unknown };
@@ -141,23 +141,23 @@ impl<T> Window<T> {
     /// idempotency key.
     pub fn disconnected(&mut self, error: &Error) {
         for (sequence, item) in &mut self.items {
-            if item.state == State::UnderWay {
+            if item.state == State::InFlight {
                 item.state = State::Unsent;
                 item.last_error = Some(error.clone());
                 item.attempts.broken_off(error);
                 self.unsent.insert(*sequence);
             }
         }
-        self.under_way = 0;
+        self.in_flight = 0;
     }
 
     /// Advances the time. Queues the items whose backoff has ended, and returns those that have timed out, with their
     /// errors.
     pub fn tick(&mut self, now: Duration) -> Vec<(T, Error)> {
-        while let Some(&(until, sequence)) = self.resting.first()
+        while let Some(&(until, sequence)) = self.backing_off.first()
             && until <= now
         {
-            self.resting.pop_first();
+            self.backing_off.pop_first();
             if let Some(item) = self.items.get_mut(&sequence) {
                 item.state = State::Unsent;
                 self.unsent.insert(sequence);
@@ -174,8 +174,8 @@ impl<T> Window<T> {
             let time_out = Error::TimedOut { after: self.policy.total };
             let error = match item.state {
                 // The attempt in flight has an unknown outcome.
-                State::UnderWay => time_out,
-                State::Unsent | State::Resting(_) => item.attempts.verdict(item.last_error.unwrap_or(time_out)),
+                State::InFlight => time_out,
+                State::Unsent | State::BackingOff(_) => item.attempts.verdict(item.last_error.unwrap_or(time_out)),
             };
             expired.push((item.value, error));
         }
@@ -184,22 +184,22 @@ impl<T> Window<T> {
 
     /// Returns whether items are in flight and the stream has been silent for the time limit of one attempt.
     pub fn is_stalled(&self, now: Duration) -> bool {
-        self.under_way > 0 && now >= self.progress_at.saturating_add(self.policy.attempt)
+        self.in_flight > 0 && now >= self.progress_at.saturating_add(self.policy.attempt)
     }
 
     /// Returns the time of the next deadline, end of a backoff, or stall check.
     pub fn wake_at(&self) -> Option<Duration> {
         let deadline = self.items.first_key_value().map(|(_, item)| item.attempts.deadline());
-        let rested = self.resting.first().map(|(until, _)| *until);
-        let stall = (self.under_way > 0).then(|| self.progress_at.saturating_add(self.policy.attempt));
-        [deadline, rested, stall].into_iter().flatten().min()
+        let backoff_end = self.backing_off.first().map(|(until, _)| *until);
+        let stall = (self.in_flight > 0).then(|| self.progress_at.saturating_add(self.policy.attempt));
+        [deadline, backoff_end, stall].into_iter().flatten().min()
     }
 
     fn forget(&mut self, sequence: u64) -> Option<Item<T>> {
         let item = self.items.remove(&sequence)?;
         self.unsent.remove(&sequence);
-        if let State::Resting(until) = item.state {
-            self.resting.remove(&(until, sequence));
+        if let State::BackingOff(until) = item.state {
+            self.backing_off.remove(&(until, sequence));
         }
         Some(item)
     }
@@ -326,20 +326,20 @@ mod tests {
             let mut window = Window::new(Policy::default());
             let mut now = Duration::ZERO;
             let (mut offered, mut ended) = (0u32, Vec::new());
-            let mut under_way = Vec::new();
+            let mut in_flight = Vec::new();
             for (i, event) in events.into_iter().enumerate() {
                 now += 37 * MS;
                 match event {
                     0 | 1 => { window.offered(now, offered); offered += 1; }
                     2 => while let Some((sequence, _)) = window.take_unsent(now) {
-                        under_way.push(sequence);
+                        in_flight.push(sequence);
                     },
-                    3 => if let Some(sequence) = under_way.pop()
+                    3 => if let Some(sequence) = in_flight.pop()
                         && let Answered::Settled(value) = window.answered(now, sequence, None, 0) {
                         ended.push(value);
                     },
-                    4 => if !under_way.is_empty() {
-                        let sequence = under_way[i % under_way.len()];
+                    4 => if !in_flight.is_empty() {
+                        let sequence = in_flight[i % in_flight.len()];
                         if let Answered::Failed(value, _) =
                             window.answered(now, sequence, Some(&overloaded()), 0) {
                             ended.push(value);
@@ -352,7 +352,7 @@ mod tests {
             ended.extend(window.tick(now + Duration::from_secs(60)).into_iter().map(|(value, _)| value));
             ended.sort_unstable();
             prop_assert_eq!(ended, (0..offered).collect::<Vec<_>>());
-            prop_assert!(window.is_empty() && window.unsent.is_empty() && window.resting.is_empty());
+            prop_assert!(window.is_empty() && window.unsent.is_empty() && window.backing_off.is_empty());
         }
     }
 }

@@ -4,7 +4,7 @@ use futures::Stream;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use proto::v1::{CompleteRequest, CompleteResponse, PollRequest, PollResponse, WorkRequest, WorkResponse};
 
-use crate::call::{Client, How, MESSAGE_BYTES_MAX};
+use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
 use crate::connection::Connection;
 use crate::error::Error;
 
@@ -50,17 +50,15 @@ impl Client {
     pub async fn poll(&self, mut request: PollRequest) -> Result<PollResponse, Error> {
         self.fill_namespace(&mut request.namespace);
         let patience = request.wait.and_then(|wait| wait.try_into().ok()).unwrap_or_default();
-        let how = How { patience, ..How::once() };
+        let how = CallOptions { patience, ..CallOptions::once() };
         self.call(how, request, |channel, request| async move { service(channel).poll(request).await }).await
     }
 
     /// Reports outcomes, and returns their results in request order. A retry gets the verdict ALREADY_DECIDED.
     pub async fn complete(&self, request: CompleteRequest) -> Result<CompleteResponse, Error> {
-        self.call(
-            How::repeatable(),
-            request,
-            |channel, request| async move { service(channel).complete(request).await },
-        )
+        self.call(CallOptions::repeatable(), request, |channel, request| async move {
+            service(channel).complete(request).await
+        })
         .await
     }
 }
