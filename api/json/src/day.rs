@@ -15,14 +15,14 @@ pub(crate) fn as_local_time(path: &str, mut object: Map<String, Value>) -> Resul
     let Some(date) = date else {
         return match time {
             None => Ok(object),
-            Some(_) => Err(Wrong::field(format!("{path}.date"), "expected a day beside the time, such as 2027-02-14")),
+            Some(_) => Err(Wrong::field(format!("{path}.date"), "expected a date with the time, such as 2027-02-14")),
         };
     };
     if object.values().any(|value| !value.is_null()) {
-        return Err(Wrong::field(path, "expected one of date, local, at, got more"));
+        return Err(Wrong::field(path, "expected one of date, local, at, got several"));
     }
     let day =
-        date.as_str().and_then(input::time::day).ok_or_else(|| wrong("date", "a day such as 2027-02-14", &date))?;
+        date.as_str().and_then(input::time::day).ok_or_else(|| wrong("date", "a date such as 2027-02-14", &date))?;
     let date_time = match &time {
         None => day.to_string(),
         Some(time) => {
@@ -59,10 +59,10 @@ mod tests {
     #[test]
     fn what_is_no_day_or_more_than_one_is_refused() {
         for (send, said) in [
-            (json!({ "time": "09:30" }), "send.date: expected a day beside the time"),
-            (json!({ "date": "2027-02-30" }), "send.date: expected a day"),
-            (json!({ "date": "2027-02-14T09:30" }), "send.date: expected a day"),
-            (json!({ "date": 20270214 }), "send.date: expected a day"),
+            (json!({ "time": "09:30" }), "send.date: expected a date with the time"),
+            (json!({ "date": "2027-02-30" }), "send.date: expected a date"),
+            (json!({ "date": "2027-02-14T09:30" }), "send.date: expected a date"),
+            (json!({ "date": 20270214 }), "send.date: expected a date"),
             (json!({ "date": "2027-02-14", "time": "25:00" }), "send.time: expected a time"),
             (json!({ "date": "2027-02-14", "time": "T09:30" }), "send.time: expected a time"),
             (json!({ "date": "2027-02-14", "at": "2027-02-14T00:00:00Z" }), "send: expected one of"),

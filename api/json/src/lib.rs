@@ -56,7 +56,7 @@ impl Wrong {
 
 /// Returns the descriptor of a message, given its full name.
 pub fn describe(name: &str) -> Result<MessageDescriptor, Wrong> {
-    POOL.get_message_by_name(name).ok_or_else(|| Wrong::field("", format!("{name} is no message of the protocol")))
+    POOL.get_message_by_name(name).ok_or_else(|| Wrong::field("", format!("{name} is not a message of the protocol")))
 }
 
 /// Converts a JSON object into a message. Fails on an unknown field or an invalid value.

@@ -13,8 +13,7 @@ use crate::{Wrong, day};
 use proto::v1::LocalTime;
 
 /// The expected value of a timestamp field that also accepts a local time.
-const MOMENT_OR_LOCAL: &str =
-    "a moment such as \"2027-02-13T15:00:00Z\", or a local time with its zone such as \"2027-02-14T00:00 Asia/Seoul\"";
+const MOMENT_OR_LOCAL: &str = "a timestamp such as \"2027-02-13T15:00:00Z\", or a local time with its zone such as \"2027-02-14T00:00 Asia/Seoul\"";
 
 /// Converts a JSON object into a dynamic message. Fails on an unknown field or an invalid value.
 pub fn read(descriptor: MessageDescriptor, object: Map<String, Value>) -> Result<DynamicMessage, Wrong> {
@@ -37,7 +36,7 @@ fn message(descriptor: MessageDescriptor, object: Map<String, Value>, within: &s
             // A response has the same bytes in two fields, and may be sent back as a request.
             if !given.insert(field.name().to_owned()) && *read.get_field(&field) != bytes {
                 let name = field.json_name();
-                return Err(Wrong::field(name, format!("expected one of {name}, {name}Text, {name}Json, got more")));
+                return Err(Wrong::field(name, format!("expected one of {name}, {name}Text, {name}Json, got several")));
             }
             read.set_field(&field, bytes);
             continue;
@@ -50,13 +49,13 @@ fn message(descriptor: MessageDescriptor, object: Map<String, Value>, within: &s
             continue;
         }
         if !given.insert(field.name().to_owned()) {
-            return Err(Wrong::field(path, "expected it once, got it under two names"));
+            return Err(Wrong::field(path, "expected the field once, got it under two names"));
         }
         if let Some(choice) = field.containing_oneof()
             && choice.fields().any(|other| other != field && read.has_field(&other))
         {
             let names: Vec<String> = choice.fields().map(|field| form::name(&field)).collect();
-            return Err(Wrong::field(within, format!("expected one of {}, got more", names.join(", "))));
+            return Err(Wrong::field(within, format!("expected one of {}, got several", names.join(", "))));
         }
         match local_sibling(&descriptor, &field) {
             Some((sibling, of)) if value.is_string() => {
@@ -166,12 +165,12 @@ fn single(field: &FieldDescriptor, path: &str, value: Value) -> Result<Field, Wr
         }
         Kind::Message(inner) => match inner.full_name() {
             "google.protobuf.Timestamp" => {
-                let what = "a moment in RFC 3339 such as \"2027-02-13T15:00:00Z\"";
+                let what = "an RFC 3339 timestamp such as \"2027-02-13T15:00:00Z\"";
                 let moment = value.as_str().and_then(moment).ok_or_else(|| expected(path, what, &value))?;
                 Ok(Field::Message(transcoded(field.kind(), &moment)))
             }
             "google.protobuf.Duration" => {
-                let what = "a length of time such as \"90s\", \"250ms\" or \"1h30m\"";
+                let what = "a duration such as \"90s\", \"250ms\" or \"1h30m\"";
                 let length = value.as_str().and_then(length).ok_or_else(|| expected(path, what, &value))?;
                 Ok(Field::Message(transcoded(field.kind(), &length)))
             }
@@ -283,10 +282,10 @@ mod tests {
     fn what_is_wrong_is_named() {
         for (value, said) in [
             (json!({ "topik": "a" }), "topik: no such field"),
-            (json!({ "when": { "after": "5" } }), "when.after: expected a length of time"),
+            (json!({ "when": { "after": "5" } }), "when.after: expected a duration"),
             (
                 json!({ "when": { "after": "5m", "at": "2027-02-13T15:00:00Z" } }),
-                "when: expected one of at, after, local, got more",
+                "when: expected one of at, after, local, got several",
             ),
             (json!({ "labels": { "k": 5 } }), "labels.k: expected text, got 5"),
             (json!({ "priority": "urgent" }), "priority: expected one of PRIORITY_"),

@@ -15,7 +15,7 @@ pub fn object(text: &str) -> Result<Map<String, Value>, Wrong> {
             let begins = input::text::line(input::text::cut(begins, 20));
             return Err(Wrong::field(
                 "",
-                format!("expected an object in JSON such as {{\"id\": \"a\"}}, got a text that begins with {begins}"),
+                format!("expected an object in JSON such as {{\"id\": \"a\"}}, got text that begins with {begins}"),
             ));
         }
         let mut reader = serde_json::Deserializer::from_str(text);

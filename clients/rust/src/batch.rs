@@ -166,7 +166,7 @@ impl Client {
 pub(crate) fn no_answer() -> Error {
     let error = Error::Disconnected {
         endpoint: "the server".to_owned(),
-        message: "the answer leaves this item out".to_owned(),
+        message: "no result was received for this item".to_owned(),
     };
     debug_assert_eq!(error.repeat(), Repeat::MaybeExecuted);
     error

@@ -146,7 +146,7 @@ impl Builder {
             return Err(Error::invalid("endpoints", "at least one is needed, as in http://127.0.0.1:7300"));
         }
         if self.policy.total.is_zero() || self.policy.attempt.is_zero() {
-            return Err(Error::invalid("timeout", "must be longer than nothing"));
+            return Err(Error::invalid("timeout", "must be greater than zero"));
         }
         self.secure = self.access.needs_tls() || self.endpoints.iter().any(|it| it.starts_with("https://"));
         let seeds = self.endpoints.iter().map(|endpoint| Ok(self.checked(endpoint)?.uri().clone()));
@@ -176,7 +176,7 @@ impl Builder {
     pub(crate) fn checked(&self, endpoint: &str) -> Result<Endpoint, Error> {
         let endpoint = self.normal(endpoint);
         let invalid = |message: &str| Error::invalid("endpoint", format!("{endpoint:?} {message}"));
-        let dialled = Endpoint::from_shared(endpoint.clone()).map_err(|_| invalid("is no address"))?;
+        let dialled = Endpoint::from_shared(endpoint.clone()).map_err(|_| invalid("is not a valid address"))?;
         let uri = dialled.uri();
         match (uri.scheme_str(), uri.port_u16()) {
             (Some("https"), _) if self.secure => Ok(dialled),
@@ -208,7 +208,7 @@ mod tests {
             (vec!["host"], "no port"),
             (vec!["https://a:1", "http://b:1"], "not https://"),
             (vec!["ftp://host:1"], "not http://"),
-            (vec!["http://[:1"], "no address"),
+            (vec!["http://[:1"], "not a valid address"),
         ] {
             let refused = Builder::default().endpoints(endpoints.iter()).connect_lazy();
             let error = refused.err().expect("refused").to_string();

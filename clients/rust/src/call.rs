@@ -256,7 +256,7 @@ impl Client {
         let client = self.clone();
         tokio::spawn(async move {
             if let Err(error) = client.leaders().await {
-                tracing::debug!(%error, "could not refresh who leads what");
+                tracing::debug!(%error, "could not refresh the partition leaders");
             }
         });
     }

@@ -70,7 +70,7 @@ impl<'a> Schedule<'a> {
     pub fn local_policy(mut self, policy: LocalTimePolicy) -> Self {
         match &mut self.request.when {
             Some(When { when: Some(when::When::Local(local)) }) => local.policy = policy.into(),
-            _ => self.wrong = Some(Error::invalid("local_policy", "needs at_local before it")),
+            _ => self.wrong = Some(Error::invalid("local_policy", "call at_local first")),
         }
         self
     }
@@ -146,7 +146,7 @@ impl<'a> Schedule<'a> {
         match self.wrong {
             Some(wrong) => Err(wrong),
             None if self.request.when.is_none() => {
-                Err(Error::invalid("when", "say when it is due: at, after or at_local"))
+                Err(Error::invalid("when", "set a due time with at, after or at_local"))
             }
             None => Ok(self.request),
         }

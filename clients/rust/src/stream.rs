@@ -224,7 +224,7 @@ impl Driver {
         let result = match answer.result {
             Some(schedule_stream_response::Result::Ok(ok)) => Ok(ok),
             Some(schedule_stream_response::Result::Error(error)) => Err(Error::from_item(&error)),
-            None => Err(Error::Disconnected { endpoint, message: "an empty answer".to_owned() }),
+            None => Err(Error::Disconnected { endpoint, message: "the response has no result".to_owned() }),
         };
         let now = self.client.now();
         let refused = result.as_ref().err();
