@@ -1,6 +1,6 @@
 # Prometheus on http://127.0.0.1:9090 and Grafana on http://127.0.0.1:3000, for nodes that run on this machine:
-# `docker compose -f grafana/compose.yml up`. Both share the host's network, since nodes for trying out listen on
-# loopback only; that needs Linux.
+# `docker compose -f grafana/compose.yml up`. Both use the host's network, because trial nodes listen only on
+# loopback. This needs Linux.
 services:
   prometheus:
     image: prom/prometheus:v2.53.2

@@ -1,6 +1,6 @@
-# Scrapes three nodes on this machine, whose admin ports are 7302, 7312 and 7322, and watches them with our rules.
+# Scrapes three nodes on this machine, whose admin ports are 7302, 7312 and 7322, and loads the rules.
 #
-# `cluster` and `node` of a target are the names the node reports itself: `up`, which Prometheus makes, has only these.
+# A target's labels `cluster` and `node` must match what the node reports. Prometheus puts only target labels on `up`.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s
@@ -10,7 +10,7 @@ rule_files:
 
 scrape_configs:
   - job_name: bosingak
-    # What a node says about itself is equal, so there is nothing to rename.
+    # Nodes report the same labels as their targets, so Prometheus must not rename them.
     honor_labels: true
     static_configs:
       - targets: ["127.0.0.1:7302"]
@@ -19,7 +19,7 @@ scrape_configs:
         labels: {cluster: bosingak, node: "2"}
       - targets: ["127.0.0.1:7322"]
         labels: {cluster: bosingak, node: "3"}
-  # Executors of gifts, started with `--metrics 127.0.0.1:7303`: a target each. One that is not there is no alarm.
+  # One target for each gift executor, started with `--metrics 127.0.0.1:7303`. A target that is down raises no alert.
   - job_name: bosingak-executors
     static_configs:
       - targets: ["127.0.0.1:7303"]

@@ -1,4 +1,4 @@
-"""Overview: is everything on time, is the cluster whole, what comes next, what is wrong."""
+"""Overview: lateness, quorum, throughput, upcoming load and current problems."""
 
 from panels import (
     ALERTS_FIRING,
@@ -19,10 +19,11 @@ LATENESS = "bosingak_trigger_lateness_seconds"
 PUNCTUALITY = [
     row("Punctuality"),
     number(
-        "Handed out on time",
+        "Dispatched on time",
         "percentunit",
-        """Share of triggers handed to an executor within the target of their topic, first attempts, over the time shown. Normal is
-        99.9 % or more, which is the objective over 30 days. Below: look at "Late, by cause", then at the runbook of BosingakLatenessBurn.""",
+        """The share of first attempts that reached an executor within their topic's target, in the selected time range.
+        Normal is 99.9 % or more, the 30-day objective. If it is lower, check "Late, by cause" and see
+        BosingakLatenessBurn.""",
         f"""sum(rate(bosingak_target_triggers_total{{{NODES}, result="met"}}[$__range]))
         / sum(rate(bosingak_target_triggers_total{{{NODES}}}[$__range]))""",
         width=5,
@@ -32,8 +33,9 @@ PUNCTUALITY = [
     number(
         "Completed at the first attempt",
         "percentunit",
-        """Completions of first attempts for each first attempt handed out, over the time shown. Normal is what the executors' own error
-        rate is, mostly above 99 %. Lower: they fail, or die with work in hand; see Wheel and executors.""",
+        """The share of first attempts that succeeded, in the selected time range. Normal is above 99 %, depending on
+        your executors' error rate. If it is lower, jobs fail or executors crash: see the dashboard Wheel and
+        executors.""",
         f"""clamp_max(sum(rate({LATENESS}_count{{{NODES}, stage="acked"}}[$__range]))
         / sum(rate({LATENESS}_count{{{NODES}, stage="dispatched"}}[$__range])), 1)""",
         width=5,
@@ -43,15 +45,15 @@ PUNCTUALITY = [
     number(
         "Overdue",
         "short",
-        """Triggers that fired and have not ended: those that wait and those executors work on. Normal is
-        what is under way, and a hump after a burst. Growing: compare with the executors' slots below.""",
+        """Triggers that have fired and not finished, whether waiting or in flight. Normal is the work in flight, with a
+        peak after a burst. If it keeps growing, check "Executor slots".""",
         with_all_leaders(f"sum(bosingak_overdue_triggers{{{NODES}}})"),
     ),
     number(
         "Oldest overdue",
         "s",
-        """By how much the oldest of them is late. Normal is below a second, or as long as executors take. Above a minute with work waiting
-        BosingakOldestOverdue fires.""",
+        """The lateness of the oldest overdue trigger. Normal is below a second, or the duration of a job.
+        BosingakOldestOverdue fires when a waiting trigger is a minute past its topic's target.""",
         with_all_leaders(f"max(bosingak_oldest_overdue_seconds{{{NODES}}})"),
         width=5,
         red_from=60,
@@ -59,8 +61,8 @@ PUNCTUALITY = [
     number(
         "Oldest canary",
         "s",
-        """The worst partition's age of the newest canary that completed: a trigger the cluster makes for itself every ten seconds. Normal
-        is below 20 s. Above a minute BosingakCanaryStale fires: what happens to canaries happens to triggers.""",
+        """The age of the newest completed canary (an end-to-end test trigger), in the worst partition. Normal is below
+        20 s with the default canary.interval. If it is higher, real triggers are late too: see BosingakCanaryStale.""",
         with_all_leaders(
             f"max(bosingak_canary_age_seconds{{{NODES}}} and on (cluster, node, partition) bosingak_raft_is_leader{{{NODES}}} == 1)"
         ),
@@ -68,25 +70,27 @@ PUNCTUALITY = [
         red_from=60,
     ),
     graph(
-        "Lateness when handed out",
+        "Lateness at dispatch",
         "s",
-        """How long after its due time a trigger was handed to an executor, first attempts. Normal when idle is a p99 below 20 ms; in
-        a burst it is the time the burst takes. Higher without a burst: sync time and leader changes on Raft and storage, then executors' slots.""",
+        """The time from a trigger's due time until its first dispatch to an executor. Normal is a p99 below 20 ms when
+        idle, and the duration of the burst during a burst. Otherwise check "Log sync time" and leader changes on Raft
+        and storage, then "Executor slots".""",
         quantiles(LATENESS, 'stage="dispatched"', [], "", of=(0.5, 0.99, 0.999)),
         red_from=1,
     ),
     graph(
-        "Lateness when completed",
+        "Lateness at completion",
         "s",
-        """The same until the completion was durable, so with the executors' own time. Normal is the line on the left plus what the work takes.
-        Only this one high: executors are slow.""",
+        """The time from a trigger's due time until its completion was stored. Normal is the lateness at dispatch plus
+        the duration of the job. If only this panel is high, executors are slow.""",
         quantiles(LATENESS, 'stage="acked"', [], "", of=(0.5, 0.99, 0.999)),
     ),
     graph(
         "Late, by cause",
         "ops",
-        """Triggers that were more than a second late, by what they waited for. Normal is none outside a burst. no_leader: an election. consensus: slow disks or
-        network. dispatch_queue: the leader is busy. rate_limit: as the topic asks. no_credit: too few executors. executor: its own time.""",
+        """Triggers that were later than late.bound (1 s by default), by what they waited for. Normal is 0 outside a
+        burst. no_leader: an election. consensus: slow disks or network. dispatch_queue: a busy leader. rate_limit: the
+        topic's rate limit. no_credit: too few executors. executor: the job itself.""",
         query(f"sum by (cause) (rate(bosingak_late_triggers_total{{{NODES}}}[$__rate_interval]))", "{{cause}}"),
         stack=True,
     ),
@@ -97,35 +101,39 @@ QUORUM = [
     number(
         "Nodes up",
         "short",
-        """Nodes that answered the last scrape. Normal is all of them. A majority must be up for every partition; see BosingakMembersDown.""",
+        """Nodes that responded to the last scrape. Normal is all nodes. Every partition needs a majority of them: see
+        BosingakMembersDown.""",
         f'sum(up{{job="bosingak", {CLUSTER}}})',
     ),
     number(
         "Partitions without leader",
         "short",
-        """Partitions that no node leads. Normal is 0, and for a second after a node died. Their triggers wait; see BosingakNoLeader.""",
+        """Partitions that have no leader, so their triggers do not fire. Normal is 0, except for about a second after a
+        node fails. See BosingakNoLeader.""",
         f"sum(max by (partition) (bosingak_raft_is_leader{{{CLUSTER}}}) == bool 0)",
         red_from=1,
     ),
     number(
         "Replicas halted",
         "short",
-        """Replicas that stopped because they met something they do not understand. Normal is 0; see BosingakGroupHalted.""",
+        """Replicas that halted at a log entry or a row that they cannot process. Normal is 0. See
+        BosingakGroupHalted.""",
         f"sum(bosingak_raft_halted{{{CLUSTER}}})",
         red_from=1,
     ),
     number(
-        "Partitions with time held",
+        "Partitions with clock held",
         "short",
-        """Partitions whose leader's clock jumped and that wait for a majority of clocks to agree. Normal is 0; see BosingakClockHeld.""",
+        """Partitions that ignore a jump of their leader's clock until a majority confirms it. Normal is 0. See
+        BosingakClockHeld.""",
         f"sum(max by (partition) (bosingak_clock_held{{{CLUSTER}}}))",
         red_from=1,
     ),
     number(
-        "Least disk free",
+        "Lowest free disk space",
         "bytes",
-        """Free bytes on the disk of the node that has least. Normal is gigabytes. Below 512 MiB (storage.free_space_min) writes are refused with
-        DISK_LOW; BosingakDiskFillsIn4h fires four hours before.""",
+        """Free disk space on the node that has the least. Normal is several gigabytes. Below storage.free_space_min, a
+        node rejects writes with DISK_LOW. BosingakDiskFillsIn4h fires four hours earlier.""",
         f"min(bosingak_disk_free_bytes{{{CLUSTER}}})",
         green_from=2 * 1024**3,
         decimals=1,
@@ -133,7 +141,8 @@ QUORUM = [
     number(
         "Alerts firing",
         "short",
-        """How many of our alerts fire now. Normal is 0. Each has a page in docs/runbooks. No data: the rules of grafana/rules are not loaded.""",
+        """Bosingak alerts that are firing now. Normal is 0. Each alert has a page in docs/runbooks. No data means that
+        no node is scraped, or that the rules of grafana/rules are not loaded.""",
         ALERTS_FIRING,
         red_from=1,
     ),
@@ -142,16 +151,17 @@ QUORUM = [
 THROUGHPUT = [
     row("Throughput"),
     graph(
-        "Commands, hand-outs, completions",
+        "Commands, dispatches, completions",
         "ops",
-        """Commands put into the log (schedule, cancel, reschedule, outcomes), first attempts handed out, and outcomes accepted. Normally the last
-        two are equal but for work under way. Completions below hand-outs for long: executors do not keep up.""",
+        """Commands written to the log (schedule, cancel, reschedule, outcomes), first attempts dispatched, and outcomes
+        accepted. Normally the last two are about equal. If completions stay below dispatches, executors cannot keep
+        up.""",
         [
             query(f"sum(rate(bosingak_commands_total{{{NODES}}}[$__rate_interval]))", "commands"),
             query(
                 f"""sum(rate(bosingak_deliveries_total{{{NODES}}}[$__rate_interval]))
                 - sum(rate(bosingak_redeliveries_total{{{NODES}}}[$__rate_interval]))""",
-                "handed out",
+                "dispatched",
             ),
             query(f'sum(rate(bosingak_outcomes_total{{{NODES}, verdict="accepted"}}[$__rate_interval]))', "completed"),
         ],
@@ -160,26 +170,26 @@ THROUGHPUT = [
     graph(
         "Pending",
         "short",
-        """Triggers that wait for their due time, in the whole cluster. Normal is your business's. Falling to nothing: whoever schedules has
-        stopped.""",
-        # Every replica counts the whole partition, so one of them is the partition.
+        """Triggers that are waiting for their due time, in the whole cluster. Normal depends on your workload. If it
+        falls to 0, your services may have stopped scheduling.""",
+        # Every replica counts the whole partition, so take the maximum and not the sum.
         query(f"sum(max by (partition) (bosingak_triggers_pending{{{NODES}}}))", "pending"),
         width=6,
     ),
     graph(
-        "Answers, by code",
+        "Responses, by code",
         "reqps",
-        """Unary calls answered. Normal is OK and what clients do wrong (NOT_FOUND, ALREADY_EXISTS). UNAVAILABLE: no leader, or one that moves.
-        RESOURCE_EXHAUSTED: overload or a full disk. INTERNAL is a bug.""",
+        """Responses to unary calls. Normal is OK and client errors such as NOT_FOUND and ALREADY_EXISTS. UNAVAILABLE:
+        no leader, or a leader change. RESOURCE_EXHAUSTED: overload or a full disk. INTERNAL: a bug.""",
         query(f"sum by (code) (rate(bosingak_calls_total{{{NODES}}}[$__rate_interval]))", "{{code}}"),
         width=6,
         stack=True,
     ),
     graph(
-        "Time to answer",
+        "Call latency",
         "s",
-        """Of unary calls, long polls among them, which wait for work on purpose. Normal without polls is a few milliseconds. Slow: sync time on
-        Raft and storage; then by method on Wheel and executors.""",
+        """The latency of unary calls, without long polls. Normal is a few milliseconds. If it is higher, check "Log
+        sync time" on Raft and storage, then "Call latency, by method" on Wheel and executors.""",
         quantiles("bosingak_call_seconds", 'method!~".*[Pp]oll.*"', [], ""),
         width=6,
     ),
@@ -188,20 +198,20 @@ THROUGHPUT = [
 AHEAD = [
     row("The next hours"),
     bars(
-        "Due in the hours to come",
+        "Due in the next hours",
         "short",
-        """Triggers pending by the hour from now in which they fall due: exact, because the wheel counts them. Normal is your business's day.
-        Compare the highest bar with what executors did in an hour before; `bosingak forecast --topic TOPIC` tells which topic it is.""",
-        # Two digits, so that the order of the texts is the order of the hours.
+        """The exact number of triggers that are due in each hour from now. Normal is your usual daily pattern. Compare
+        the highest bar with your executors' past throughput. `bosingak forecast --topic TOPIC` shows one topic.""",
+        # Pads the hour to two digits, because the bars are sorted as text.
         f"""label_replace(sum by (hours_ahead) (bosingak_forecast_triggers{{{NODES}}}), "hours_ahead", "0$1", "hours_ahead", "([0-9])")""",
         "hours_ahead",
         width=12,
     ),
     graph(
-        "Executors' slots",
+        "Executor slots",
         "short",
-        """Deliveries that connected executors can hold at once, and hold. Normal is in use well below capacity. At capacity triggers wait
-        (no_credit): start more executors or raise their concurrency.""",
+        """How many jobs the connected executors can run at once, and how many they are running. Normal is well below
+        capacity. At capacity, triggers wait (no_credit): start more executors or raise their concurrency.""",
         [
             query(f"sum(bosingak_executor_capacity{{{NODES}}})", "capacity"),
             query(f"sum(bosingak_executor_in_flight{{{NODES}}})", "in use"),
@@ -209,10 +219,11 @@ AHEAD = [
         width=6,
     ),
     number(
-        "Slots the next hour needs",
+        "Slots needed in the next hour",
         "percentunit",
-        """Triggers due within the next hour, spread evenly, times the time a delivery is held now, over the slots there are. Normal is below 50 %.
-        A burst needs more, since it is not spread: this is the least. Above 80 % start more executors.""",
+        """The share of executor slots that the next hour's triggers need, at the current job duration. This is a lower
+        bound, because it assumes an even load and a burst needs more. Normal is below 50 %. Above 80 %, start more
+        executors.""",
         f"""sum(bosingak_forecast_triggers{{{NODES}, hours_ahead="0"}}) / 3600
         * sum(avg_over_time(bosingak_executor_in_flight{{{NODES}}}[$__range]))
         / sum(rate(bosingak_outcomes_total{{{NODES}, verdict="accepted"}}[$__range]))
@@ -229,7 +240,8 @@ PROBLEMS = [
     graph(
         "Age of the newest canary, by partition",
         "s",
-        """One partition high: its leader or its executors. All high: the cluster. Normal is a saw between 0 and 10 s; see BosingakCanaryStale.""",
+        """The age of each partition's newest completed canary. Normal is a sawtooth between 0 and canary.interval. If
+        one partition is high, check its leader. If all are, check the cluster. See BosingakCanaryStale.""",
         query(
             f"""max by (partition) (bosingak_canary_age_seconds{{{NODES}}}
             and on (cluster, node, partition) bosingak_raft_is_leader{{{NODES}}} == 1)""",
@@ -239,19 +251,20 @@ PROBLEMS = [
         red_from=60,
     ),
     graph(
-        "Waiting to be handed out, by cause",
+        "Waiting for dispatch, by cause",
         "short",
-        """Triggers that are due and not handed out yet. Normal is none but for bursts. no_executor: nobody asks for the topic. no_credit: executors
-        are busy. paused, rate_limit, concurrency: as the topic asks. undecided: the log is slow.""",
+        """Triggers that are due and not yet dispatched. Normal is 0 outside a burst. no_executor: no executor
+        subscribes to the topic. no_credit: all executors are busy. paused, rate_limit, concurrency: the topic's
+        settings. undecided: the log is slow.""",
         query(f"sum by (cause) (bosingak_waiting_triggers{{{NODES}}})", "{{cause}}"),
         width=6,
         stack=True,
     ),
     graph(
-        "Refused",
+        "Rejected",
         "ops",
-        """Commands refused because a queue was full, and proposals refused or of unknown outcome. Normal is none; a few when a leader moves. See
-        BosingakOverloaded and BosingakProposalsFailing.""",
+        """Commands rejected because a queue was full, and proposals that were rejected or have an unknown outcome.
+        Normal is 0, or a few during a leader change. See BosingakOverloaded and BosingakProposalsFailing.""",
         [
             query(
                 f"sum by (node) (rate(bosingak_overloaded_total{{{NODES}}}[$__rate_interval]))",
@@ -267,8 +280,8 @@ PROBLEMS = [
     graph(
         "Dead letters",
         "short",
-        """Triggers that were given up and lie there, in partitions a node leads. Normal is a flat line. Growing: `bosingak dead-letter list`; see
-        BosingakDeadLettersGrowing.""",
+        """Triggers that failed permanently, by the node that leads their partition. Normal is a flat line. If it grows,
+        run `bosingak dead-letter list` and see BosingakDeadLettersGrowing.""",
         query(f"sum by (node) (bosingak_dead_letters{{{NODES}}})", "node {{node}}"),
         width=6,
         stack=True,
@@ -277,6 +290,6 @@ PROBLEMS = [
 
 DASHBOARD = dashboard(
     "bosingak-overview",
-    "Are triggers on time, is the cluster whole, what falls due next, and what is wrong.",
+    "Lateness, quorum, throughput, upcoming load and current problems.",
     PUNCTUALITY + QUORUM + THROUGHPUT + AHEAD + PROBLEMS,
 )

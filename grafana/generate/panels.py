@@ -1,7 +1,7 @@
-"""Building blocks: what every dashboard and panel has in common, and where panels stand.
+"""Building blocks for dashboards, and the layout of their panels.
 
-A panel cannot be made without a unit and a description that says what is normal and what to do. Panels flow from left to
-right in a grid of 24 columns, a row of the dashboard at a time.
+Every panel needs a unit, and a description that states the normal value and what to do otherwise. Panels are placed
+from left to right in a grid of 24 columns.
 """
 
 from collections.abc import Sequence
@@ -11,7 +11,7 @@ Json = dict[str, Any]
 
 DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
 
-# Every dashboard, so that each links to the others.
+# The uid and title of every dashboard, for the links between them.
 DASHBOARDS = {
     "bosingak-overview": "Bosingak / Overview",
     "bosingak-tonight": "Bosingak / Tonight",
@@ -20,13 +20,13 @@ DASHBOARDS = {
     "bosingak-sales": "Bosingak / Sales",
 }
 
-# The series of the cluster and of the nodes chosen, and of the cluster whatever nodes are chosen.
+# Label matchers for the selected nodes, and for the whole selected cluster.
 NODES = 'cluster="$cluster", node=~"$node"'
 CLUSTER = 'cluster="$cluster"'
 
 COLUMNS = 24
 
-# No alert is no series. The recorded term exists only while the rules are loaded and a node is scraped.
+# ALERTS has no series while nothing fires. The fallback gives 0 only if the rules are loaded and a node is scraped.
 ALERTS_FIRING = f"""sum(ALERTS{{alertname=~"Bosingak.*", alertstate="firing", cluster=~"$cluster|"}})
     or 0 * count(cluster_partition:bosingak_raft_term:max{{{CLUSTER}}})"""
 
@@ -39,16 +39,16 @@ def with_all_leaders(expr: str) -> str:
 
 
 def query(expr: str, legend: str = "", instant: bool = False) -> Json:
-    """One expression; `legend` in Grafana's form, as in `{{node}}`."""
+    """Returns a query. `legend` uses Grafana's syntax, such as `{{node}}`."""
     return {"expr": " ".join(expr.split()), "legend": legend, "instant": instant}
 
 
 def quantiles(
     metric: str, labels: str, by: Sequence[str], legend: str, of: Sequence[float] = (0.5, 0.99)
 ) -> list[Json]:
-    """Quantiles of a histogram over all series with the same labels `by`.
+    """Returns queries for the quantiles of a histogram, grouped by the labels `by`.
 
-    Buckets are summed before the quantile is taken: a mean or maximum of quantiles says nothing.
+    Buckets are summed before the quantile is taken: a mean or maximum of quantiles is meaningless.
     """
     kept = ", ".join([*by, "le"])
     labels = f"{NODES}, {labels}" if labels else NODES
@@ -104,7 +104,7 @@ def _panel(
 
 
 def _steps(good: float | None, bad: float | None, bad_is_low: bool = False) -> list[Json]:
-    """Green, and red from `bad` on (or below `good`)."""
+    """Returns color thresholds: red from `bad` upwards, or below `good` if `bad_is_low`."""
     if bad_is_low:
         return [{"color": "red", "value": None}, {"color": "green", "value": good}]
     return [{"color": "green", "value": None}, {"color": "red", "value": bad}]
@@ -120,7 +120,7 @@ def graph(
     stack: bool = False,
     red_from: float | None = None,
 ) -> Json:
-    """Values over time. `red_from` draws the line at which an alert fires."""
+    """Returns a time series panel. `red_from` draws the line at which an alert fires."""
     custom = {
         "drawStyle": "line",
         "lineWidth": 1,
@@ -141,7 +141,7 @@ def graph(
 
 
 def signed_graph(*arguments: Any, **named: Any) -> Json:
-    """A graph whose values may be below zero."""
+    """Returns a time series panel that allows negative values."""
     panel = graph(*arguments, **named)
     del panel["fieldConfig"]["defaults"]["min"]
     return panel
@@ -158,9 +158,9 @@ def number(
     green_from: float | None = None,
     decimals: int | None = None,
 ) -> Json:
-    """One number of now, green or red. Without a value now it shows "No data" in orange, never an earlier value."""
+    """Returns a panel with one current value. If there is none, it shows "No data" instead of an earlier value."""
     if "[$__range]" in expr:
-        # A range still holds samples after the last node has stopped answering.
+        # A range still holds samples after the last node has stopped responding.
         expr = f"({expr}) and on () bosingak_build_info{{{NODES}}}"
     steps = [{"color": "blue", "value": None}]
     if red_from is not None:
@@ -182,7 +182,7 @@ def number(
 
 
 def bars(title: str, unit: str, about: str, expr: str, by: str, width: int = 8, height: int = 8) -> Json:
-    """A bar for each value of the label `by`, in its order, of now."""
+    """Returns a bar chart of current values, with one bar for each value of the label `by`, sorted by it."""
     defaults = {
         "min": 0,
         "custom": {"fillOpacity": 60, "lineWidth": 1},
@@ -206,12 +206,12 @@ def bars(title: str, unit: str, about: str, expr: str, by: str, width: int = 8, 
 
 
 def row(title: str) -> Json:
-    """A heading; what follows stands below it."""
+    """Returns a heading for the panels that follow."""
     return {"type": "row", "title": title, "collapsed": False, "panels": [], "gridPos": {"w": COLUMNS, "h": 1}}
 
 
 def _place(panels: list[Json]) -> list[Json]:
-    """Gives every panel its number and its place."""
+    """Assigns an id and a grid position to every panel."""
     x = y = tallest = 0
     for number_, panel in enumerate(panels, start=1):
         size = panel["gridPos"]
@@ -252,7 +252,7 @@ def _variables() -> list[Json]:
 
 
 def dashboard(uid: str, about: str, panels: list[Json], span: str = "1h") -> Json:
-    """A whole dashboard. Its uid is for ever: links and bookmarks hold it."""
+    """Returns a dashboard. Never change its uid, because links and bookmarks contain it."""
     links = [
         {
             "type": "link",

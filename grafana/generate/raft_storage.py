@@ -9,8 +9,8 @@ LEADERS = [
     graph(
         "Partitions led, by node",
         "short",
-        """Normal is an even share each, and none on a node that is drained. All on one node: the others are slow or were restarted; leadership
-        evens out by itself within a minute.""",
+        """Normal is an equal share for each node, and none for a drained node. If one node leads all partitions, the
+        others are slow or were just restarted. Leaders are rebalanced automatically within a minute.""",
         query(f"sum by (node) ({LED})", "node {{node}}"),
         width=6,
         stack=True,
@@ -18,16 +18,16 @@ LEADERS = [
     graph(
         "Term, by partition",
         "short",
-        """A step is an election. Normal is flat, with a step when a node stops, dies or hands over. Four steps in 15 minutes fire
-        BosingakLeaderChanges.""",
+        """Each step is an election. Normal is a flat line, with a step when a leader stops, fails or is moved. Four
+        steps in 15 minutes raise BosingakLeaderChanges.""",
         query(f"max by (partition) (bosingak_raft_term{{{NODES}}})", "partition {{partition}}"),
         width=6,
     ),
     graph(
-        "Changes of leader seen, by node",
+        "Leader changes, by node",
         "short",
-        """How often a node saw the leader of some partition change or go. Normal is none. More on one node than on others: its network or
-        processor.""",
+        """How often each node saw a partition change or lose its leader. Normal is 0. If one node sees more changes
+        than the others, check its network and CPU.""",
         query(
             f"sum by (node) (increase(bosingak_raft_leader_changes_total{{{NODES}}}[$__rate_interval]))",
             "node {{node}}",
@@ -35,14 +35,15 @@ LEADERS = [
         width=6,
     ),
     graph(
-        "Handed over, rebuilt, halted",
+        "Leader transfers, rebuilds, halts",
         "short",
-        """Leaderships handed over by outcome, replicas opened again because their core died, and replicas halted now. Normal is a few done when
-        nodes are drained or evened out; rebuilt is a bug worth reporting; halted is BosingakGroupHalted.""",
+        """Leader transfers by outcome, replicas that were reopened after their Raft core crashed, and replicas that are
+        halted now. Normal is a few transfers during a drain or rebalancing. Report a rebuild as a bug. For a halt, see
+        BosingakGroupHalted.""",
         [
             query(
                 f"sum by (outcome) (increase(bosingak_raft_leader_transfers_total{{{NODES}}}[$__rate_interval]))",
-                "handed over, {{outcome}}",
+                "transfers, {{outcome}}",
             ),
             query(f"sum(increase(bosingak_raft_group_rebuilds_total{{{NODES}}}[$__rate_interval]))", "rebuilt"),
             query(f"sum(bosingak_raft_halted{{{NODES}}})", "halted"),
@@ -54,10 +55,10 @@ LEADERS = [
 PROPOSALS = [
     row("Proposals"),
     graph(
-        "Entries proposed and not committed",
+        "Uncommitted entries",
         "short",
-        """Of the partitions a node leads. Normal is 0 to a few; proposer.outstanding_max bounds it per partition. Standing high: no majority, or
-        slow disks.""",
+        """Entries that each leader has proposed and not yet committed. Normal is 0 to a few. proposer.outstanding_max
+        is the limit for each partition. If it stays high, there is no majority or disks are slow.""",
         query(
             f"""sum by (node) ((bosingak_raft_last_index{{{NODES}}} - bosingak_raft_committed_index{{{NODES}}}) * {LED})""",
             "node {{node}}",
@@ -67,25 +68,26 @@ PROPOSALS = [
     graph(
         "Proposals, by outcome",
         "ops",
-        """Entries that were applied, refused (this node no longer led), or whose outcome is unknown (leadership was lost under way; clients ask
-        again with the same id). Normal is applied only; see BosingakProposalsFailing.""",
+        """Normal is only applied. refused: the node was no longer the leader. unknown: it lost its leadership while the
+        entry was in flight, and clients retry with the same id. See BosingakProposalsFailing.""",
         query(f"sum by (outcome) (rate(bosingak_raft_proposals_total{{{NODES}}}[$__rate_interval]))", "{{outcome}}"),
         width=6,
         stack=True,
     ),
     graph(
-        "Commit: from proposal until applied",
+        "Commit latency",
         "s",
-        """A sync on a majority of disks, a round trip and applying. Normal is 1 to 10 ms. Compare with sync and round trip below: the larger one is
-        the reason.""",
+        """The time from proposing an entry until it is applied, including a round trip and a sync on a majority of
+        disks. Normal is 1 to 10 ms. If it is higher, compare "Log sync time" and "Round-trip time" to find the
+        cause.""",
         quantiles("bosingak_raft_proposal_seconds", 'result="applied"', ["node"], "node {{node}}"),
         width=6,
     ),
     graph(
-        "Commands in an entry",
+        "Commands per entry",
         "short",
-        """Normal is few when calm and hundreds under load: while one entry is under way the next one fills. Few under load: callers are too few
-        or too slow to fill entries.""",
+        """Commands are batched while the previous entry is in flight. Normal is a few when idle and hundreds under
+        load. A low value under load means that callers send too few concurrent requests to fill the batches.""",
         query(
             f"""sum by (node) (rate(bosingak_commands_total{{{NODES}}}[$__rate_interval]))
             / sum by (node) (rate(bosingak_entries_total{{{NODES}}}[$__rate_interval]))""",
@@ -96,15 +98,15 @@ PROPOSALS = [
     graph(
         "Bytes proposed",
         "Bps",
-        """Size of the entries proposed. Normal is some 300 bytes for each trigger, and next to nothing when idle.""",
+        """The size of the proposed entries. Normal is about 300 bytes for each trigger, and almost 0 when idle.""",
         query(f"sum by (node) (rate(bosingak_entry_bytes_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
         width=8,
     ),
     graph(
         "Read barriers",
         "ops",
-        """Rounds to a majority before linearizable reads; many readers share one. Failed: the node could not reach a majority. Normal is none
-        failed.""",
+        """Rounds in which a leader confirms its leadership before linearizable reads. Many reads share one round.
+        Normal is no failures. A failure means that the node could not reach a majority.""",
         query(
             f"sum by (outcome) (rate(bosingak_raft_read_barriers_total{{{NODES}}}[$__rate_interval]))", "{{outcome}}"
         ),
@@ -114,7 +116,8 @@ PROPOSALS = [
     graph(
         "Entries applied",
         "ops",
-        """By every replica, so each entry counts once per node. Normally all nodes are equal; one that is lower is catching up.""",
+        """Entries that each node applies. Every node applies every entry, so normally all lines are equal. A node with
+        a lower rate is falling behind.""",
         query(
             f"sum by (node) (rate(bosingak_raft_applied_entries_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"
         ),
@@ -125,18 +128,19 @@ PROPOSALS = [
 LOG = [
     row("Log"),
     graph(
-        "Sync of the log",
+        "Log sync time",
         "s",
-        """Every acknowledgement waits for a majority of these. Normal is below 10 ms on an SSD with power-loss protection below 1 ms. p99 above
-        0.5 s fires BosingakSyncSlow: look for another writer on the same disk.""",
+        """The time to sync the log to disk. Every write waits for a sync on a majority of nodes. Normal is below 10 ms,
+        and below 1 ms on an SSD with power-loss protection. A p99 above 0.5 s raises BosingakSyncSlow: look for another
+        process that writes to the disk.""",
         quantiles("bosingak_log_sync_seconds", "", ["node"], "node {{node}}"),
         red_from=0.5,
     ),
     graph(
-        "Written to the log",
+        "Log write rate",
         "Bps",
-        """Bytes written, and of these bytes copied out of old segments to free them. Normally copied is a small part of the whole. Mostly copied:
-        a partition that is seldom written holds segments back.""",
+        """Bytes written to the log, and the part of them that was copied out of old segments to free those. Normally
+        that part is small. If it is large, a rarely written partition keeps old segments in use.""",
         [
             query(
                 f"sum by (node) (rate(bosingak_log_bytes_total{{{NODES}}}[$__rate_interval]))", "written, node {{node}}"
@@ -148,30 +152,32 @@ LOG = [
         ],
     ),
     graph(
-        "Requests answered by one write",
+        "Requests per write",
         "short",
-        """How many requests of all partitions share one write and sync. Normal is 1 when calm and more under load.""",
+        """How many requests, from all partitions, share one write and sync of the log. Normal is 1 when idle, and more
+        under load.""",
         quantiles("bosingak_log_batch_requests", "", ["node"], "node {{node}}"),
     ),
     graph(
-        "Bytes in one write",
+        "Bytes per write",
         "bytes",
-        """Normal is a few hundred bytes when calm and up to megabytes under load.""",
+        """The size of one write to the log. Normal is a few hundred bytes when idle, and up to megabytes under load.""",
         quantiles("bosingak_log_batch_bytes", "", ["node"], "node {{node}}"),
         width=6,
     ),
     graph(
-        "Segments of the log",
+        "Log segments",
         "short",
-        """Files the log consists of. Normal is a few, and more while a follower is away or a burst is not checkpointed. Growing for hours: purge
-        does not advance; see entries kept.""",
+        """The number of log files. Normal is a few, and more while a follower is down or a burst is not yet
+        checkpointed. If it grows for hours, the log is not being purged: see "Entries kept in the log".""",
         query(f"sum by (node) (bosingak_log_segments{{{NODES}}})", "node {{node}}"),
         width=6,
     ),
     graph(
         "Entries kept in the log",
         "short",
-        """From the last purged entry to the last one, the partition that keeps most. Normal is a saw: it falls after each checkpoint.""",
+        """The number of entries that are not yet purged, in the partition that has the most. Normal is a sawtooth that
+        falls after each checkpoint.""",
         query(
             f"max by (node) (bosingak_raft_last_index{{{NODES}}} - bosingak_raft_purged_index{{{NODES}}})",
             "node {{node}}",
@@ -179,9 +185,10 @@ LOG = [
         width=6,
     ),
     graph(
-        "Entries in memory",
+        "Log cache",
         "bytes",
-        """Log entries kept for followers and appliers. Normal is below its bound of some tens of megabytes.""",
+        """Memory for recent log entries, which are cached for replication and for applying. Normal is at most a few
+        tens of megabytes.""",
         query(f"sum by (node) (bosingak_log_cache_bytes{{{NODES}}})", "node {{node}}"),
         width=6,
     ),
@@ -190,10 +197,10 @@ LOG = [
 PEERS = [
     row("Peers"),
     graph(
-        "Round trip",
+        "Round-trip time",
         "s",
-        """99th percentile of a question to another node. Normal is the network's, below a few milliseconds in one place. Above 150 ms
-        BosingakPeerSlow fires. Answers above 400 ms are given up and not counted.""",
+        """The 99th percentile of the time for a probe between two nodes. Normal is at most a few milliseconds within
+        one site. Above 150 ms, BosingakPeerSlow fires. Probes time out after 400 ms and are then not counted.""",
         query(
             f"""histogram_quantile(0.99, sum by (node, peer, le) (rate(bosingak_raft_peer_rtt_seconds_bucket{{{NODES}}}[$__rate_interval])))""",
             "{{node}} to {{peer}}",
@@ -201,10 +208,10 @@ PEERS = [
         red_from=0.15,
     ),
     graph(
-        "Entries followers lack",
+        "Follower lag",
         "short",
-        """As their leaders see it, sum over partitions. Normal is 0 to a few. Above 1,000 in a partition BosingakFollowerLagging fires: the
-        follower is down, slow, or fetches a snapshot.""",
+        """How many entries each follower is behind its leaders, summed over partitions. Normal is 0 to a few. Above
+        1,000 in one partition, BosingakFollowerLagging fires: the follower is down, slow, or downloading a snapshot.""",
         query(
             f"""sum by (peer) (bosingak_raft_follower_lag_entries{{{NODES}}}
             and on (cluster, node, partition) {LED} == 1)""",
@@ -212,34 +219,37 @@ PEERS = [
         ),
     ),
     signed_graph(
-        "How far other clocks are ahead",
+        "Clock offset",
         "s",
-        """Normal is within a few milliseconds with NTP. Above 250 ms BosingakClockSkew fires; at 500 ms clocks do not agree, and a jump of time is
-        held.""",
-        query(f"max by (node, peer) (bosingak_clock_offset_seconds{{{NODES}}})", "{{peer}} against {{node}}"),
+        """How far each peer's clock is ahead of the reporting node's. Normal is within a few milliseconds with NTP.
+        Above 250 ms, BosingakClockSkew fires. At 500 ms, the nodes can no longer confirm each other's clock jumps.""",
+        query(f"max by (node, peer) (bosingak_clock_offset_seconds{{{NODES}}})", "{{peer}} relative to {{node}}"),
     ),
 ]
 
 STATE = [
     row("State and snapshots"),
     graph(
-        "Applying one batch",
+        "Apply time per batch",
         "s",
-        """With its write to RocksDB. Normal is below 20 ms. Slow: write stalls below, or a processor that is too busy.""",
+        """The time to apply a batch of entries, including its write to RocksDB. Normal is below 20 ms. If it is higher,
+        check "Writes stopped" and "CPU usage".""",
         quantiles("bosingak_raft_apply_seconds", "", ["node"], "node {{node}}"),
         width=6,
     ),
     graph(
-        "Of which the state machine",
+        "State machine time per batch",
         "s",
-        """The same without the write. Normal is below 10 ms, and most of it under load. Slow on all nodes: entries hold very many commands.""",
+        """The apply time without the write to RocksDB. Normal is below 10 ms, and most of the apply time under load. If
+        it is high on all nodes, entries contain very many commands.""",
         quantiles("bosingak_apply_seconds", "", ["node"], "node {{node}}"),
         width=6,
     ),
     graph(
         "Committed and not applied",
         "short",
-        """Entries of all partitions. Normal is 0 to a few. Growing on one node: it cannot keep up.""",
+        """Committed entries that a node has not yet applied, summed over partitions. Normal is 0 to a few. If it grows
+        on one node, that node cannot keep up.""",
         query(
             f"sum by (node) (clamp_min(bosingak_raft_committed_index{{{NODES}}} - bosingak_raft_applied_index{{{NODES}}}, 0))",
             "node {{node}}",
@@ -249,7 +259,8 @@ STATE = [
     graph(
         "Entries since the checkpoint",
         "short",
-        """What a restart applies again, of the partition that has most. Normal is a saw. Only growing: checkpoints fail; see the log of the node.""",
+        """Entries that a restart would apply again, in the partition that has the most. Normal is a sawtooth. If it
+        only grows, checkpoints are failing: read the node's log.""",
         query(
             f"max by (node) (clamp_min(bosingak_raft_applied_index{{{NODES}}} - bosingak_raft_checkpoint_index{{{NODES}}}, 0))",
             "node {{node}}",
@@ -259,21 +270,23 @@ STATE = [
     graph(
         "Age of the newest checkpoint",
         "s",
-        """Of the partition whose checkpoint is oldest. Normal is five minutes at most under load; one is made when there is
-        something to put into it, so an idle partition's may be older. Old and many entries since: checkpoints fail.""",
+        """The time since the last checkpoint, in the partition where it is longest. Normal is at most five minutes
+        under load, and more for an idle partition. If "Entries since the checkpoint" is high too, checkpoints are
+        failing.""",
         query(f"max by (node) (bosingak_raft_snapshot_age_seconds{{{NODES}}})", "node {{node}}"),
     ),
     graph(
-        "Snapshots of other nodes",
+        "Snapshot transfers",
         "short",
-        """Snapshots sent, installed and failed. Normal is none; one for each partition of a node that is new or was away long. Failed again and
-        again: see the log of the sender.""",
+        """Snapshots that were sent, installed, or failed. Normal is 0, or one for each partition when a node is new or
+        was down for a long time. If they keep failing, read the sender's log.""",
         query(f"sum by (event) (increase(bosingak_raft_snapshots_total{{{NODES}}}[$__rate_interval]))", "{{event}}"),
     ),
     graph(
-        "Bytes of snapshots sent",
+        "Snapshot bytes sent",
         "Bps",
-        """Normal is none, or the speed of the network while a node catches up.""",
+        """The rate at which each node sends snapshots. Normal is 0, or the network's bandwidth while a node catches
+        up.""",
         query(
             f"sum by (node) (rate(bosingak_raft_snapshot_bytes_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"
         ),
@@ -283,31 +296,34 @@ STATE = [
 ROCKSDB = [
     row("RocksDB and the disk"),
     graph(
-        "Written and not yet in files",
+        "Write buffer",
         "bytes",
-        """Normal is a saw below storage.write_buffer (128 MiB by default). At the bound writes wait.""",
+        """Data that RocksDB has not yet flushed to files. Normal is a sawtooth below storage.write_buffer (128 MiB by
+        default). At that limit, writes wait.""",
         query(f"sum by (node) (bosingak_raft_store_write_buffer_bytes{{{NODES}}})", "node {{node}}"),
         width=6,
     ),
     graph(
         "Block cache",
         "bytes",
-        """Normal is anything up to storage.cache (128 MiB by default). Full, with slow reads: raise it where memory allows.""",
+        """Memory in RocksDB's read cache. Normal is any value up to storage.cache (128 MiB by default). If it is full
+        and reads are slow, raise that option.""",
         query(f"sum by (node) (bosingak_rocksdb_block_cache_bytes{{{NODES}}})", "node {{node}}"),
         width=6,
     ),
     graph(
-        "Compaction to be done",
+        "Pending compaction",
         "bytes",
-        """Bytes that compaction has to rewrite. Normal is a hump after a burst. Growing for hours: the disk cannot keep up with the load, and
-        writes will be slowed down.""",
+        """Bytes that compaction must still rewrite. Normal is a temporary peak after a burst. If it grows for hours,
+        the disk cannot keep up with the load, and writes will be throttled.""",
         query(f"sum by (node) (bosingak_rocksdb_compaction_pending_bytes{{{NODES}}})", "node {{node}}"),
         width=6,
     ),
     graph(
         "Writes stopped",
         "short",
-        """1 while RocksDB takes no writes until compaction has caught up. Normal is 0. Otherwise nothing is applied on that node.""",
+        """1 while RocksDB blocks writes until compaction catches up. The node applies no entries in that time. Normal
+        is 0.""",
         query(f"max by (node) (bosingak_rocksdb_write_stopped{{{NODES}}})", "node {{node}}"),
         width=6,
         red_from=1,
@@ -315,23 +331,25 @@ ROCKSDB = [
     graph(
         "Checkpoint time",
         "s",
-        """How long one checkpoint takes, its flush included. Normal is below a second. Slow: the disk.""",
+        """The duration of one checkpoint, including its flush. Normal is below a second. If it is higher, the disk is
+        slow.""",
         quantiles("bosingak_raft_checkpoint_seconds", "", ["node"], "node {{node}}"),
         width=6,
     ),
     graph(
         "Disk free",
         "bytes",
-        """On the file system that holds the data. Normal is gigabytes, falling and rising with checkpoints. Below storage.free_space_min (512
-        MiB by default) writes are refused with DISK_LOW. Falling steadily: BosingakDiskFillsIn4h tells what to do.""",
+        """Free space on the file system of the data directory. Normal is several gigabytes, varying with checkpoints.
+        Below storage.free_space_min, a node rejects writes with DISK_LOW. If it falls steadily, see
+        BosingakDiskFillsIn4h.""",
         query(f"min by (node) (bosingak_disk_free_bytes{{{NODES}}})", "node {{node}}"),
         width=6,
     ),
     graph(
         "Memory",
         "bytes",
-        """Resident, and given out by the allocator. Normal is 200 to 600 MiB and some 50 bytes for each trigger pending. Growing without load is a
-        bug worth reporting.""",
+        """Resident and allocated memory of the process. Normal is 200 to 600 MiB, plus about 50 bytes for each pending
+        trigger. If it grows without load, report a bug.""",
         [
             query(f"sum by (node) (process_resident_memory_bytes{{{NODES}}})", "resident, node {{node}}"),
             query(f"sum by (node) (bosingak_memory_allocated_bytes{{{NODES}}})", "allocated, node {{node}}"),
@@ -339,10 +357,10 @@ ROCKSDB = [
         width=6,
     ),
     graph(
-        "Processor",
+        "CPU usage",
         "percentunit",
-        """Of one core. Normal when idle is 1 to 2 %. At the number of cores heartbeats starve and leaders change: more cores, or fewer
-        partitions led here.""",
+        """CPU usage of the process, where 100 % is one core. Normal is 1 to 2 % when idle. If all cores are busy,
+        heartbeats are late and leaders may change: add cores, or move leaders off the node.""",
         query(f"sum by (node) (rate(process_cpu_seconds_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
         width=6,
     ),
@@ -353,21 +371,24 @@ PORTS = [
     graph(
         "Connections in use",
         "percentunit",
-        """Open connections as a share of the port's limit. Normal is below 75 %. At 100 %, anonymous connections are closed for new ones.""",
+        """Open connections as a share of the port's limit. Normal is below 75 %. At 100 %, anonymous connections are
+        closed for new ones.""",
         query(f"bosingak_connections_open{{{NODES}}} / bosingak_connections_max{{{NODES}}}", "{{port}}, node {{node}}"),
         width=6,
     ),
     graph(
         "Anonymous connections",
         "short",
-        """Connections that have shown no API key. Normal is about the number of customers that reach a node directly.""",
+        """Connections on which no API key has been sent. Normal is about the number of customers that connect to the
+        node directly.""",
         query(f"sum by (port, node) (bosingak_connections_anonymous{{{NODES}}})", "{{port}}, node {{node}}"),
         width=6,
     ),
     graph(
         "Request memory in use",
         "percentunit",
-        """The used share of each memory budget. Normal is near 0. From 75 % of body_budget, large requests get OVERLOADED.""",
+        """The used share of each memory budget. Normal is near 0. From 75 % of body_budget, large requests get
+        OVERLOADED.""",
         query(
             f"bosingak_budget_used_bytes{{{NODES}}} / bosingak_budget_max_bytes{{{NODES}}}", "{{budget}}, node {{node}}"
         ),
@@ -376,7 +397,8 @@ PORTS = [
     graph(
         "Limits hit",
         "ops",
-        """Connections closed and requests rejected. Normal is a few timeouts and nothing else. docs/operations/limits.md explains each limit.""",
+        """Connections closed and requests rejected. Normal is a few timeouts and nothing else.
+        docs/operations/limits.md explains each limit.""",
         query(
             f"sum by (port, limit) (rate(bosingak_limit_hits_total{{{NODES}}}[$__rate_interval]))",
             "{{limit}}, {{port}}",
@@ -390,7 +412,8 @@ SAFETY = [
     graph(
         "Age of the last backup",
         "s",
-        """Time since the last complete backup, or since the founding. Normal is less than a day. Above the line, see BosingakBackupOld.""",
+        """The time since the last complete backup, or since the first start if there is none. Normal is less than a
+        day. Above the dashed line, see BosingakBackupOld.""",
         query(f"min(bosingak_backup_age_seconds{{{NODES}}})", "age"),
         width=6,
         red_from=2 * 86400,
@@ -398,14 +421,16 @@ SAFETY = [
     graph(
         "Certificates expire in",
         "s",
-        """Time until each certificate expires; empty without TLS. Normal is more than 60 days. Below that, see RenewCertificates.""",
+        """Time until each certificate expires; empty without TLS. Normal is more than 60 days. Below that, see
+        RenewCertificates.""",
         query(f"min by (node, file) (bosingak_certificate_remaining_seconds{{{NODES}}})", "{{file}}, node {{node}}"),
         width=6,
     ),
     graph(
         "Connections without TLS",
         "short",
-        """Plain connections that are open, and new ones. Normal is none with TLS. Both must stay at 0 before you set tls.mode to on.""",
+        """Open and new plaintext connections. Normal is 0 in a cluster with TLS. Both must stay at 0 before you set
+        tls.mode to on.""",
         [
             query(f"sum by (port) (bosingak_plain_connections_open{{{NODES}}})", "open, {{port}}"),
             query(
@@ -418,7 +443,8 @@ SAFETY = [
     graph(
         "Calls without a key, password hashes",
         "ops",
-        """Normal is no call without an API key: it must stay at 0 before you remove api.anonymous. Each sign-up and login costs one hash.""",
+        """Normal is no call without an API key: it must stay at 0 before you remove api.anonymous. Each sign-up and
+        login costs one hash.""",
         [
             query(f"sum(rate(bosingak_calls_without_key_total{{{NODES}}}[$__rate_interval]))", "calls without a key"),
             query(f"sum(rate(bosingak_password_hashes_total{{{NODES}}}[$__rate_interval]))", "password hashes"),

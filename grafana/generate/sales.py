@@ -1,4 +1,4 @@
-"""Sales: what is left, what became of orders and payments, and who waits."""
+"""Sales: stock, orders, waiting lines and payments."""
 
 from typing import Any
 
@@ -9,14 +9,16 @@ PANELS: list[dict[str, Any]] = [
     graph(
         "Time to opening and closing",
         "s",
-        """Seconds until each sale opens and closes. Normal is a line that falls; it ends when the moment has come.""",
+        """The time until each sale opens and closes. Normal is a falling line that ends at the opening or closing
+        time.""",
         query(f"max by (sale, event) (bosingak_sale_countdown_seconds{{{NODES}}}) > 0", "{{sale}} {{event}}"),
         width=6,
     ),
     graph(
         "Leader",
         "short",
-        """The node that leads the partition of each sale. Normal is one line for each sale; a gap is an election, in which orders wait.""",
+        """The node that leads the partition of each sale. Normal is one line for each sale. A gap is an election,
+        during which orders wait.""",
         query(
             f'count by (sale, partition, node) (bosingak_sale_countdown_seconds{{{NODES}, event="opens"}})',
             "{{sale}}: node {{node}}, partition {{partition}}",
@@ -24,16 +26,18 @@ PANELS: list[dict[str, Any]] = [
         width=6,
     ),
     graph(
-        "Executors of payments",
+        "Payment executors",
         "short",
-        """Executors of payment.confirm, for sales with a price. Normal is two or more. With none, only wallets can pay.""",
+        """Executors of payment.confirm, for sales with a price. Normal is two or more. With none, users can pay only
+        from wallets.""",
         query(f"max by (sale) (bosingak_sale_payment_executors{{{NODES}}})", "{{sale}}"),
         width=6,
     ),
     graph(
         "Sold out in",
         "s",
-        """When the free units are gone, if they go on at this rate. Normal is a line that falls; there is none while nothing is sold.""",
+        """The estimated time until an item is sold out, at the current rate. Normal is a falling line, and no line
+        while nothing is sold.""",
         query(
             f'max by (sale, item) (bosingak_sale_units{{{NODES}, state="free"}} / -(deriv(bosingak_sale_units{{{NODES}, state="free"}}[$__rate_interval]) < 0))',
             "{{sale}} {{item}}",
@@ -43,8 +47,9 @@ PANELS: list[dict[str, Any]] = [
     graph(
         "Units left",
         "short",
-        """Units that can still be ordered, by item, and those held for orders that are not paid yet. Normal is a line that falls; held units return when they are not
-        paid for. `bosingak sale put` with a larger stock adds units, also while the sale is open.""",
+        """Free, held and sold units of each item. Units are held for unpaid orders, and are released if no payment
+        arrives. Normal is a falling line of free units. `bosingak sale put` with a larger stock adds units, even while
+        the sale is open.""",
         [
             query(f'max by (sale, item) (bosingak_sale_units{{{NODES}, state="free"}})', "{{sale}} {{item}}"),
             query(f'max by (sale, item) (bosingak_sale_units{{{NODES}, state="held"}}) > 0', "{{sale}} {{item}} held"),
@@ -55,8 +60,9 @@ PANELS: list[dict[str, Any]] = [
     graph(
         "Orders",
         "ops",
-        """New orders per second, by item. Normal is a peak when a sale opens, until it is sold out. All orders of a sale go through the leader of its partition: see Raft and storage when this stays flat while
-        requests pile up, and make several sales of the campaign.""",
+        """New orders per second, by item. Normal is a peak from the opening until the sale is sold out. One leader
+        handles all orders of a sale. If the rate stays flat while requests queue up, check Raft and storage, and split
+        the campaign into several sales.""",
         query(
             f'sum by (sale, item) (rate(bosingak_sale_requests_total{{{NODES}, result="placed"}}[$__rate_interval]))',
             "{{sale}} {{item}}",
@@ -67,8 +73,9 @@ PANELS: list[dict[str, Any]] = [
     graph(
         "Requests, by result",
         "ops",
-        """What became of requests to place orders. Normal is a burst of placed and then SOLD_OUT. Many LIMIT_REACHED: users who try again, or one
-        user id for all. Many repeated: callers whose time-out is too short. Repeats and refusals are up to a second old.""",
+        """The results of requests to place an order. Normal is a burst of placed, followed by SOLD_OUT. Many
+        LIMIT_REACHED: users order again, or all callers send the same user id. Many repeated: callers retry because
+        their timeout is too short. Retries and rejections are counted up to a second late.""",
         query(f"sum by (result) (rate(bosingak_sale_requests_total{{{NODES}}}[$__rate_interval]))", "{{result}}"),
         width=24,
         stack=True,
@@ -76,15 +83,16 @@ PANELS: list[dict[str, Any]] = [
     graph(
         "Orders, by state",
         "short",
-        """What orders have come to. Normal for items with a price: pending orders become completed within minutes. Many failed: payments are declined, or users give up;
-        `bosingak order list --sale SALE` shows them.""",
+        """The number of orders in each state. Normally, pending orders are completed within minutes. Many failed orders
+        mean that payments are declined or users abandon them: run `bosingak order list --sale SALE`.""",
         query(f"sum by (sale, state) (bosingak_sale_orders{{{NODES}}})", "{{sale}} {{state}}"),
         width=12,
     ),
     graph(
-        "Orders that wait for a human",
+        "Orders that need manual review",
         "short",
-        """Orders whose payment or refund no program can settle. Normal is nothing. `bosingak order list --attention` names them.""",
+        """Orders whose payment or refund cannot be resolved automatically. Normal is no line. `bosingak order list
+        --attention` lists them.""",
         query(f"sum by (namespace) (bosingak_orders_attention{{{NODES}}})", "{{namespace}}"),
         width=12,
     ),
@@ -92,21 +100,24 @@ PANELS: list[dict[str, Any]] = [
     graph(
         "Users in the line",
         "short",
-        """Normal in a rush: active and offered add up to activeMax, and waiting falls. Many offered and few active: pages do not call EnterLine.""",
+        """Users in each waiting line, by state. Normally during a rush, active and offered add up to activeMax, and
+        waiting falls. Many offered and few active mean that your pages do not call EnterLine.""",
         query(f"max by (sale, state) (bosingak_line_places{{{NODES}}})", "{{sale}} {{state}}"),
         width=8,
     ),
     graph(
         "Users entering",
         "ops",
-        """Users who get in per second. Normal is at least activeMax divided by activeFor while users wait.""",
+        """Users who enter the sale from its line, per second. Normal is at least activeMax divided by activeFor while
+        users are waiting.""",
         query(f"sum by (sale) (rate(bosingak_line_entered_total{{{NODES}}}[$__rate_interval]))", "{{sale}}"),
         width=8,
     ),
     graph(
-        "Time of calls",
+        "Call latency",
         "s",
-        """Normal is milliseconds; PayOrder also waits for the provider. Slow orders: see the sync time on Raft and storage.""",
+        """The 99th percentile of the latency. Normal is a few milliseconds, but PayOrder also waits for the provider.
+        If orders are slow, check "Log sync time" on Raft and storage.""",
         quantiles(
             "bosingak_call_seconds",
             'method=~"PlaceOrder|PayOrder|JoinLine|GetPlace"',
@@ -116,11 +127,12 @@ PANELS: list[dict[str, Any]] = [
         ),
         width=8,
     ),
-    row("Payments of orders"),
+    row("Payments for orders"),
     graph(
         "Payments, by outcome",
         "ops",
-        """Normal is captured, with a few percent declined. not_reached and unknown mean trouble with the provider.""",
+        """Normal is mostly captured, with a few percent declined. not_reached and unknown indicate a problem with the
+        provider.""",
         query(
             f"sum by (provider, outcome) (rate(bosingak_payments_total{{{NODES}}}[$__rate_interval]))",
             "{{provider}} {{outcome}}",
@@ -130,28 +142,31 @@ PANELS: list[dict[str, Any]] = [
     graph(
         "Unknown payments",
         "short",
-        """Payments whose result nobody knows. They keep their units while the provider is asked again. Normal is 0.""",
+        """Payments whose result is unknown. Their orders keep their units while executors query the provider. Normal is
+        0.""",
         query(f"sum(bosingak_payments_unknown{{{NODES}}})", "unknown"),
         width=8,
     ),
     graph(
         "Oldest unknown payment",
         "s",
-        """Normal is 0, or a few seconds. After ten minutes an operator may decide with `bosingak payment resolve`.""",
+        """The age of the oldest payment without a result. Normal is 0, or a few seconds. After ten minutes, an operator
+        can resolve it with `bosingak payment resolve`.""",
         query(f"max(bosingak_payment_unknown_age_seconds{{{NODES}}})", "oldest"),
         width=8,
     ),
     graph(
-        "Won in wallets",
+        "Wallet balances",
         "short",
-        """What users have paid in and not spent. Normal is the same sum as in `bosingak payment reconcile`.""",
+        """The sum of all wallet balances, in won. Normal is the same sum as in `bosingak payment reconcile`.""",
         query(f"sum by (namespace) (bosingak_wallet_won{{{NODES}}})", "{{namespace}}"),
         width=12,
     ),
     graph(
-        "Steps to another partition",
+        "Cross-partition requests",
         "short",
-        """Debits and refunds that the partition of a wallet has not answered yet. Normal is near 0; it grows while a partition has no leader.""",
+        """Debits and refunds that the wallet's partition has not yet responded to. Normal is near 0. It grows while a
+        partition has no leader.""",
         query(f"sum by (partition) (bosingak_remote_steps{{{NODES}}})", "from partition {{partition}}"),
         width=12,
     ),
@@ -159,6 +174,6 @@ PANELS: list[dict[str, Any]] = [
 
 DASHBOARD: dict[str, Any] = dashboard(
     "bosingak-sales",
-    "Stock, orders, waiting lines and payments of sales. What the words mean is in docs/guides/sales.md.",
+    "Stock, orders, waiting lines and payments of sales. docs/guides/sales.md explains the terms.",
     PANELS,
 )

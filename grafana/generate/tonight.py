@@ -8,7 +8,7 @@ GIFT_SEND = f'{CLUSTER}, topic="gift.send"'
 
 
 def of_partitions(expr: str) -> str:
-    """Every replica reports the same figures, so each partition counts once."""
+    """Counts each partition once, because all its replicas report the same values."""
     return f"max by (namespace, topic, partition) ({expr})"
 
 
@@ -21,7 +21,10 @@ def waiting(labels: str) -> str:
 
 
 def growth(selector: str) -> str:
-    """How much a replicated figure grew in the time shown. `increase` would extrapolate, and take a restart for a reset."""
+    """Returns the growth of a replicated value over the selected time range.
+
+    `increase` would extrapolate, and would mistake a restart for a counter reset.
+    """
     # A series that began later starts from 0, unless Prometheus did not know the cluster then.
     known = f"bosingak_target_triggers_total{{{CLUSTER}}} offset $__range"
     before = f"""{of_partitions(f"{selector} offset $__range")}
@@ -31,7 +34,7 @@ def growth(selector: str) -> str:
 
 
 def gifts(state: str) -> str:
-    """Gifts that reached a state in the time shown."""
+    """Returns the number of gifts that reached a state in the selected time range."""
     total = f'bosingak_gifts_total{{{CLUSTER}, state="{state}"}}'
     return f"sum({growth(total)})"
 
@@ -41,7 +44,7 @@ def by_topic(expr: str) -> str:
 
 
 def count(title: str, about: str, expr: str, **named: Any) -> Json:
-    """A number with all its digits."""
+    """Returns a number panel that shows all digits."""
     return number(title, "locale", about, expr, decimals=0, **named)
 
 
@@ -52,7 +55,7 @@ PANELS = [
     number(
         "Nodes up",
         "percentunit",
-        "The share of nodes that answered the last scrape. Normal is 100 %. Otherwise see BosingakMembersDown.",
+        """The share of nodes that responded to the last scrape. Normal is 100 %. Otherwise see BosingakMembersDown.""",
         f'avg(up{{job="bosingak", {CLUSTER}}})',
         width=5,
         green_from=1,
@@ -61,7 +64,7 @@ PANELS = [
     number(
         "Partitions with a leader",
         "percentunit",
-        "Normal is 100 %. The triggers of a partition without a leader do not fire; see BosingakNoLeader.",
+        """Normal is 100 %. The triggers of a partition without a leader do not fire; see BosingakNoLeader.""",
         f"avg(max by (partition) (bosingak_raft_has_leader{{{CLUSTER}}}))",
         width=5,
         green_from=1,
@@ -69,8 +72,8 @@ PANELS = [
     ),
     count(
         "Executors",
-        """Executors of any topic, in the partition that has the fewest. Normal is the number that you run.
-        `bosingak executor list` shows their topics.""",
+        """Executors of any topic, in the partition that has the fewest. Normal is the number that you run. `bosingak
+        executor list` shows their topics.""",
         with_all_leaders(f"min(max by (partition) (bosingak_executor_connected{{{CLUSTER}}}))"),
         green_from=1,
     ),
@@ -87,8 +90,8 @@ PANELS = [
     ),
     count(
         "Alerts firing",
-        """Normal is 0. Each alert has a page in docs/runbooks. No data means that no node is scraped, or that the
-        rules of grafana/rules are not loaded.""",
+        """Normal is 0. Each alert has a page in docs/runbooks. No data means that no node is scraped, or that the rules
+        of grafana/rules are not loaded.""",
         ALERTS_FIRING,
         width=5,
         red_from=1,
@@ -96,33 +99,39 @@ PANELS = [
     row("Gifts"),
     count(
         "Gifts due",
-        """Gifts that are due within 12 hours, or held back by a pause. Normal is a number that grows until midnight and then drops.""",
+        """Gifts that are due within 12 hours, or held back by a pause. Normal is a number that grows until midnight and
+        then drops.""",
         f"sum({due(GIFT_SEND)}) or 0 * sum({due(CLUSTER)})",
     ),
     count(
         "Gifts waiting",
-        """Gifts whose time has come and that are being sent. Normal is 0 a minute after midnight. Otherwise `bosingak cluster status` says why.""",
+        """Gifts that are due and not yet sent. Normal is 0 a minute after midnight. Otherwise `bosingak cluster status`
+        shows the reason.""",
         with_all_leaders(f"sum({waiting(GIFT_SEND)}) or 0 * sum({waiting(CLUSTER)})"),
     ),
     count(
         "Gifts sent",
-        """Gifts that became SENT in the time shown. Normal is nearly all that were due. `bosingak gift summary --due DATE` counts one day.""",
+        """Gifts that became SENT in the selected time range. Normal is nearly all that were due. `bosingak gift summary
+        --due DATE` counts one day.""",
         gifts("SENT"),
     ),
     count(
         "Gifts failed",
-        """Gifts that became FAILED in the time shown. Their money goes back. Normal is a few, for wrong numbers and addresses.""",
+        """Gifts that became FAILED in the selected time range. They are refunded. Normal is a few, caused by wrong
+        numbers and addresses.""",
         gifts("FAILED"),
     ),
     count(
         "Gifts unknown",
-        """Gifts that became SEND_UNKNOWN in the time shown. Normal is 0. An operator must find out whether each one arrived.""",
+        """Gifts that became SEND_UNKNOWN in the selected time range. Normal is 0. An operator must check whether each
+        one arrived.""",
         gifts("SEND_UNKNOWN"),
         red_from=1,
     ),
     count(
         "Paused topics",
-        """Topics held by their own pause, or by one of their namespace or of everything. Normal is 0. A pause never ends by itself.""",
+        """Topics that are paused, either directly or through their namespace. Normal is 0. A pause never ends
+        automatically.""",
         f"count(max by (namespace, topic) (bosingak_paused_seconds{{{CLUSTER}}})) or 0 * sum({due(CLUSTER)})",
         red_from=1,
     ),
@@ -130,7 +139,8 @@ PANELS = [
     bars(
         "Due",
         "locale",
-        """Triggers that are due within 12 hours, or held back by a pause. Normal is about the same as yesterday at this hour.""",
+        """Triggers that are due within 12 hours, or held back by a pause. Normal is about the same as yesterday at this
+        hour.""",
         by_topic(due(CLUSTER)),
         "name",
         width=12,
@@ -138,7 +148,7 @@ PANELS = [
     bars(
         "Done",
         "locale",
-        """Triggers that were completed in the time shown. Normal is as many as were due in that time.""",
+        """Triggers that were completed in the selected time range. Normal is as many as were due in that time.""",
         by_topic(growth(COMPLETED)),
         "name",
         width=12,
@@ -146,7 +156,8 @@ PANELS = [
     bars(
         "Waiting",
         "locale",
-        """Triggers that fired and have not ended, retries included. Normal is 0 outside a burst. `bosingak trigger explain ID` says why one waits.""",
+        """Triggers that have fired and not finished, including retries. Normal is 0 outside a burst. `bosingak trigger
+        explain ID` shows why one is waiting.""",
         by_topic(waiting(CLUSTER)),
         "name",
         width=12,
@@ -154,7 +165,8 @@ PANELS = [
     bars(
         "Failed",
         "locale",
-        """How many more dead letters there are than at the start of the time shown. Normal is 0. `bosingak dead-letter list` shows their errors.""",
+        """The increase in dead letters over the selected time range. Normal is 0. `bosingak dead-letter list` shows
+        their errors.""",
         by_topic(growth(f'bosingak_topic_triggers{{{CLUSTER}, state="dead_lettered"}}')),
         "name",
         width=12,
@@ -163,25 +175,28 @@ PANELS = [
     graph(
         "Backlog",
         "short",
-        """Triggers that fired and have not ended. Normal is a spike at midnight that is gone within a minute or two.""",
+        """Triggers that have fired and not finished. Normal is a spike at midnight that is gone within a minute or
+        two.""",
         query(by_topic(waiting(CLUSTER)), "{{name}}"),
     ),
     graph(
         "Past the target",
         "s",
-        """By how much the oldest waiting trigger has missed its topic's target. Normal is 0. Above the line, see BosingakOldestOverdue.""",
+        """By how much the oldest waiting trigger has missed its topic's target. Normal is 0. Above the line, see
+        BosingakOldestOverdue.""",
         query(f"max by (partition) (bosingak_past_target_seconds{{{CLUSTER}}})", "partition {{partition}}"),
         red_from=60,
     ),
     graph(
         "Pauses",
         "s",
-        """How long each topic has been paused. Normal is no line. Above the dashed line, BosingakPauseForgotten fires if work is due.""",
+        """How long each topic has been paused. Normal is no line. Above the dashed line, BosingakPauseForgotten fires
+        if work is due.""",
         query(f"max by (namespace, topic) (bosingak_paused_seconds{{{CLUSTER}}})", "{{namespace}}/{{topic}}"),
         red_from=3600,
     ),
 ]
 
 DASHBOARD = dashboard(
-    "bosingak-tonight", "What is due, done, waiting and failed, for each topic and for gifts.", PANELS, span="12h"
+    "bosingak-tonight", "Due, completed, waiting and failed work, for each topic and for gifts.", PANELS, span="12h"
 )

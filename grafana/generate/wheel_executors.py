@@ -1,4 +1,4 @@
-"""Wheel and executors: what is pending, what is handed out and comes back, who does the work, what callers see."""
+"""Wheel and executors: pending triggers, deliveries, executors, calls and series."""
 
 from panels import NODES, bars, dashboard, graph, number, quantiles, query, row
 
@@ -7,50 +7,51 @@ WHEEL = [
     graph(
         "Pending, by partition",
         "short",
-        """Triggers that wait for their due time. Normally partitions are alike, since ids are spread by hash. One far above the others: many ids
-        share one {tag}.""",
+        """Triggers that are waiting for their due time. Normally all partitions have about the same number, because ids
+        are hashed. If one has far more, many ids share the same {tag}.""",
         query(f"max by (partition) (bosingak_triggers_pending{{{NODES}}})", "partition {{partition}}"),
         stack=True,
     ),
     bars(
-        "Due in the hours to come",
+        "Due in the next hours",
         "short",
-        """Triggers pending by the hour from now in which they fall due. Normal is your business's day. Metrics have no topic label; `bosingak
-        forecast --topic TOPIC --step 1m` shows one topic, minute by minute.""",
-        # Two digits, so that the order of the texts is the order of the hours.
+        """Triggers that are due in each hour from now. Normal is your usual daily pattern. `bosingak forecast --topic
+        TOPIC --step 1m` shows one topic by the minute.""",
+        # Pads the hour to two digits, because the bars are sorted as text.
         f"""label_replace(sum by (hours_ahead) (bosingak_forecast_triggers{{{NODES}}}), "hours_ahead", "0$1", "hours_ahead", "([0-9])")""",
         "hours_ahead",
     ),
     graph(
         "Log entries",
         "ops",
-        """Entries that hold commands, and bare ones that only move time because something is due. Normal when idle is none of the first and as many
-        of the second as there are moments at which something is due.""",
+        """Entries with commands, and empty entries that only advance the time because a trigger is due. Normal without
+        calls is no entry with commands, and one empty entry for each distinct due time.""",
         [
             query(f"sum(rate(bosingak_entries_total{{{NODES}}}[$__rate_interval]))", "with commands"),
-            query(f"sum(rate(bosingak_bare_entries_total{{{NODES}}}[$__rate_interval]))", "bare"),
+            query(f"sum(rate(bosingak_bare_entries_total{{{NODES}}}[$__rate_interval]))", "empty"),
         ],
     ),
     graph(
         "Commands",
         "ops",
-        """Put into the log by the leaders of a node: schedule, cancel, reschedule, outcomes. Normal is your load, spread over the nodes as leaders
-        are.""",
+        """Commands that each node's leaders write to the log: schedule, cancel, reschedule and outcomes. Normal is your
+        load, divided among the nodes in proportion to their leaders.""",
         query(f"sum by (node) (rate(bosingak_commands_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
         stack=True,
     ),
     graph(
-        "Counting a slot of the wheel",
+        "Wheel recount time",
         "s",
-        """Time to count the rows of a coarse slot before it is refined. Normal is below 100 ms; more with millions of triggers in one hour. It
-        runs beside everything else and delays nothing.""",
+        """The time to count the triggers of a coarse slot of the timing wheel before it is split into finer slots.
+        Normal is below 100 ms, or more with millions of triggers in one hour. It runs in the background and delays
+        nothing.""",
         quantiles("bosingak_wheel_recount_seconds", "", [], ""),
     ),
     number(
-        "Counts that were wrong",
+        "Wheel count errors",
         "short",
-        """Recounts within the time shown that found another number than the wheel had. Normal is 0; anything else is a bug worth reporting, see
-        BosingakWheelDrift.""",
+        """Recounts in the selected time range that differed from the timing wheel's count. Normal is 0. Report any
+        other value as a bug: see BosingakWheelDrift.""",
         f"sum(increase(bosingak_wheel_drift_total{{{NODES}}}[$__range]))",
         width=8,
         height=8,
@@ -61,42 +62,44 @@ WHEEL = [
 DELIVERY = [
     row("Delivery"),
     graph(
-        "Handed out",
+        "Deliveries",
         "ops",
-        """Deliveries, and of these second and later attempts. Normally the second line is near 0. High: executors fail, die, or take longer than
-        their lease.""",
+        """All deliveries, and the redeliveries among them. Normally redeliveries are near 0. Otherwise jobs fail,
+        executors crash, or jobs outlast their lease.""",
         [
             query(f"sum(rate(bosingak_deliveries_total{{{NODES}}}[$__rate_interval]))", "deliveries"),
-            query(f"sum(rate(bosingak_redeliveries_total{{{NODES}}}[$__rate_interval]))", "of these again"),
+            query(f"sum(rate(bosingak_redeliveries_total{{{NODES}}}[$__rate_interval]))", "redeliveries"),
         ],
     ),
     graph(
         "Outcomes, by verdict",
         "ops",
-        """What the log said to what executors reported. Normal is accepted. already_decided: reported twice. superseded: a lease ran out and another
-        attempt counts. not_found: cancelled or past its retention. refused: a bug of the executor.""",
+        """The cluster's verdicts on the outcomes that executors report. Normal is accepted. already_decided: a
+        duplicate report. superseded: the lease expired and a newer attempt counts. not_found: the trigger was cancelled
+        or is past its retention. refused: a bug in the executor.""",
         query(f"sum by (verdict) (rate(bosingak_outcomes_total{{{NODES}}}[$__rate_interval]))", "{{verdict}}"),
         stack=True,
     ),
     graph(
-        "Leases that ran out",
+        "Expired leases",
         "ops",
-        """Deliveries not completed within their lease, and delivered again. Normal is none, and one hump when an executor dies. One in twenty
-        fires BosingakLeaseExpiryStorm.""",
+        """Deliveries that were not completed within their lease, and are delivered again. Normal is 0, with one peak
+        when an executor crashes. More than 5 % of all deliveries raises BosingakLeaseExpiryStorm.""",
         query(f"sum by (node) (rate(bosingak_lease_expired_total{{{NODES}}}[$__rate_interval]))", "node {{node}}"),
         stack=True,
     ),
     graph(
         "Lateness, first attempts",
         "s",
-        """99th percentile after the due time, until handed out and until the completion was durable, by the node that led. Normal is below 20 ms when
-        idle, without the executors' own time. One node apart from the others: its disk or processor.""",
+        """The 99th percentile of the time from the due time until dispatch and until completion, by leader node. Normal
+        is below 20 ms when idle, plus the duration of the job for completions. If one node is higher than the others,
+        check its disk and CPU.""",
         [
             *quantiles(
                 "bosingak_trigger_lateness_seconds",
                 'stage="dispatched"',
                 ["node"],
-                "handed out, node {{node}}",
+                "dispatched, node {{node}}",
                 of=(0.99,),
             ),
             *quantiles(
@@ -105,17 +108,18 @@ DELIVERY = [
         ],
     ),
     graph(
-        "Waiting to be handed out, by cause",
+        "Waiting for dispatch, by cause",
         "short",
-        """Triggers that are due and not handed out yet. Normal is none but for bursts. `bosingak topic list` shows
-        which topics are paused or limited, `bosingak executor list` who is connected for what.""",
+        """Triggers that are due and not yet dispatched. Normal is 0 outside a burst. `bosingak topic list` shows pauses
+        and limits, and `bosingak executor list` shows the executors and their topics.""",
         query(f"sum by (cause) (bosingak_waiting_triggers{{{NODES}}})", "{{cause}}"),
         stack=True,
     ),
     graph(
         "Overdue, by partition",
         "short",
-        """Fired and not ended: waiting or in hand. Normal is what is under way. One partition high: `bosingak cluster status`, then its leader.""",
+        """Triggers that have fired and not finished, whether waiting or in flight. Normal is the work in flight. If one
+        partition is high, run `bosingak cluster status` and check its leader.""",
         query(f"sum by (partition) (bosingak_overdue_triggers{{{NODES}}})", "partition {{partition}}"),
         stack=True,
     ),
@@ -126,16 +130,16 @@ EXECUTORS = [
     graph(
         "Sessions, by partition",
         "short",
-        """Executors connected to the leader of a partition. Normally every partition has every executor. Fewer in one: executors cannot reach its
-        leader's node.""",
+        """Executors that are connected to each partition's leader. Normally every executor is connected to every
+        partition. If one has fewer, executors cannot reach its leader's node.""",
         query(f"sum by (partition) (bosingak_executor_connected{{{NODES}}})", "partition {{partition}}"),
         width=6,
     ),
     graph(
         "Slots",
         "short",
-        """Deliveries that connected executors can hold at once, and hold. Normal is in use well below capacity. Equal for long: more executors, or
-        a higher concurrency.""",
+        """How many jobs the connected executors can run at once, and how many they are running. Normal is well below
+        capacity. If it stays at capacity, start more executors or raise their concurrency.""",
         [
             query(f"sum(bosingak_executor_capacity{{{NODES}}})", "capacity"),
             query(f"sum(bosingak_executor_in_flight{{{NODES}}})", "in use"),
@@ -143,9 +147,9 @@ EXECUTORS = [
         width=6,
     ),
     graph(
-        "In hand, by partition",
+        "In flight, by partition",
         "short",
-        """Deliveries under lease. Normal is the load times the time the work takes.""",
+        """Jobs that executors are running under a lease. Normal is the delivery rate times the duration of a job.""",
         query(f"sum by (partition) (bosingak_executor_in_flight{{{NODES}}})", "partition {{partition}}"),
         width=6,
         stack=True,
@@ -153,8 +157,8 @@ EXECUTORS = [
     graph(
         "Dead letters",
         "short",
-        """Triggers that were given up and lie there. Normal is a flat line. Growing: `bosingak dead-letter list` shows their last errors; see
-        BosingakDeadLettersGrowing.""",
+        """Triggers that failed permanently. Normal is a flat line. If it grows, `bosingak dead-letter list` shows their
+        last errors. See BosingakDeadLettersGrowing.""",
         query(f"sum by (node) (bosingak_dead_letters{{{NODES}}})", "node {{node}}"),
         width=6,
         stack=True,
@@ -166,16 +170,17 @@ CALLS = [
     graph(
         "Calls, by method",
         "reqps",
-        """Unary calls answered; items on streams are not counted here but as commands. Normal is your load.""",
+        """Unary calls, by method. Items on streams are counted in "Commands" instead. Normal depends on your
+        workload.""",
         query(f"sum by (method) (rate(bosingak_calls_total{{{NODES}}}[$__rate_interval]))", "{{method}}"),
         width=6,
         stack=True,
     ),
     graph(
-        "Calls that failed",
+        "Failed calls",
         "reqps",
-        """By method and code, without OK. Normal is what clients do wrong. UNAVAILABLE, RESOURCE_EXHAUSTED and DEADLINE_EXCEEDED are the server's
-        doing, INTERNAL is a bug.""",
+        """Failed calls, by method and code. Normal is only client errors. UNAVAILABLE, RESOURCE_EXHAUSTED and
+        DEADLINE_EXCEEDED point to the server, and INTERNAL is a bug.""",
         query(
             f"""sum by (method, code) (rate(bosingak_calls_total{{{NODES}, code!="OK"}}[$__rate_interval]))""",
             "{{method}} {{code}}",
@@ -184,23 +189,38 @@ CALLS = [
         stack=True,
     ),
     graph(
-        "Time to answer, by method",
+        "Call latency, by method",
         "s",
-        """99th percentile. Poll waits for work on purpose. Normal is a few milliseconds for reads and writes.""",
+        """The 99th percentile of the latency. Normal is a few milliseconds for reads and writes. Poll is slow by
+        design, because it waits for work.""",
         quantiles("bosingak_call_seconds", "", ["method"], "{{method}}", of=(0.99,)),
         width=6,
     ),
     graph(
-        "Passed on, refused, given up",
+        "Forwarded, rejected, abandoned",
         "ops",
-        """Calls passed on to the leader's node: normal, and fewer when clients follow leader hints. Refused because a queue was full: overload, see
-        BosingakOverloaded. Given up: the caller's deadline passed while it waited.""",
+        """forwarded: sent on to the leader's node. That is normal, and rarer when clients follow leader hints.
+        rejected: a queue was full, see BosingakOverloaded. abandoned: the caller's deadline passed before the command
+        was proposed.""",
         [
-            query(f"sum(rate(bosingak_calls_forwarded_total{{{NODES}}}[$__rate_interval]))", "passed on"),
-            query(f"sum(rate(bosingak_overloaded_total{{{NODES}}}[$__rate_interval]))", "refused"),
-            query(f"sum(rate(bosingak_given_up_total{{{NODES}}}[$__rate_interval]))", "given up"),
+            query(f"sum(rate(bosingak_calls_forwarded_total{{{NODES}}}[$__rate_interval]))", "forwarded"),
+            query(f"sum(rate(bosingak_overloaded_total{{{NODES}}}[$__rate_interval]))", "rejected"),
+            query(f"sum(rate(bosingak_given_up_total{{{NODES}}}[$__rate_interval]))", "abandoned"),
         ],
         width=6,
+    ),
+    graph(
+        "User calls rejected by rate limits",
+        "reqps",
+        """Calls of signed-in users that got 429 OVERLOADED from a per-user limit. Normal is 0, or a few during a rush.
+        calls: api.user_calls_per_second. purchases: api.user_purchases_per_minute. A steady rate suggests a bot, or a
+        page that calls too often.""",
+        query(
+            f"sum by (limit) (rate(bosingak_user_calls_limited_total{{{NODES}}}[$__rate_interval]))",
+            "{{limit}}",
+        ),
+        width=24,
+        stack=True,
     ),
 ]
 
@@ -209,8 +229,9 @@ SERIES = [
     graph(
         "Occurrences that did not run",
         "short",
-        """Per minute, by reason. Normal is 0, apart from what you excluded. Overlap: work takes longer than its interval, or has no executor.
-        Missed: the cluster was away. `bosingak series get ID` lists the newest of a series.""",
+        """Occurrences per minute that did not run, by reason. Normal is 0, apart from those that you excluded. Overlap:
+        a job outlasts its interval, or has no executor. Missed: the cluster was down. `bosingak series get ID` lists
+        the newest ones of a series.""",
         query(
             f"60 * sum by (namespace, reason) (rate(bosingak_series_not_run_total{{{NODES}}}[$__rate_interval]))",
             "{{namespace}} {{reason}}",
@@ -221,8 +242,8 @@ SERIES = [
     graph(
         "Series that keep skipping",
         "short",
-        """Series that skipped three or more occurrences in a row, because earlier work has not ended. Normal is 0. `bosingak cluster status`
-        names them; see BosingakSeriesSkipping.""",
+        """Series that skipped three or more occurrences in a row, because earlier work has not ended. Normal is 0.
+        `bosingak cluster status` names them; see BosingakSeriesSkipping.""",
         query(f"sum by (namespace) (bosingak_series_skipping{{{NODES}}})", "{{namespace}}"),
         width=12,
         stack=True,
@@ -231,6 +252,6 @@ SERIES = [
 
 DASHBOARD = dashboard(
     "bosingak-wheel-executors",
-    "What is pending, what is handed out and comes back, who does the work, what callers see.",
+    "Pending triggers, deliveries, executors, calls and series.",
     WHEEL + DELIVERY + EXECUTORS + CALLS + SERIES,
 )

@@ -1,5 +1,5 @@
-# Each alert has a page in docs/runbooks, named like the alert, which runbook_url gives as a path in this repository.
-# severity: critical = somebody is to look now, at any hour; warning = today.
+# Each alert has a runbook of the same name in docs/runbooks. runbook_url is its path in this repository.
+# severity: critical needs an operator immediately, at any hour; warning needs one on the same day.
 groups:
   - name: bosingak-targets
     rules:
@@ -15,9 +15,8 @@ groups:
         annotations:
           summary: Prometheus does not scrape every node of a cluster
           description: >-
-            {{ with $labels.cluster }}Cluster {{ . }} has {{ $value }} nodes that answer each other, and fewer targets.
-            {{- else }}The job bosingak has no target at all.{{ end }} What happens on nodes that are not scraped is not seen, and
-            no alert tells of it.
+            {{ with $labels.cluster }}Cluster {{ . }} has {{ $value }} running nodes, but fewer scrape targets.
+            {{- else }}The job bosingak has no target.{{ end }} Problems on a node that is not scraped raise no alert.
           runbook_url: docs/runbooks/BosingakTargetMissing.md
 
       - alert: BosingakMembersDown
@@ -26,23 +25,23 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Nodes of cluster {{ $labels.cluster }} do not answer: {{ $value }}"
+          summary: "Nodes of cluster {{ $labels.cluster }} do not respond: {{ $value }}"
           description: >-
-            {{ $value }} have not answered a scrape for ten minutes. With a majority left, triggers go on; one more failure may stop
-            some of them.
+            {{ $value }} of the nodes could not be scraped for ten minutes. Triggers keep firing while a majority is up,
+            but one more failure may stop them.
           runbook_url: docs/runbooks/BosingakMembersDown.md
 
       - alert: BosingakMembersDown
-        # Of a cluster without an answer no other alert has anything to look at.
+        # If no node responds, the other alerts have no data and cannot fire.
         expr: count by (cluster) (up{job="bosingak"} == 0) * 2 >= count by (cluster) (up{job="bosingak"})
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: Half of cluster {{ $labels.cluster }} or more does not answer
+          summary: At least half of the nodes of cluster {{ $labels.cluster }} do not respond
           description: >-
-            So many nodes have not answered a scrape for a minute that no majority may be left. Then triggers neither fire nor can be
-            scheduled. Nothing is lost; they fire when a majority is there.
+            These nodes could not be scraped for a minute, so the cluster may have lost its majority. Without one,
+            triggers do not fire and cannot be scheduled. Nothing is lost, and they fire when a majority is back.
           runbook_url: docs/runbooks/BosingakMembersDown.md
 
       - alert: BosingakCertificateEnds
@@ -78,7 +77,7 @@ groups:
   - name: bosingak-raft
     rules:
       - alert: BosingakNoLeader
-        # A leader whose node is up and not scraped shows in what the others apply: canaries, if nothing else.
+        # If the leader runs but is not scraped, its followers still apply entries, at least those of canaries.
         expr: >-
           max by (cluster, partition) (bosingak_raft_is_leader) == 0
           unless on (cluster, partition)
@@ -89,8 +88,9 @@ groups:
         annotations:
           summary: Partition {{ $labels.partition }} of cluster {{ $labels.cluster }} has no leader
           description: >-
-            No node has led partition {{ $labels.partition }} of cluster {{ $labels.cluster }} for a minute. Its triggers neither
-            fire nor can be scheduled, cancelled or completed. Nothing is lost; they fire when a leader is there.
+            Partition {{ $labels.partition }} of cluster {{ $labels.cluster }} has had no leader for a minute. Its
+            triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire when
+            there is a leader again.
           runbook_url: docs/runbooks/BosingakNoLeader.md
 
       - alert: BosingakLeaderChanges
@@ -103,8 +103,8 @@ groups:
         annotations:
           summary: Partition {{ $labels.partition }} of cluster {{ $labels.cluster }} changes its leader often
           description: >-
-            {{ $value }} elections within 15 minutes. Each costs about a second of lateness. Usual reasons are a slow disk, a
-            starved processor or a bad network.
+            {{ $value }} elections within 15 minutes. Each delays triggers by about a second. The usual causes are a
+            slow disk, a lack of CPU and an unreliable network.
           runbook_url: docs/runbooks/BosingakLeaderChanges.md
 
       - alert: BosingakProposalsFailing
@@ -116,8 +116,8 @@ groups:
         annotations:
           summary: Proposals fail on node {{ $labels.node }} of cluster {{ $labels.cluster }}
           description: >-
-            {{ printf "%.0f" $value }} proposals of the last 15 minutes were refused or have an unknown outcome. Clients see UNAVAILABLE and
-            try again.
+            {{ printf "%.0f" $value }} proposals in the last 15 minutes were rejected or have an unknown outcome.
+            Clients get UNAVAILABLE and retry.
           runbook_url: docs/runbooks/BosingakProposalsFailing.md
 
       - alert: BosingakSyncSlow
@@ -128,8 +128,8 @@ groups:
         annotations:
           summary: The disk of node {{ $labels.node }} of cluster {{ $labels.cluster }} is slow
           description: >-
-            One in a hundred syncs of the log takes {{ $value | humanizeDuration }} or more. Every acknowledgement waits for a
-            majority of disks.
+            The 99th percentile of the log sync time is {{ $value | humanizeDuration }}. Every write waits for a sync on
+            a majority of the nodes.
           runbook_url: docs/runbooks/BosingakSyncSlow.md
 
       - alert: BosingakSyncSlow
@@ -140,13 +140,13 @@ groups:
         annotations:
           summary: The disk of node {{ $labels.node }} of cluster {{ $labels.cluster }} is very slow
           description: >-
-            One in a hundred syncs of the log takes {{ $value | humanizeDuration }} or more: longer than a follower waits before it
-            stands for election.
+            The 99th percentile of the log sync time is {{ $value | humanizeDuration }}. That is longer than the
+            election timeout, so the node may lose its leadership.
           runbook_url: docs/runbooks/BosingakSyncSlow.md
 
       - alert: BosingakPeerSlow
-        # Answers that take more than 400 ms are given up and not counted, hence the second part: too few answers, over five
-        # whole minutes, of a node that Prometheus reaches. One is asked for every 0.8 s.
+        # Probes are sent every 0.8 s. They time out after 400 ms and are then not counted, so the second part detects
+        # too few responses, over five full minutes, from a node that Prometheus can scrape.
         expr: >-
           histogram_quantile(0.99, sum by (cluster, node, peer, le) (rate(bosingak_raft_peer_rtt_seconds_bucket[5m]))) > 0.15
           or
@@ -157,10 +157,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Node {{ $labels.peer }} answers node {{ $labels.node }} of cluster {{ $labels.cluster }} slowly
+          summary: Node {{ $labels.peer }} responds slowly to node {{ $labels.node }} of cluster {{ $labels.cluster }}
           description: >-
-            Either the 99th percentile of the round trip is above 150 ms, or more than half of the questions are not answered
-            within 400 ms.
+            Either the 99th percentile of the round-trip time is above 150 ms, or more than half of the probes get no
+            response within 400 ms.
           runbook_url: docs/runbooks/BosingakPeerSlow.md
 
       - alert: BosingakFollowerLagging
@@ -173,8 +173,8 @@ groups:
         annotations:
           summary: Node {{ $labels.peer }} lags in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
           description: >-
-            It lacks {{ $value }} entries of its leader, node {{ $labels.node }}. Until it has caught up, it counts for no majority
-            that acknowledges new work.
+            It is {{ $value }} entries behind its leader, node {{ $labels.node }}. Until it has caught up, it cannot
+            help to commit new writes.
           runbook_url: docs/runbooks/BosingakFollowerLagging.md
 
       - alert: BosingakGroupHalted
@@ -184,14 +184,14 @@ groups:
         annotations:
           summary: Partition {{ $labels.partition }} is halted on node {{ $labels.node }} of cluster {{ $labels.cluster }}
           description: >-
-            The replica met an entry or a row that it does not understand, and stopped instead of skipping it. It counts for no
-            majority until it is repaired; the others go on.
+            The replica halted at a log entry or a row that it cannot process. It does not count towards a majority
+            until it is repaired. Other replicas keep running.
           runbook_url: docs/runbooks/BosingakGroupHalted.md
 
       - alert: BosingakDiskFillsIn4h
-        # 512 MiB is the default of storage.free_space_min, below which writes are refused. A pace needs half an hour to be
-        # one: a minute's, carried on for four hours, fills every disk.
-        # The last ten minutes must show that it goes on: a midnight takes its room once.
+        # 512 MiB is the default of storage.free_space_min, below which writes are rejected. The prediction needs half
+        # an hour of data, because one busy minute, extrapolated to four hours, would fill any disk. The last ten
+        # minutes must confirm the trend, because a midnight's burst uses space only once.
         expr: >-
           predict_linear(bosingak_disk_free_bytes[1h], 4 * 3600) < 512 * 1024 * 1024
           and predict_linear(bosingak_disk_free_bytes[10m], 8 * 3600) < 512 * 1024 * 1024
@@ -201,15 +201,15 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: The disk of node {{ $labels.node }} of cluster {{ $labels.cluster }} fills up
+          summary: The disk of node {{ $labels.node }} of cluster {{ $labels.cluster }} is filling up
           description: >-
-            At the pace of the last hour it has less than 512 MiB left within four hours. Then the node refuses writes of the
-            partitions it leads with DISK_LOW.
+            At the rate of the last hour, it will have less than 512 MiB free within four hours. The node then rejects
+            writes with DISK_LOW.
           runbook_url: docs/runbooks/BosingakDiskFillsIn4h.md
 
   - name: bosingak-punctuality
     rules:
-      # Multi-window, multi-burn-rate: the long window says that it matters, the short one that it goes on.
+      # Multi-window, multi-burn-rate: the long window shows that it is significant, the short one that it continues.
       - alert: BosingakLatenessBurn
         expr: >-
           (
@@ -224,8 +224,8 @@ groups:
         annotations:
           summary: Many triggers of cluster {{ $labels.cluster }} are late
           description: >-
-            {{ $value | humanizePercentage }} of triggers were handed out later than the target of their topic. At this pace a
-            month's allowance of 0.1 % is gone in five days or sooner.
+            {{ $value | humanizePercentage }} of triggers were dispatched later than the target of their topic. At this
+            rate, the monthly error budget of 0.1 % lasts five days or less.
           runbook_url: docs/runbooks/BosingakLatenessBurn.md
 
       - alert: BosingakLatenessBurn
@@ -239,19 +239,20 @@ groups:
         annotations:
           summary: More triggers of cluster {{ $labels.cluster }} are late than allowed
           description: >-
-            {{ $value | humanizePercentage }} of triggers were handed out later than the target of their topic. At this pace a
-            month's allowance of 0.1 % does not last the month.
+            {{ $value | humanizePercentage }} of triggers were dispatched later than the target of their topic. At this
+            rate, the monthly error budget of 0.1 % lasts less than a month.
           runbook_url: docs/runbooks/BosingakLatenessBurn.md
 
       - alert: BosingakOldestOverdue
-        # What an executor works on, and what its topic holds back on purpose, does not wait.
+        # The gauge excludes jobs in flight, and triggers that their topic's settings delay on purpose.
         expr: max by (cluster, partition) (bosingak_past_target_seconds) > 60
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: Triggers wait in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
-          description: The oldest trigger that waits to be handed out is {{ $value | humanizeDuration }} past its target.
+          summary: Triggers are overdue in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
+          description: >-
+            The oldest trigger that is waiting for dispatch is {{ $value | humanizeDuration }} past its target.
           runbook_url: docs/runbooks/BosingakOldestOverdue.md
 
       - alert: BosingakCanaryStale
@@ -264,8 +265,8 @@ groups:
         annotations:
           summary: Canaries of partition {{ $labels.partition }} of cluster {{ $labels.cluster }} do not complete
           description: >-
-            The newest canary that completed was due {{ $value | humanizeDuration }} ago, longer than three of its intervals. What
-            happens to canaries happens to triggers.
+            The newest completed canary (an end-to-end test trigger) was due {{ $value | humanizeDuration }} ago, which
+            is more than three intervals. Real triggers are probably late too.
           runbook_url: docs/runbooks/BosingakCanaryStale.md
 
       - alert: BosingakClockHeld
@@ -274,14 +275,14 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Time is held in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
+          summary: The clock is held in partition {{ $labels.partition }} of cluster {{ $labels.cluster }}
           description: >-
-            The leader's clock jumped and no majority of clocks confirms it. Replicated time goes on at the pace of the monotonic
-            clock; what was asked for as a delay is refused with CLOCK_HELD.
+            The clock of the leader jumped, and no majority confirms the new time. The partition ignores the jump, and
+            rejects requests that have a delay with CLOCK_HELD.
           runbook_url: docs/runbooks/BosingakClockHeld.md
 
       - alert: BosingakClockSkew
-        # Clocks agree within 500 ms or time is held. A node that no longer answers keeps its last figure, hence the second part.
+        # Clocks count as agreeing within 500 ms. The second part excludes an unreachable peer's stale offset.
         expr: >-
           abs(bosingak_clock_offset_seconds) > 0.25
           and on (cluster, node, peer) rate(bosingak_raft_peer_rtt_seconds_count[2m]) > 0
@@ -291,8 +292,8 @@ groups:
         annotations:
           summary: The clocks of nodes {{ $labels.node }} and {{ $labels.peer }} of cluster {{ $labels.cluster }} differ
           description: >-
-            By {{ $value | humanizeDuration }}. At 500 ms they no longer count as agreeing, and a jump of the leader's clock cannot be
-            confirmed.
+            The offset is {{ $value | humanizeDuration }}. At 500 ms, these nodes can no longer confirm a jump of the
+            clock for each other.
           runbook_url: docs/runbooks/BosingakClockSkew.md
 
       - alert: BosingakWheelDrift
@@ -300,10 +301,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The wheel of node {{ $labels.node }} of cluster {{ $labels.cluster }} counted wrong
+          summary: The timing wheel of node {{ $labels.node }} of cluster {{ $labels.cluster }} had a wrong count
           description: >-
-            A recount found another number of triggers in a slot than the wheel had, and corrected it. Nothing is lost: rows, not
-            counts, decide what fires. It is a bug all the same.
+            A recount of the triggers in a time slot differed from the count in the wheel, and corrected it. No trigger
+            is lost, but please report this as a bug.
           runbook_url: docs/runbooks/BosingakWheelDrift.md
 
   - name: bosingak-work
@@ -314,9 +315,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Work is due in cluster {{ $labels.cluster }} and nobody is connected to do it
+          summary: Work is due in cluster {{ $labels.cluster }} and has no executor
           description: >-
-            In partition {{ $labels.partition }} at least {{ $value }} triggers fired whose topic no executor asks for.
+            In partition {{ $labels.partition }}, at least {{ $value }} triggers have fired on topics that no executor
+            subscribes to.
           runbook_url: docs/runbooks/BosingakNoExecutor.md
 
       - alert: BosingakExecutorMissing
@@ -345,8 +347,8 @@ groups:
         annotations:
           summary: Executors of cluster {{ $labels.cluster }} do not finish within their leases
           description: >-
-            {{ printf "%.2f" $value }} leases a second run out, more than one delivery in twenty. Each of these triggers is delivered
-            again, so the work is done twice, and in the end becomes a dead letter.
+            {{ printf "%.2f" $value }} leases expire per second, which is more than 5 % of deliveries. These triggers
+            are delivered again, so work may be done twice. After the last attempt they become dead letters.
           runbook_url: docs/runbooks/BosingakLeaseExpiryStorm.md
 
       - alert: BosingakDeadLettersGrowing
@@ -355,13 +357,15 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Triggers of cluster {{ $labels.cluster }} are given up
-          description: "{{ $value }} more dead letters than half an hour ago. Nobody works on them until they are requeued."
+          summary: Dead letters are growing in cluster {{ $labels.cluster }}
+          description: >-
+            There are {{ $value }} more dead letters than half an hour ago. Their work is not done until they are
+            requeued.
           runbook_url: docs/runbooks/BosingakDeadLettersGrowing.md
 
       - alert: BosingakWorkFails
-        # A new topic starts from 0, unless the whole cluster is new to Prometheus. `bulk skip` makes dead letters on purpose, and
-        # a paused topic completes nothing, so a recent pause excuses the topic.
+        # A new topic starts from 0, unless the whole cluster is new to Prometheus. Recently paused topics are
+        # excluded, because they complete nothing, and `bulk skip` creates dead letters in them on purpose.
         expr: >-
           cluster_topic:bosingak_failed_triggers:sum - (
             cluster_topic:bosingak_failed_triggers:sum offset 5m
@@ -376,7 +380,8 @@ groups:
           severity: critical
         annotations:
           summary: All work of {{ $labels.namespace }}/{{ $labels.topic }} fails in cluster {{ $labels.cluster }}
-          description: "{{ $value }} more triggers are retried or given up than five minutes ago, and none was completed."
+          description: >-
+            There are {{ $value }} more retries and dead letters than five minutes ago, and no trigger was completed.
           runbook_url: docs/runbooks/BosingakWorkFails.md
 
       - alert: BosingakPauseForgotten
@@ -387,7 +392,8 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.topic }} is still paused in cluster {{ $labels.cluster }}"
-          description: It has been paused for {{ $value | humanizeDuration }}, and work waits or is due within 12 hours.
+          description: >-
+            It has been paused for {{ $value | humanizeDuration }}, and work is waiting or is due within 12 hours.
           runbook_url: docs/runbooks/BosingakPauseForgotten.md
 
       - alert: BosingakSeriesSkipping
@@ -407,10 +413,10 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} refuses work
+          summary: Node {{ $labels.node }} of cluster {{ $labels.cluster }} is overloaded
           description: >-
-            {{ printf "%.2f" $value }} commands a second are refused with OVERLOADED because the queue of the proposer is full.
-            Clients try again later.
+            {{ printf "%.2f" $value }} commands per second are rejected with OVERLOADED, because the queue for the log
+            is full. Clients retry later.
           runbook_url: docs/runbooks/BosingakOverloaded.md
 
       - alert: BosingakOrdersNeedAttention
@@ -419,12 +425,12 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Orders of {{ $labels.namespace }} wait for a human in cluster {{ $labels.cluster }}
+          summary: Orders of {{ $labels.namespace }} need manual review in cluster {{ $labels.cluster }}
           description: >-
-            {{ printf "%.0f" $value }} orders have a payment or a refund that no program can settle.
+            {{ printf "%.0f" $value }} orders have a payment or a refund that cannot be resolved automatically.
           runbook_url: docs/runbooks/BosingakOrdersNeedAttention.md
 
-      # Executors of gifts tell the following. All their counters are there from the start, at 0, so that the first burst counts.
+      # Gift executors report the metrics of the next two alerts. The counters start at 0, so the first burst counts.
       - alert: BosingakChannelRefuses
         expr: >-
           sum by (cluster, channel) (increase(bosingak_gift_sends_total{result="begun"}[5m])) >= 20
@@ -434,10 +440,11 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Nothing goes out by {{ $labels.channel }} in cluster {{ $labels.cluster }}
+          summary: The provider accepts no messages on channel {{ $labels.channel }} in cluster {{ $labels.cluster }}
           description: >-
-            {{ printf "%.0f" $value }} messages were begun within five minutes, and the provider took none: no balance, a wrong key, a sender that
-            is not registered, or it is down. Gifts wait for a day; then they fail, and their money goes back.
+            Executors tried to send {{ printf "%.0f" $value }} messages within five minutes, and the provider accepted
+            none. Check the balance, the key, the registered sender and the status of the provider. Gifts wait for a
+            day, and then fail and are refunded.
           runbook_url: docs/runbooks/BosingakChannelRefuses.md
 
       - alert: BosingakPaymentsStuck
@@ -449,10 +456,11 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: No payment is decided by {{ $labels.provider }} in cluster {{ $labels.cluster }}
+          summary: Payments at {{ $labels.provider }} are stuck in cluster {{ $labels.cluster }}
           description: >-
-            {{ printf "%.0f" $value }} payments were to be captured within five minutes, and the provider neither took nor declined one: a wrong
-            key, a contract that ended, or it is down. A payment that is not captured within ten minutes is lost.
+            Executors tried to capture {{ printf "%.0f" $value }} payments within five minutes, and the provider neither
+            captured nor declined any. Check the secret key, the contract and the status of the provider. A payment
+            fails if it is not captured within ten minutes.
           runbook_url: docs/runbooks/BosingakPaymentsStuck.md
 
       - alert: BosingakSaleNotReady
@@ -463,8 +471,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Sale {{ $labels.sale }} cannot sell in cluster {{ $labels.cluster }}
-          description: It is open or opens within ten minutes, and its partition has no leader, or no executor confirms its payments.
+          summary: Sale {{ $labels.sale }} is not ready in cluster {{ $labels.cluster }}
+          description: >-
+            The sale is open or opens within ten minutes, but its partition has no leader, or no executor is connected
+            to confirm its payments.
           runbook_url: docs/runbooks/BosingakSaleNotReady.md
 
       - alert: BosingakLineStuck
@@ -478,8 +488,9 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Nobody gets into sale {{ $labels.sale }} in cluster {{ $labels.cluster }}
-          description: The sale is open, users wait and there is room, but nobody has entered for a minute.
+          summary: The waiting line of sale {{ $labels.sale }} is stuck in cluster {{ $labels.cluster }}
+          description: >-
+            The sale is open, users are waiting and there is room for more, but no user has entered for a minute.
           runbook_url: docs/runbooks/BosingakLineStuck.md
 
       - alert: BosingakPaymentUnknown
@@ -490,7 +501,8 @@ groups:
           severity: warning
         annotations:
           summary: A payment has had no result for ten minutes in cluster {{ $labels.cluster }}
-          description: The provider does not say whether it took the money for an order. The order keeps its units.
+          description: >-
+            It is unknown whether the provider captured the payment for an order. The order keeps its units.
           runbook_url: docs/runbooks/BosingakPaymentUnknown.md
 
       - alert: BosingakPaymentsDeclined
@@ -502,5 +514,6 @@ groups:
           severity: warning
         annotations:
           summary: Many payments are declined by {{ $labels.provider }} in cluster {{ $labels.cluster }}
-          description: Of at least 50 payments of orders in five minutes, more than a tenth was declined.
+          description: >-
+            The provider declined more than 10 % of at least 50 payments for orders in the last five minutes.
           runbook_url: docs/runbooks/BosingakPaymentsDeclined.md

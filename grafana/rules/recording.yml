@@ -1,8 +1,8 @@
-# What alerts and dashboards share. Windows that burn-rate alerts need are here, so that each is computed once.
+# Recording rules for alerts and dashboards. Each window of the burn-rate alerts is computed once, here.
 #
-# The objective: 99.9 % of triggers are handed out within their topic's target (first attempts, 30 days). "Late" is the
-# share that was not. Waiting for a pause, a rate or a concurrency limit is not late. A cluster that hands nothing out has
-# no share; work that is due and not handed out shows as BosingakOldestOverdue and BosingakNoExecutor.
+# The objective: 99.9 % of triggers are dispatched within their topic's target (first attempts, 30 days). "Late" is the
+# share that was not. Waiting for a pause, a rate or a concurrency limit is not late. A cluster that dispatches
+# nothing has no share. BosingakOldestOverdue and BosingakNoExecutor report work that is due and not dispatched.
 groups:
   - name: bosingak-recorded-punctuality
     rules:
@@ -37,10 +37,10 @@ groups:
 
   - name: bosingak-recorded-cluster
     rules:
-      # Terms only grow, and one election is at least one term.
+      # Terms only grow, and each election adds at least 1.
       - record: cluster_partition:bosingak_raft_term:max
         expr: max by (cluster, partition) (bosingak_raft_term)
-      # Every node tells of the partitions it leads.
+      # Each node reports only the partitions that it leads.
       - record: cluster:bosingak_dead_letters:sum
         expr: sum by (cluster) (bosingak_dead_letters)
       # Every replica reports its topics, so the maximum of each partition is taken before the sum.

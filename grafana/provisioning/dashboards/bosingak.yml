@@ -3,7 +3,7 @@ providers:
   - name: bosingak
     folder: Bosingak
     type: file
-    # The files are what counts: what is changed in the browser is exported and generated, or lost.
+    # Changes in the browser are not saved. Make them in grafana/generate.
     allowUiUpdates: false
     options:
       path: /var/lib/grafana/dashboards

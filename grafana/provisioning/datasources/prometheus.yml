@@ -7,5 +7,5 @@ datasources:
     url: http://127.0.0.1:9090
     isDefault: true
     jsonData:
-      # As scrape_interval of prometheus.yml: what $__rate_interval is made of.
+      # Must equal scrape_interval in prometheus.yml. Grafana derives $__rate_interval from it.
       timeInterval: 5s

@@ -1,7 +1,7 @@
-# Unit tests of the alerts on what executors of gifts ask the outside for; run by `promtool test rules`. Each alert has a case in which it fires
-# and one in which it does not.
+# Unit tests of the alerts on providers. Run them with `promtool test rules`.
+# Each alert has a case in which it fires, and one in which it does not.
 rule_files: [../recording.yml, ../alerts.yml]
-# What is recorded comes first; without this the order is chance.
+# Recording rules must run before the alerts. The default order is random.
 group_eval_order:
   [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
 evaluation_interval: 1m
@@ -24,10 +24,10 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', channel: 'sms', severity: 'critical'}
             exp_annotations:
-              summary: 'Nothing goes out by sms in cluster c'
-              description: '200 messages were begun within five minutes, and the provider took none: no balance, a wrong key, a sender that is not registered, or it is down. Gifts wait for a day; then they fail, and their money goes back.'
+              summary: 'The provider accepts no messages on channel sms in cluster c'
+              description: 'Executors tried to send 200 messages within five minutes, and the provider accepted none. Check the balance, the key, the registered sender and the status of the provider. Gifts wait for a day, and then fail and are refunded.'
               runbook_url: 'docs/runbooks/BosingakChannelRefuses.md'
-  - name: 'one mail box refuses its few letters'
+  - name: 'a mailbox rejects a few e-mails'
     interval: 1m
     input_series:
       - {series: 'bosingak_gift_sends_total{cluster="c", instance="e1", channel="email", result="begun"}', values: '0+3x30'}
@@ -36,7 +36,7 @@ tests:
       - eval_time: 20m
         alertname: BosingakChannelRefuses
         exp_alerts: []
-  - name: 'somebody mistyped the key for payments; cards are declined elsewhere'
+  - name: 'one provider has a wrong key; another declines cards'
     interval: 1m
     input_series:
       - {series: 'bosingak_payment_confirms_total{cluster="c", instance="e1", provider="toss", result="begun"}', values: '0+4x30'}
@@ -49,8 +49,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', provider: 'toss', severity: 'critical'}
             exp_annotations:
-              summary: 'No payment is decided by toss in cluster c'
-              description: '20 payments were to be captured within five minutes, and the provider neither took nor declined one: a wrong key, a contract that ended, or it is down. A payment that is not captured within ten minutes is lost.'
+              summary: 'Payments at toss are stuck in cluster c'
+              description: 'Executors tried to capture 20 payments within five minutes, and the provider neither captured nor declined any. Check the secret key, the contract and the status of the provider. A payment fails if it is not captured within ten minutes.'
               runbook_url: 'docs/runbooks/BosingakPaymentsStuck.md'
       - eval_time: 2m
         alertname: BosingakPaymentsStuck

@@ -1,11 +1,11 @@
-# Midnights, pauses, failing work, certificates and backups. These series are made up; recorded-midnight.yml has real ones.
+# Midnights, pauses, failing work, certificates and backups. These series are synthetic.
 rule_files: [../recording.yml, ../alerts.yml]
-# What is recorded comes first; without this the order is chance.
+# Recording rules must run before the alerts. The default order is random.
 group_eval_order:
   [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
 evaluation_interval: 1m
 tests:
-  - name: '150,000 gifts are handed out within 34 s, and take 1.5 GB of the last 6 GB: no alert'
+  - name: '150,000 gifts are dispatched within 34 s, and take 1.5 GB of the last 6 GB: no alert'
     interval: 30s
     input_series:
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0x120 132000 150000x160'}
@@ -19,7 +19,7 @@ tests:
       - expr: group by (alertname) (last_over_time(ALERTS{alertstate="firing", alertname!="BosingakTargetMissing"}[1d]))
         eval_time: 140m
         exp_samples: []
-  - name: '150,000 gifts are handed out within 150 s: 90,000 miss the target'
+  - name: '150,000 gifts are dispatched within 150 s: 90,000 miss the target'
     interval: 30s
     input_series:
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0x120 30000 60000x60'}
@@ -73,12 +73,12 @@ tests:
           - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'gift.send', severity: 'warning'}
             exp_annotations:
               summary: 'shop/gift.send is still paused in cluster c'
-              description: 'It has been paused for 1h 1m 0s, and work waits or is due within 12 hours.'
+              description: 'It has been paused for 1h 1m 0s, and work is waiting or is due within 12 hours.'
               runbook_url: 'docs/runbooks/BosingakPauseForgotten.md'
           - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'mail', severity: 'warning'}
             exp_annotations:
               summary: 'shop/mail is still paused in cluster c'
-              description: 'It has been paused for 1h 1m 0s, and work waits or is due within 12 hours.'
+              description: 'It has been paused for 1h 1m 0s, and work is waiting or is due within 12 hours.'
               runbook_url: 'docs/runbooks/BosingakPauseForgotten.md'
   - name: 'an old and a new topic fail; one also completes; the few failures of another are reported by two replicas'
     interval: 1m
@@ -103,12 +103,12 @@ tests:
           - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'old', severity: 'critical'}
             exp_annotations:
               summary: 'All work of shop/old fails in cluster c'
-              description: '20 more triggers are retried or given up than five minutes ago, and none was completed.'
+              description: 'There are 20 more retries and dead letters than five minutes ago, and no trigger was completed.'
               runbook_url: 'docs/runbooks/BosingakWorkFails.md'
           - exp_labels: {cluster: 'c', namespace: 'shop', topic: 'new', severity: 'critical'}
             exp_annotations:
               summary: 'All work of shop/new fails in cluster c'
-              description: '30 more triggers are retried or given up than five minutes ago, and none was completed.'
+              description: 'There are 30 more retries and dead letters than five minutes ago, and no trigger was completed.'
               runbook_url: 'docs/runbooks/BosingakWorkFails.md'
   - name: 'a certificate has 61, 59 and 6 days left, and is renewed'
     interval: 1m

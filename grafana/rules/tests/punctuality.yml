@@ -1,12 +1,12 @@
-# Unit tests of the alerts on punctuality and time; run by `promtool test rules`. Each alert has a case in which it fires and one in
-# which it does not.
+# Unit tests of the alerts on punctuality and time. Run them with `promtool test rules`.
+# Each alert has a case in which it fires, and one in which it does not.
 rule_files: [../recording.yml, ../alerts.yml]
-# What is recorded comes first; without this the order is chance.
+# Recording rules must run before the alerts. The default order is random.
 group_eval_order:
   [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
 evaluation_interval: 1m
 tests:
-  - name: 'two in a hundred triggers are late: 20 times the allowance'
+  - name: '2 % of triggers are late: 20 times the error budget'
     interval: 1m
     input_series:
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+980x100'}
@@ -18,14 +18,14 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
               summary: 'Many triggers of cluster c are late'
-              description: '2% of triggers were handed out later than the target of their topic. At this pace a month''s allowance of 0.1 % is gone in five days or sooner.'
+              description: '2% of triggers were dispatched later than the target of their topic. At this rate, the monthly error budget of 0.1 % lasts five days or less.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
               summary: 'More triggers of cluster c are late than allowed'
-              description: '2% of triggers were handed out later than the target of their topic. At this pace a month''s allowance of 0.1 % does not last the month.'
+              description: '2% of triggers were dispatched later than the target of their topic. At this rate, the monthly error budget of 0.1 % lasts less than a month.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
-  - name: 'four in a thousand: slow burn, nobody is woken'
+  - name: '0.4 % of triggers are late: only a warning'
     interval: 1m
     input_series:
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+3984x100'}
@@ -37,9 +37,9 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
               summary: 'More triggers of cluster c are late than allowed'
-              description: '0.4% of triggers were handed out later than the target of their topic. At this pace a month''s allowance of 0.1 % does not last the month.'
+              description: '0.4% of triggers were dispatched later than the target of their topic. At this rate, the monthly error budget of 0.1 % lasts less than a month.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
-  - name: 'one late trigger in ten thousand is within the allowance'
+  - name: 'one late trigger in ten thousand is within the error budget'
     interval: 1m
     input_series:
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '0+9999x100'}
@@ -63,7 +63,7 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
               summary: 'Many triggers of cluster c are late'
-              description: '3.333% of triggers were handed out later than the target of their topic. At this pace a month''s allowance of 0.1 % is gone in five days or sooner.'
+              description: '3.333% of triggers were dispatched later than the target of their topic. At this rate, the monthly error budget of 0.1 % lasts five days or less.'
               runbook_url: 'docs/runbooks/BosingakLatenessBurn.md'
       - eval_time: 350m
         alertname: BosingakLatenessBurn
@@ -71,7 +71,7 @@ tests:
       - eval_time: 399m
         alertname: BosingakLatenessBurn
         exp_alerts: []
-  - name: 'one of two triggers an hour is late, which is a moment of a cluster with little to do: nobody is woken'
+  - name: 'one of only two triggers in an hour is late: no critical alert'
     interval: 1m
     input_series:
       - {series: 'bosingak_target_triggers_total{cluster="c", node="1", result="met"}', values: '5x60 6x60'}
@@ -89,7 +89,7 @@ tests:
       - eval_time: 100m
         alertname: BosingakLatenessBurn
         exp_alerts: []
-  - name: 'partition 0 has a backlog; partition 1 works on something long; partition 2 is held back by its rate'
+  - name: 'partition 0 has a backlog; partition 1 has a long job; partition 2 is held back by its rate'
     interval: 1m
     input_series:
       - {series: 'bosingak_past_target_seconds{cluster="c", node="1", partition="0"}', values: '0 60+60x60'}
@@ -107,10 +107,10 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
             exp_annotations:
-              summary: 'Triggers wait in partition 0 of cluster c'
-              description: 'The oldest trigger that waits to be handed out is 10m 0s past its target.'
+              summary: 'Triggers are overdue in partition 0 of cluster c'
+              description: 'The oldest trigger that is waiting for dispatch is 10m 0s past its target.'
               runbook_url: 'docs/runbooks/BosingakOldestOverdue.md'
-  - name: 'canaries of partition 0 stop; partition 1 moved to node 2, and the last figure of node 1 does not count'
+  - name: 'canaries of partition 0 stop; partition 1 moved to node 2, and the stale value of node 1 is ignored'
     interval: 1m
     input_series:
       - {series: 'bosingak_raft_is_leader{cluster="c", node="1", partition="0"}', values: '1x30'}
@@ -132,9 +132,9 @@ tests:
           - exp_labels: {cluster: 'c', node: '1', partition: '0', severity: 'critical'}
             exp_annotations:
               summary: 'Canaries of partition 0 of cluster c do not complete'
-              description: 'The newest canary that completed was due 7m 0s ago, longer than three of its intervals. What happens to canaries happens to triggers.'
+              description: 'The newest completed canary (an end-to-end test trigger) was due 7m 0s ago, which is more than three intervals. Real triggers are probably late too.'
               runbook_url: 'docs/runbooks/BosingakCanaryStale.md'
-  - name: 'time of partition 0 is held; a moment of it in partition 1 is no alert'
+  - name: 'the clock of partition 0 is held; a brief hold in partition 1 raises no alert'
     interval: 1m
     input_series:
       - {series: 'bosingak_clock_held{cluster="c", node="1", partition="0"}', values: '0x5 1x30'}
@@ -149,10 +149,10 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
             exp_annotations:
-              summary: 'Time is held in partition 0 of cluster c'
-              description: 'The leader''s clock jumped and no majority of clocks confirms it. Replicated time goes on at the pace of the monotonic clock; what was asked for as a delay is refused with CLOCK_HELD.'
+              summary: 'The clock is held in partition 0 of cluster c'
+              description: 'The clock of the leader jumped, and no majority confirms the new time. The partition ignores the jump, and rejects requests that have a delay with CLOCK_HELD.'
               runbook_url: 'docs/runbooks/BosingakClockHeld.md'
-  - name: 'the clock of node 2 is 0.3 s behind; node 3 was, and is gone; 4 is within bounds'
+  - name: 'the clock of node 2 is 0.3 s behind; node 3 was too, but is down; node 4 is within bounds'
     interval: 1m
     input_series:
       - {series: 'bosingak_clock_offset_seconds{cluster="c", node="1", peer="2"}', values: '-0.3x30'}
@@ -171,7 +171,7 @@ tests:
           - exp_labels: {cluster: 'c', node: '1', peer: '2', severity: 'warning'}
             exp_annotations:
               summary: 'The clocks of nodes 1 and 2 of cluster c differ'
-              description: 'By 300ms. At 500 ms they no longer count as agreeing, and a jump of the leader''s clock cannot be confirmed.'
+              description: 'The offset is 300ms. At 500 ms, these nodes can no longer confirm a jump of the clock for each other.'
               runbook_url: 'docs/runbooks/BosingakClockSkew.md'
   - name: 'one recount differed'
     interval: 1m
@@ -187,8 +187,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', node: '1', severity: 'warning'}
             exp_annotations:
-              summary: 'The wheel of node 1 of cluster c counted wrong'
-              description: 'A recount found another number of triggers in a slot than the wheel had, and corrected it. Nothing is lost: rows, not counts, decide what fires. It is a bug all the same.'
+              summary: 'The timing wheel of node 1 of cluster c had a wrong count'
+              description: 'A recount of the triggers in a time slot differed from the count in the wheel, and corrected it. No trigger is lost, but please report this as a bug.'
               runbook_url: 'docs/runbooks/BosingakWheelDrift.md'
       - eval_time: 90m
         alertname: BosingakWheelDrift

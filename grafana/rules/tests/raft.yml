@@ -1,12 +1,12 @@
-# Unit tests of the alerts on Raft and its storage; run by `promtool test rules`. Each alert has a case in which it fires and one in
-# which it does not.
+# Unit tests of the alerts on Raft and its storage. Run them with `promtool test rules`.
+# Each alert has a case in which it fires, and one in which it does not.
 rule_files: [../recording.yml, ../alerts.yml]
-# What is recorded comes first; without this the order is chance.
+# Recording rules must run before the alerts. The default order is random.
 group_eval_order:
   [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
 evaluation_interval: 1m
 tests:
-  - name: 'the node that leads partition 0 is not scraped any more, and leads; the one of partition 1 is gone'
+  - name: 'the leader of partition 0 runs but is not scraped; that of partition 1 is down'
     interval: 15s
     input_series:
       - {series: 'bosingak_raft_is_leader{cluster="c", node="1", partition="0"}', values: '1x10 stale'}
@@ -22,9 +22,9 @@ tests:
           - exp_labels: {cluster: 'c', partition: '1', severity: 'critical'}
             exp_annotations:
               summary: 'Partition 1 of cluster c has no leader'
-              description: 'No node has led partition 1 of cluster c for a minute. Its triggers neither fire nor can be scheduled, cancelled or completed. Nothing is lost; they fire when a leader is there.'
+              description: 'Partition 1 of cluster c has had no leader for a minute. Its triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire when there is a leader again.'
               runbook_url: 'docs/runbooks/BosingakNoLeader.md'
-  - name: 'partition 0 loses its leader for good, partition 1 for one scrape'
+  - name: 'partition 0 loses its leader permanently, partition 1 for one scrape'
     interval: 1m
     input_series:
       - {series: 'bosingak_raft_is_leader{cluster="c", node="1", partition="0"}', values: '1x10 0x30'}
@@ -41,9 +41,9 @@ tests:
           - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
             exp_annotations:
               summary: 'Partition 0 of cluster c has no leader'
-              description: 'No node has led partition 0 of cluster c for a minute. Its triggers neither fire nor can be scheduled, cancelled or completed. Nothing is lost; they fire when a leader is there.'
+              description: 'Partition 0 of cluster c has had no leader for a minute. Its triggers do not fire, and cannot be scheduled, cancelled or completed. Nothing is lost, and they fire when there is a leader again.'
               runbook_url: 'docs/runbooks/BosingakNoLeader.md'
-  - name: 'terms of partition 0 go up every three minutes; partition 1 had one election; node 2 was started anew'
+  - name: 'terms of partition 0 go up every three minutes; partition 1 had one election; node 2 was restarted'
     interval: 1m
     input_series:
       - {series: 'bosingak_raft_term{cluster="c", node="1", partition="0"}', values: '1 1 1 2 2 2 3 3 3 4 4 4 5 5 5 6 6 6 7 7 7 8 8 8 9 9 9 10 10 10'}
@@ -59,7 +59,7 @@ tests:
           - exp_labels: {cluster: 'c', partition: '0', severity: 'warning'}
             exp_annotations:
               summary: 'Partition 0 of cluster c changes its leader often'
-              description: '5 elections within 15 minutes. Each costs about a second of lateness. Usual reasons are a slow disk, a starved processor or a bad network.'
+              description: '5 elections within 15 minutes. Each delays triggers by about a second. The usual causes are a slow disk, a lack of CPU and an unreliable network.'
               runbook_url: 'docs/runbooks/BosingakLeaderChanges.md'
   - name: 'node 1 fails one proposal a minute; node 2 failed three when leadership moved'
     interval: 1m
@@ -78,7 +78,7 @@ tests:
           - exp_labels: {cluster: 'c', node: '1', severity: 'warning'}
             exp_annotations:
               summary: 'Proposals fail on node 1 of cluster c'
-              description: '15 proposals of the last 15 minutes were refused or have an unknown outcome. Clients see UNAVAILABLE and try again.'
+              description: '15 proposals in the last 15 minutes were rejected or have an unknown outcome. Clients get UNAVAILABLE and retry.'
               runbook_url: 'docs/runbooks/BosingakProposalsFailing.md'
   - name: 'syncs of node 1 take more than half a second now and then, of node 2 more than one second, node 3 is quick'
     interval: 1m
@@ -103,19 +103,19 @@ tests:
           - exp_labels: {cluster: 'c', node: '1', severity: 'warning'}
             exp_annotations:
               summary: 'The disk of node 1 of cluster c is slow'
-              description: 'One in a hundred syncs of the log takes 950ms or more. Every acknowledgement waits for a majority of disks.'
+              description: 'The 99th percentile of the log sync time is 950ms. Every write waits for a sync on a majority of the nodes.'
               runbook_url: 'docs/runbooks/BosingakSyncSlow.md'
           - exp_labels: {cluster: 'c', node: '2', severity: 'warning'}
             exp_annotations:
               summary: 'The disk of node 2 of cluster c is slow'
-              description: 'One in a hundred syncs of the log takes 2.35s or more. Every acknowledgement waits for a majority of disks.'
+              description: 'The 99th percentile of the log sync time is 2.35s. Every write waits for a sync on a majority of the nodes.'
               runbook_url: 'docs/runbooks/BosingakSyncSlow.md'
           - exp_labels: {cluster: 'c', node: '2', severity: 'critical'}
             exp_annotations:
               summary: 'The disk of node 2 of cluster c is very slow'
-              description: 'One in a hundred syncs of the log takes 2.35s or more: longer than a follower waits before it stands for election.'
+              description: 'The 99th percentile of the log sync time is 2.35s. That is longer than the election timeout, so the node may lose its leadership.'
               runbook_url: 'docs/runbooks/BosingakSyncSlow.md'
-  - name: 'node 2 answers node 1 slowly; node 3 is down and is not called slow; node 4 answers one question in five'
+  - name: 'node 2 responds slowly to node 1; node 3 is down, not slow; node 4 responds to one probe in five'
     interval: 1m
     input_series:
       - {series: 'bosingak_raft_peer_rtt_seconds_bucket{cluster="c", node="1", peer="2", le="0.1"}', values: '0+10x60'}
@@ -141,15 +141,15 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', node: '1', peer: '2', severity: 'warning'}
             exp_annotations:
-              summary: 'Node 2 answers node 1 of cluster c slowly'
-              description: 'Either the 99th percentile of the round trip is above 150 ms, or more than half of the questions are not answered within 400 ms.'
+              summary: 'Node 2 responds slowly to node 1 of cluster c'
+              description: 'Either the 99th percentile of the round-trip time is above 150 ms, or more than half of the probes get no response within 400 ms.'
               runbook_url: 'docs/runbooks/BosingakPeerSlow.md'
           - exp_labels: {cluster: 'c', node: '1', peer: '4', severity: 'warning'}
             exp_annotations:
-              summary: 'Node 4 answers node 1 of cluster c slowly'
-              description: 'Either the 99th percentile of the round trip is above 150 ms, or more than half of the questions are not answered within 400 ms.'
+              summary: 'Node 4 responds slowly to node 1 of cluster c'
+              description: 'Either the 99th percentile of the round-trip time is above 150 ms, or more than half of the probes get no response within 400 ms.'
               runbook_url: 'docs/runbooks/BosingakPeerSlow.md'
-  - name: 'node 3 lags behind node 1, which leads; node 2 led once and its last figure of node 1 does not count'
+  - name: 'node 3 lags behind node 1, which leads; the stale value of the former leader, node 2, is ignored'
     interval: 1m
     input_series:
       - {series: 'bosingak_raft_is_leader{cluster="c", node="1", partition="0"}', values: '1x30'}
@@ -167,7 +167,7 @@ tests:
           - exp_labels: {cluster: 'c', node: '1', peer: '3', partition: '0', severity: 'warning'}
             exp_annotations:
               summary: 'Node 3 lags in partition 0 of cluster c'
-              description: 'It lacks 5000 entries of its leader, node 1. Until it has caught up, it counts for no majority that acknowledges new work.'
+              description: 'It is 5000 entries behind its leader, node 1. Until it has caught up, it cannot help to commit new writes.'
               runbook_url: 'docs/runbooks/BosingakFollowerLagging.md'
   - name: 'one replica is halted'
     interval: 1m
@@ -184,7 +184,7 @@ tests:
           - exp_labels: {cluster: 'c', node: '1', partition: '2', severity: 'critical'}
             exp_annotations:
               summary: 'Partition 2 is halted on node 1 of cluster c'
-              description: 'The replica met an entry or a row that it does not understand, and stopped instead of skipping it. It counts for no majority until it is repaired; the others go on.'
+              description: 'The replica halted at a log entry or a row that it cannot process. It does not count towards a majority until it is repaired. Other replicas keep running.'
               runbook_url: 'docs/runbooks/BosingakGroupHalted.md'
   - name: 'a node loads 15 GB in the first quarter of an hour, and then no more'
     interval: 1m
@@ -200,7 +200,7 @@ tests:
       - eval_time: 90m
         alertname: BosingakDiskFillsIn4h
         exp_alerts: []
-  - name: 'node 1 loses 100 MB a minute of 20 GB; node 2 wrote 5 GB at once and then nothing; node 3 has always been short of room'
+  - name: 'node 1 loses 100 MB a minute of 20 GB; node 2 wrote 5 GB at once and then nothing; node 3 has always been short of space'
     interval: 1m
     input_series:
       - {series: 'bosingak_disk_free_bytes{cluster="c", node="1"}', values: '20000000000-100000000x120'}
@@ -215,11 +215,11 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', node: '1', severity: 'critical'}
             exp_annotations:
-              summary: 'The disk of node 1 of cluster c fills up'
-              description: 'At the pace of the last hour it has less than 512 MiB left within four hours. Then the node refuses writes of the partitions it leads with DISK_LOW.'
+              summary: 'The disk of node 1 of cluster c is filling up'
+              description: 'At the rate of the last hour, it will have less than 512 MiB free within four hours. The node then rejects writes with DISK_LOW.'
               runbook_url: 'docs/runbooks/BosingakDiskFillsIn4h.md'
           - exp_labels: {cluster: 'c', node: '3', severity: 'critical'}
             exp_annotations:
-              summary: 'The disk of node 3 of cluster c fills up'
-              description: 'At the pace of the last hour it has less than 512 MiB left within four hours. Then the node refuses writes of the partitions it leads with DISK_LOW.'
+              summary: 'The disk of node 3 of cluster c is filling up'
+              description: 'At the rate of the last hour, it will have less than 512 MiB free within four hours. The node then rejects writes with DISK_LOW.'
               runbook_url: 'docs/runbooks/BosingakDiskFillsIn4h.md'

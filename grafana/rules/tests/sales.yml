@@ -1,11 +1,12 @@
-# Unit tests of the alerts on sales; run by `promtool test rules`. Each alert has a case in which it fires and one in which it does not.
+# Unit tests of the alerts on sales. Run them with `promtool test rules`.
+# Each alert has a case in which it fires, and one in which it does not.
 rule_files: [../recording.yml, ../alerts.yml]
-# What is recorded comes first; without this the order is chance.
+# Recording rules must run before the alerts. The default order is random.
 group_eval_order:
   [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
 evaluation_interval: 1m
 tests:
-  - name: 'a provider refuses two refunds; the leader of one partition changes; another tenant had one that was settled'
+  - name: 'a provider rejects two refunds; the leader of one partition changes; another tenant had one that was settled'
     interval: 1m
     input_series:
       - {series: 'bosingak_orders_attention{cluster="c", node="1", namespace="shop"}', values: '0x4 1x4 _x10'}
@@ -20,8 +21,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', namespace: 'shop', severity: 'warning'}
             exp_annotations:
-              summary: 'Orders of shop wait for a human in cluster c'
-              description: '2 orders have a payment or a refund that no program can settle.'
+              summary: 'Orders of shop need manual review in cluster c'
+              description: '2 orders have a payment or a refund that cannot be resolved automatically.'
               runbook_url: 'docs/runbooks/BosingakOrdersNeedAttention.md'
   - name: 'a sale has no leader, or no executor of payments'
     interval: 1m
@@ -37,10 +38,10 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', namespace: 'shop', sale: 'bell', severity: 'critical'}
             exp_annotations:
-              summary: 'Sale bell cannot sell in cluster c'
-              description: 'It is open or opens within ten minutes, and its partition has no leader, or no executor confirms its payments.'
+              summary: 'Sale bell is not ready in cluster c'
+              description: 'The sale is open or opens within ten minutes, but its partition has no leader, or no executor is connected to confirm its payments.'
               runbook_url: 'docs/runbooks/BosingakSaleNotReady.md'
-  - name: 'users wait, and nobody enters'
+  - name: 'users are waiting, and none enters'
     interval: 15s
     input_series:
       - {series: 'bosingak_line_places{cluster="c", namespace="shop", sale="bell", state="waiting"}', values: '900x80'}
@@ -58,8 +59,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', namespace: 'shop', sale: 'bell', severity: 'critical'}
             exp_annotations:
-              summary: 'Nobody gets into sale bell in cluster c'
-              description: 'The sale is open, users wait and there is room, but nobody has entered for a minute.'
+              summary: 'The waiting line of sale bell is stuck in cluster c'
+              description: 'The sale is open, users are waiting and there is room for more, but no user has entered for a minute.'
               runbook_url: 'docs/runbooks/BosingakLineStuck.md'
   - name: 'the payment of an order has had no result for ten minutes'
     interval: 1m
@@ -75,7 +76,7 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
               summary: 'A payment has had no result for ten minutes in cluster c'
-              description: 'The provider does not say whether it took the money for an order. The order keeps its units.'
+              description: 'It is unknown whether the provider captured the payment for an order. The order keeps its units.'
               runbook_url: 'docs/runbooks/BosingakPaymentUnknown.md'
   - name: 'more than a tenth of the payments of orders is declined'
     interval: 1m
@@ -93,5 +94,5 @@ tests:
           - exp_labels: {cluster: 'c', provider: 'toss', severity: 'warning'}
             exp_annotations:
               summary: 'Many payments are declined by toss in cluster c'
-              description: 'Of at least 50 payments of orders in five minutes, more than a tenth was declined.'
+              description: 'The provider declined more than 10 % of at least 50 payments for orders in the last five minutes.'
               runbook_url: 'docs/runbooks/BosingakPaymentsDeclined.md'

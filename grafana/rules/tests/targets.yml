@@ -1,7 +1,7 @@
-# Unit tests of the alerts on what is scraped; run by `promtool test rules`. Each alert has a case in which it fires and one in
-# which it does not.
+# Unit tests of the alerts on scrape targets. Run them with `promtool test rules`.
+# Each alert has a case in which it fires, and one in which it does not.
 rule_files: [../recording.yml, ../alerts.yml]
-# What is recorded comes first; without this the order is chance.
+# Recording rules must run before the alerts. The default order is random.
 group_eval_order:
   [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
 evaluation_interval: 1m
@@ -20,9 +20,9 @@ tests:
           - exp_labels: {job: 'bosingak', severity: 'warning'}
             exp_annotations:
               summary: 'Prometheus does not scrape every node of a cluster'
-              description: 'The job bosingak has no target at all. What happens on nodes that are not scraped is not seen, and no alert tells of it.'
+              description: 'The job bosingak has no target. Problems on a node that is not scraped raise no alert.'
               runbook_url: 'docs/runbooks/BosingakTargetMissing.md'
-  - name: 'three nodes answer each other, two are scraped'
+  - name: 'three nodes are running, two are scraped'
     interval: 1m
     input_series:
       - {series: 'up{cluster="c", job="bosingak", node="1"}', values: '1x60'}
@@ -41,7 +41,7 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
               summary: 'Prometheus does not scrape every node of a cluster'
-              description: 'Cluster c has 3 nodes that answer each other, and fewer targets. What happens on nodes that are not scraped is not seen, and no alert tells of it.'
+              description: 'Cluster c has 3 running nodes, but fewer scrape targets. Problems on a node that is not scraped raise no alert.'
               runbook_url: 'docs/runbooks/BosingakTargetMissing.md'
   - name: 'all three are scraped; one of them is down, which is another alert'
     interval: 1m
@@ -68,10 +68,10 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
-              summary: 'Nodes of cluster c do not answer: 1'
-              description: '1 have not answered a scrape for ten minutes. With a majority left, triggers go on; one more failure may stop some of them.'
+              summary: 'Nodes of cluster c do not respond: 1'
+              description: '1 of the nodes could not be scraped for ten minutes. Triggers keep firing while a majority is up, but one more failure may stop them.'
               runbook_url: 'docs/runbooks/BosingakMembersDown.md'
-  - name: 'a node that restarts is no alert'
+  - name: 'a restart raises no alert'
     interval: 1m
     input_series:
       - {series: 'up{cluster="c", job="bosingak", node="1"}', values: '1x60'}
@@ -84,7 +84,7 @@ tests:
       - eval_time: 30m
         alertname: BosingakMembersDown
         exp_alerts: []
-  - name: 'nothing answers any more, which leaves the other alerts nothing to look at'
+  - name: 'no node responds, so the other alerts have no data'
     interval: 1m
     input_series:
       - {series: 'up{cluster="c", job="bosingak", node="1"}', values: '1x10 0x10'}
@@ -99,6 +99,6 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', severity: 'critical'}
             exp_annotations:
-              summary: 'Half of cluster c or more does not answer'
-              description: 'So many nodes have not answered a scrape for a minute that no majority may be left. Then triggers neither fire nor can be scheduled. Nothing is lost; they fire when a majority is there.'
+              summary: 'At least half of the nodes of cluster c do not respond'
+              description: 'These nodes could not be scraped for a minute, so the cluster may have lost its majority. Without one, triggers do not fire and cannot be scheduled. Nothing is lost, and they fire when a majority is back.'
               runbook_url: 'docs/runbooks/BosingakMembersDown.md'

@@ -1,12 +1,12 @@
-# Unit tests of the alerts on executors and load; run by `promtool test rules`. Each alert has a case in which it fires and one in
-# which it does not.
+# Unit tests of the alerts on executors and load. Run them with `promtool test rules`.
+# Each alert has a case in which it fires, and one in which it does not.
 rule_files: [../recording.yml, ../alerts.yml]
-# What is recorded comes first; without this the order is chance.
+# Recording rules must run before the alerts. The default order is random.
 group_eval_order:
   [bosingak-recorded-punctuality, bosingak-recorded-cluster, bosingak-targets, bosingak-raft, bosingak-punctuality, bosingak-work]
 evaluation_interval: 1m
 tests:
-  - name: 'nobody asks for a topic of partition 0; in partition 1 executors are only busy'
+  - name: 'a topic of partition 0 has no executor; in partition 1 executors are only busy'
     interval: 1m
     input_series:
       - {series: 'bosingak_waiting_triggers{cluster="c", node="1", partition="0", cause="no_executor"}', values: '0x5 3x30'}
@@ -22,8 +22,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', partition: '0', severity: 'critical'}
             exp_annotations:
-              summary: 'Work is due in cluster c and nobody is connected to do it'
-              description: 'In partition 0 at least 3 triggers fired whose topic no executor asks for.'
+              summary: 'Work is due in cluster c and has no executor'
+              description: 'In partition 0, at least 3 triggers have fired on topics that no executor subscribes to.'
               runbook_url: 'docs/runbooks/BosingakNoExecutor.md'
   - name: 'mail has no executor for half an hour, while a leader moves; that of sms is deployed in five minutes'
     interval: 1m
@@ -51,7 +51,7 @@ tests:
       - eval_time: 32m
         alertname: BosingakExecutorMissing
         exp_alerts: []
-  - name: 'one delivery in ten runs out of its lease'
+  - name: 'one lease in ten expires'
     interval: 1m
     input_series:
       - {series: 'bosingak_lease_expired_total{cluster="c", node="1"}', values: '0+10x30'}
@@ -66,9 +66,9 @@ tests:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
               summary: 'Executors of cluster c do not finish within their leases'
-              description: '0.17 leases a second run out, more than one delivery in twenty. Each of these triggers is delivered again, so the work is done twice, and in the end becomes a dead letter.'
+              description: '0.17 leases expire per second, which is more than 5 % of deliveries. These triggers are delivered again, so work may be done twice. After the last attempt they become dead letters.'
               runbook_url: 'docs/runbooks/BosingakLeaseExpiryStorm.md'
-  - name: 'an executor died: its leases ran out once, of many deliveries'
+  - name: 'an executor crashed: its leases expire once, among many deliveries'
     interval: 1m
     input_series:
       - {series: 'bosingak_lease_expired_total{cluster="c", node="1"}', values: '0x10 200x20'}
@@ -80,7 +80,7 @@ tests:
       - eval_time: 20m
         alertname: BosingakLeaseExpiryStorm
         exp_alerts: []
-  - name: 'few leases run out of few deliveries: no storm'
+  - name: 'a few leases expire among few deliveries: no storm'
     interval: 1m
     input_series:
       - {series: 'bosingak_lease_expired_total{cluster="c", node="1"}', values: '0+1x30'}
@@ -103,10 +103,10 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', severity: 'warning'}
             exp_annotations:
-              summary: 'Triggers of cluster c are given up'
-              description: '19 more dead letters than half an hour ago. Nobody works on them until they are requeued.'
+              summary: 'Dead letters are growing in cluster c'
+              description: 'There are 19 more dead letters than half an hour ago. Their work is not done until they are requeued.'
               runbook_url: 'docs/runbooks/BosingakDeadLettersGrowing.md'
-  - name: 'ten lie there and none come; leadership moves them from node 1 to node 2'
+  - name: 'ten old dead letters move with the leadership from node 1 to node 2'
     interval: 1m
     input_series:
       - {series: 'bosingak_dead_letters{cluster="c", node="1"}', values: '10x40 0x60'}
@@ -118,7 +118,7 @@ tests:
       - eval_time: 60m
         alertname: BosingakDeadLettersGrowing
         exp_alerts: []
-  - name: 'node 1 refuses all the time, node 2 refused for a moment'
+  - name: 'node 1 is overloaded all the time, node 2 only briefly'
     interval: 1m
     input_series:
       - {series: 'bosingak_overloaded_total{cluster="c", node="1"}', values: '0x5 0+50x30'}
@@ -132,8 +132,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: 'c', node: '1', severity: 'warning'}
             exp_annotations:
-              summary: 'Node 1 of cluster c refuses work'
-              description: '0.83 commands a second are refused with OVERLOADED because the queue of the proposer is full. Clients try again later.'
+              summary: 'Node 1 of cluster c is overloaded'
+              description: '0.83 commands per second are rejected with OVERLOADED, because the queue for the log is full. Clients retry later.'
               runbook_url: 'docs/runbooks/BosingakOverloaded.md'
   - name: 'two series of shop keep skipping while their leader changes; one of blog recovers after two minutes'
     interval: 1m

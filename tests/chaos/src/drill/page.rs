@@ -75,7 +75,7 @@ mod tests {
     fn every_page_of_a_task_has_a_drill_and_commands() {
         for file in std::fs::read_dir(FOLDER).unwrap() {
             let name = file.unwrap().file_name().to_string_lossy().replace(".md", "");
-            if name != "README" && !name.starts_with("Bosingak") {
+            if !name.starts_with("README") && !name.starts_with("Bosingak") {
                 Runbook::from_str(&name, false).unwrap();
                 assert!(!Page::read(&name).unwrap().steps.is_empty(), "{name}");
             }

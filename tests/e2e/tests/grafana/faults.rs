@@ -78,5 +78,5 @@ async fn real_faults_are_what_alerts_look_at() {
 
     scene.cluster.kill(1).unwrap();
     shows(&mut prometheus, &[("tonight: Nodes up", "== 0")]).await;
-    shows_no_data(&mut prometheus, &["tonight: Partitions with a leader", "overview: Handed out on time"]).await;
+    shows_no_data(&mut prometheus, &["tonight: Partitions with a leader", "overview: Dispatched on time"]).await;
 }

@@ -7,7 +7,7 @@ use crate::dashboards::{self, string};
 use crate::{rules, tools};
 
 const SECTIONS: &[&str] =
-    &["## What it means", "## What users see", "## How to look", "## What to do", "## When it is safe to ignore"];
+    &["## What it means", "## What users see", "## How to diagnose", "## What to do", "## When it is safe to ignore"];
 
 /// The pages of alerts. The others describe tasks, and the drills of tests/chaos run them.
 fn alert_pages() -> impl Iterator<Item = (String, String)> {
