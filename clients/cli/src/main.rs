@@ -69,7 +69,12 @@ fn main() -> ExitCode {
         Ok(code) => ExitCode::from(code),
         Err(failure) => {
             let failure = match subject {
-                Some(subject) if failure.code() == failure::NOT_FOUND => failure.about(&subject),
+                // Some messages of the server name the object and its namespace already.
+                Some(subject)
+                    if failure.code() == failure::NOT_FOUND && !failure.message().contains(" in namespace ") =>
+                {
+                    failure.about(&subject)
+                }
                 _ => failure,
             };
             failure.print(format, &mut std::io::stderr());

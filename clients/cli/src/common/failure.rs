@@ -1,4 +1,4 @@
-//! What went wrong, for people and for scripts: message, field, hint, exit code.
+//! The error type of all commands: a message, the invalid fields, a hint and an exit code.
 
 use std::io::Write;
 
@@ -9,25 +9,25 @@ use tonic::Code;
 
 use crate::common::format::Format;
 
-/// Anything not told apart below.
+/// The exit code of any error that has no code below.
 pub const ERROR: u8 = 1;
-/// Wrong usage, or a field the server refused.
+/// The exit code for invalid arguments, including fields that the server rejected.
 pub const USAGE: u8 = 2;
-/// No such thing.
+/// The exit code for a missing object.
 pub const NOT_FOUND: u8 = 3;
-/// It is in another state than the command needs.
+/// The exit code for a conflict, or an object in the wrong state.
 pub const CONFLICT: u8 = 4;
-/// Some of it was done, or the cluster is not healthy.
+/// The exit code for a partial success or an unhealthy cluster.
 pub const PARTIAL: u8 = 5;
-/// Nobody answered in time.
+/// The exit code for an unavailable cluster or a timeout.
 pub const UNAVAILABLE: u8 = 6;
-/// Not allowed.
+/// The exit code for denied access.
 pub const DENIED: u8 = 7;
 
 /// The hint for a server that lacks a feature.
 pub const UPGRADE: &str = "upgrade the server, which is older than this program";
 
-/// Why a command ends with another code than 0.
+/// The reason why a command stops early.
 #[derive(Debug)]
 pub struct Failure {
     code: u8,
@@ -39,43 +39,41 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// An error that has no code of its own.
+    /// Creates a failure with the generic exit code.
     pub fn error(message: impl Into<String>) -> Self {
         let message = message.into();
         Failure { code: ERROR, message, reason: None, fields: vec![], receipt: None, hint: None }
     }
 
-    /// An argument is wrong.
+    /// Creates a failure for an invalid argument.
     pub fn usage(argument: &str, message: impl Into<String>, hint: impl Into<String>) -> Self {
         let message = format!("{argument}: {}", message.into());
         Failure { code: USAGE, hint: Some(hint.into()), ..Failure::error(message) }
     }
 
-    /// The reader of our output has gone: not an error, but the end.
+    /// Ends the command silently with code 0, because the reader of stdout has closed the pipe.
     fn closed_pipe() -> Self {
         Failure { code: 0, ..Failure::error(String::new()) }
     }
 
-    /// With a hint, unless there is a better one already.
+    /// Sets the hint, unless there already is one.
     pub fn or_hint(mut self, hint: impl Into<String>) -> Self {
         self.hint.get_or_insert_with(|| hint.into());
         self
     }
 
-    /// With hints that lead to what the command is about: `list` finds such things, `get` shows one.
+    /// Replaces the hints about triggers. `list` is a command that lists the right kind of object, and `get` shows one.
     pub fn hinting(mut self, list: &str, get: &str) -> Self {
         match self.reason {
             Some(Reason::NotFound) => self.hint = Some(format!("{list}, with the right -n NAMESPACE")),
-            Some(Reason::AlreadyExists) => self.hint = Some(format!("another id, or {get} to see what has this one")),
-            Some(Reason::NotDeadLettered | Reason::AlreadyFired) => {
-                self.hint = Some(format!("{get} to see what became of it"))
-            }
+            Some(Reason::AlreadyExists) => self.hint = Some(format!("another id, or {get} to see the existing one")),
+            Some(Reason::NotDeadLettered | Reason::AlreadyFired) => self.hint = Some(format!("{get} to see its state")),
             _ => {}
         }
         self
     }
 
-    /// Without advice about API keys, for a call that is refused because of a user.
+    /// Replaces the hint about API keys, for a rejected login of a user.
     pub fn of_login(mut self) -> Self {
         if matches!(self.reason, Some(Reason::Unauthenticated | Reason::PermissionDenied)) {
             self.hint = Some("`bosingak user get LOGIN`".to_owned());
@@ -83,23 +81,21 @@ impl Failure {
         self
     }
 
-    /// Says what it is about.
+    /// Prefixes the message with its subject.
     pub fn about(mut self, what: &str) -> Self {
         self.message = format!("{what}: {}", self.message);
         self
     }
 
-    /// Exit code of the process.
     pub fn code(&self) -> u8 {
         self.code
     }
 
-    /// The message alone.
+    /// Returns the message without the hint.
     pub fn message(&self) -> &str {
         &self.message
     }
 
-    /// For scripts.
     pub fn to_json(&self) -> Value {
         let fields = self.fields.iter();
         let mut error = json!({ "message": self.message, "exitCode": self.code });
@@ -118,12 +114,12 @@ impl Failure {
         error
     }
 
-    /// To stderr, in the form of the output.
+    /// Writes the failure to stderr, in the output format.
     pub fn print(&self, format: Format, stderr: &mut impl Write) {
         if self.code == 0 {
             return;
         }
-        // There is nobody left to tell when this fails.
+        // A failed write to stderr cannot be reported anywhere.
         let _ = match format {
             Format::Json | Format::Jsonl => {
                 writeln!(stderr, "{}", json!({ "error": self.to_json() }))
@@ -187,14 +183,16 @@ fn code_of(code: Code) -> u8 {
     }
 }
 
-/// The next thing a person would do.
+/// Returns the next step to suggest for an error.
 fn hint(error: &Error) -> Option<&'static str> {
     let reason = match error {
         Error::Disconnected { message, .. } if message.starts_with("TLS") => {
             return Some("--access FILE or BOSINGAK_ACCESS, with an access file of this cluster");
         }
         Error::Disconnected { .. } => {
-            return Some("is a server there? `bosingakd dev` starts one; --address or BOSINGAK_ADDRESS names it");
+            return Some(
+                "is a server there? `bosingakd dev` starts one; --address or BOSINGAK_ADDRESS selects another",
+            );
         }
         Error::TimedOut { .. } => return Some("a longer --timeout, or `bosingak cluster status`"),
         Error::Invalid { .. } | Error::Closed => return None,
@@ -203,24 +201,24 @@ fn hint(error: &Error) -> Option<&'static str> {
     };
     match reason {
         Reason::NotFound => Some("`bosingak trigger list` or `bosingak topic list`, with the right -n NAMESPACE"),
-        Reason::AlreadyExists => Some("another id, or `bosingak trigger get ID` to see what has this one"),
+        Reason::AlreadyExists => Some("another id, or `bosingak trigger get ID` to see the existing one"),
         Reason::AlreadyFired => Some("`bosingak trigger abort ID` to stop it, or `bosingak trigger get ID`"),
-        Reason::AlreadyEnded => Some("`bosingak trigger get ID` to see what became of it"),
+        Reason::AlreadyEnded => Some("`bosingak trigger get ID` to see its state"),
         Reason::NotDeadLettered => Some("`bosingak dead-letter list`"),
-        Reason::VersionMismatch => Some("`get` it again, and repeat with the version found"),
+        Reason::VersionMismatch => Some("`get` it again, and retry with its current version"),
         Reason::NoQuorum | Reason::NotLeader | Reason::OutcomeUnknown => Some("`bosingak cluster status`"),
         Reason::Overloaded | Reason::PaymentNotReached => Some("again in a moment"),
-        Reason::DiskLow => Some("`bosingak cluster status`, then make room on the data disk"),
+        Reason::DiskLow => Some("`bosingak cluster status`, then free space on the data disk"),
         Reason::StaleCursor => Some("without --cursor, from the beginning"),
         Reason::ClockNotVirtual => Some("start the server with `bosingakd dev --clock virtual`"),
         Reason::ClockHeld => Some("`bosingak cluster accept-clock PARTITION` if its clock is right"),
         Reason::UnknownNode => Some("`bosingak cluster status` lists the nodes"),
-        Reason::MembershipBusy => Some("again when the change under way is done"),
+        Reason::MembershipBusy => Some("again when the current membership change is done"),
         Reason::BeyondHorizon => Some("a due time within ten years"),
-        Reason::RequestTooOld => Some("`bosingak trigger get ID`: the outcome is known there"),
+        Reason::RequestTooOld => Some("`bosingak trigger get ID` to see the outcome"),
         Reason::TerminalNotAuthenticated => Some("--terminal ID, and its secret in --terminal-secret-file FILE"),
         Reason::TerminalLocked => {
-            Some("`bosingak shop unlock-terminal SHOP TERMINAL`, once it is known who was guessing")
+            Some("`bosingak shop unlock-terminal SHOP TERMINAL`, after finding out who entered the wrong codes")
         }
         Reason::Unauthenticated => Some("--api-key-file FILE, or BOSINGAK_API_KEY_FILE; with TLS --access FILE"),
         Reason::PermissionDenied => Some("a key with another role, or for this namespace and topic"),
@@ -228,7 +226,7 @@ fn hint(error: &Error) -> Option<&'static str> {
         Reason::Other(text) if text == "NOT_RETRYING" => {
             Some("`bosingak trigger explain ID`; `bosingak trigger run-now ID` fires one that is still scheduled")
         }
-        // The message says what there is to say.
+        // The server's message is enough.
         _ => None,
     }
 }

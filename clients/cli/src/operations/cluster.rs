@@ -1,4 +1,4 @@
-//! `bosingak cluster`: nodes, partitions, leaders.
+//! `bosingak cluster`: shows the health of the cluster, and manages its nodes and leaders.
 
 use clap::Subcommand;
 use proto::admin::v1::{
@@ -16,36 +16,36 @@ use crate::common::timestamp;
 use crate::scheduling::backlog;
 use crate::scheduling::executor;
 
-/// What can be done with a cluster.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Shows the alarms of all nodes, the partitions and the executors. Exit code 5 when there are alarms.
+    /// Shows the alarms, nodes, partitions and executors. Exits with 5 if the cluster is unhealthy.
     Status,
-    /// The triggers that were late most recently, newest first, and why. Exit code 5 when a node did not answer.
+    /// Lists the latest late triggers with their causes, the newest first. Exits with 5 if a node did not respond.
     Late {
-        /// Ask this node only; all of them otherwise.
+        /// Queries only this node (default: all nodes).
         #[arg(long, default_value_t = 0, hide_default_value = true, value_name = "NODE")]
         node: u64,
-        /// At most this many, up to 10,000.
+        /// The maximum number of results, up to 10,000.
         #[arg(long, default_value_t = 100, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
         limit: u32,
     },
     /// Copies all data of the running cluster into a directory on this machine. Key files are not included.
     Backup {
-        /// An empty directory; created if absent.
+        /// An empty directory. It is created if it does not exist.
         #[arg(value_name = "DIR")]
         dir: std::path::PathBuf,
     },
-    /// Drops a log entry at which the replicas of a partition have halted. Prefer a build that can apply it.
+    /// Skips a log entry at which the replicas of a partition have halted. Prefer upgrading to a build that can apply
+    /// it.
     SkipEntry {
-        /// As in the alarm.
+        /// The partition's number, from the alarm.
         partition: u32,
-        /// As in the alarm.
+        /// The entry's log index, from the alarm.
         index: u64,
-        /// As in the alarm: 8 hexadecimal digits.
+        /// The entry's digest, from the alarm: 8 hexadecimal digits.
         #[arg(long)]
         digest: String,
-        /// A member that is lost for good and need not answer. May be given often.
+        /// A member that is permanently lost and need not respond. Can be repeated.
         #[arg(long, value_name = "NODE", value_delimiter = ',')]
         without: Vec<u64>,
     },
@@ -64,18 +64,18 @@ pub enum Verb {
     },
     /// Adds a running, empty node to every partition.
     AddNode {
-        /// Its number.
+        /// The node's number.
         node: u64,
-        /// Where clients reach it.
+        /// The node's address for clients.
         #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
         endpoint: String,
-        /// Where the other nodes reach it.
+        /// The node's address for other nodes.
         #[arg(long, value_name = "HOST:PORT", value_parser = host_and_port)]
         peer_endpoint: String,
     },
-    /// Takes a node out of every partition.
+    /// Removes a node from every partition.
     RemoveNode {
-        /// Which.
+        /// The node's number.
         node: u64,
         #[command(flatten)]
         confirm: Confirm,
@@ -84,18 +84,18 @@ pub enum Verb {
     Drain {
         /// The node's number.
         node: u64,
-        /// Drain it even if stopping it would lose the majority, or all other nodes are drained.
+        /// Drains the node even if stopping it would lose the quorum, or if all other nodes are drained.
         #[arg(long)]
         force: bool,
     },
-    /// Takes a drained node back.
+    /// Undoes `drain`: the node can lead partitions again.
     Undrain {
-        /// Which.
+        /// The node's number.
         node: u64,
     },
     /// Accepts the clock of a partition's leader after a jump that no majority confirmed.
     AcceptClock {
-        /// Which.
+        /// The partition's number.
         partition: u32,
         #[command(flatten)]
         confirm: Confirm,
@@ -110,7 +110,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
         Verb::Backup { dir } => return crate::operations::backup::run(context, &dir).await,
         Verb::SkipEntry { partition, index, digest, without } => {
             let answer = client.send(SkipEntryRequest { partition, index, digest, without }).await?;
-            said(
+            print(
                 context,
                 &answer,
                 &format!("entry {index} of partition {partition} is skipped on {} nodes", answer.nodes.len()),
@@ -123,7 +123,7 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 false => "the balancer may move it back until all nodes are upgraded".to_owned(),
             };
             let (leader, term) = (answer.leader, answer.term);
-            said(
+            print(
                 context,
                 &answer,
                 &format!("partition {partition} is led by node {leader} in term {term}; {duration}"),
@@ -135,35 +135,37 @@ pub async fn run(context: &mut Context, verb: Verb) -> Result<u8, Failure> {
                 0 => format!("partition {partition} was not pinned"),
                 node => format!("partition {partition} is no longer pinned to node {node}"),
             };
-            said(context, &answer, &text)?;
+            print(context, &answer, &text)?;
         }
         Verb::AddNode { node, endpoint, peer_endpoint } => {
             let answer = context.patient().add_node(AddNodeRequest { node, endpoint, peer_endpoint }).await?;
-            said(context, &answer, &format!("node {node} votes in {} partitions", answer.partitions.len()))?;
+            print(context, &answer, &format!("node {node} votes in {} partitions", answer.partitions.len()))?;
         }
         Verb::RemoveNode { node, confirm } => {
             confirm.ask(&format!("removing node {node}"))?;
             let answer = context.patient().remove_node(RemoveNodeRequest { node }).await?;
-            said(context, &answer, &format!("node {node} is removed from {} partitions", answer.partitions.len()))?;
+            print(context, &answer, &format!("node {node} is removed from {} partitions", answer.partitions.len()))?;
         }
         Verb::Drain { node, force } => {
             let answer = context.patient().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
-            said(context, &answer, &format!("node {node} leads {} partitions", led(&answer.partitions, node)))?;
+            print(context, &answer, &format!("node {node} leads {} partitions", led(&answer.partitions, node)))?;
         }
         Verb::Undrain { node } => {
             let answer = context.patient().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
-            said(context, &answer, &format!("node {node} may lead again"))?;
+            print(context, &answer, &format!("node {node} may lead again"))?;
         }
         Verb::AcceptClock { partition, confirm } => {
-            confirm.ask(&format!("accepting the clock of partition {partition} fires what is due by it, which"))?;
+            confirm.ask(&format!(
+                "accepting the clock of partition {partition} fires all triggers that are due by that clock, which"
+            ))?;
             let answer = client.accept_clock(AcceptClockRequest { partition }).await?;
-            said(context, &answer, &format!("accepted {}", timestamp::both(answer.accepted)))?;
+            print(context, &answer, &format!("accepted {}", timestamp::both(answer.accepted)))?;
         }
     }
     Ok(0)
 }
 
-/// An address as the server takes it; a URL of one is understood.
+/// Parses `HOST:PORT`, also from a URL.
 fn host_and_port(text: &str) -> Result<String, String> {
     let address = text.strip_prefix("http://").or(text.strip_prefix("https://")).unwrap_or(text).trim_end_matches('/');
     let valid = address.rsplit_once(':').is_some_and(|(host, port)| {
@@ -172,7 +174,7 @@ fn host_and_port(text: &str) -> Result<String, String> {
     if valid { Ok(address.to_string()) } else { Err("expected HOST:PORT, as in 10.0.0.4:7300".into()) }
 }
 
-fn said(context: &mut Context, answer: &impl prost::Name, text: &str) -> Result<(), Failure> {
+fn print(context: &mut Context, answer: &impl prost::Name, text: &str) -> Result<(), Failure> {
     if context.out.is_json() { context.out.message(answer) } else { context.out.line(text) }
 }
 
@@ -184,7 +186,7 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     let status = context.client.cluster_status().await?;
     let troubles = troubles(&status);
     let code = if troubles.is_empty() { 0 } else { PARTIAL };
-    // Waiting work leaves the exit code alone: scripts ask for the health of the servers.
+    // A backlog does not affect the exit code, because scripts use it to check the health of the nodes.
     let work = backlog::of_cluster(&context.client).await;
     if context.out.is_json() {
         let mut value = json::value(&status)?;
@@ -225,8 +227,8 @@ async fn status(context: &mut Context) -> Result<u8, Failure> {
     Ok(code)
 }
 
-/// What is wrong, in numbers; empty when all is well. A node of an older build may have no alarm for what its figures
-/// say.
+/// Counts the problems of the cluster as text, which is empty if it is healthy. Alarms alone are not enough: an older
+/// node may raise none for a missing leader or node.
 fn troubles(status: &StatusResponse) -> String {
     let without_leader = status.partitions.iter().filter(|partition| partition.leader == 0).count();
     let unreachable = status.nodes.iter().filter(|node| !node.reachable).count();
@@ -259,9 +261,9 @@ fn nodes(status: &StatusResponse) -> Table {
     table
 }
 
-/// What a build knows, and what is in force where that is less: the cluster waits for an older node.
+/// Formats a node's feature level, and the cluster's level if an older node keeps that lower.
 fn level(status: &StatusResponse, build: u32) -> String {
-    // A partition that is not open on the node that answers says 0.
+    // A partition that is not open on the responding node reports 0.
     let known = status.partitions.iter().map(|partition| partition.feature_level).filter(|level| *level != 0);
     let in_force = known.min().unwrap_or(0);
     match build {
@@ -354,12 +356,15 @@ async fn late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failur
         context.out.table(&table)?;
     }
     for node in &answer.missing {
-        remark(context.out.format, &format!("node {node} did not answer: what it remembers is missing"));
+        remark(
+            context.out.format,
+            &format!("node {node} did not answer: its late triggers are missing from this list"),
+        );
     }
     Ok(if answer.missing.is_empty() { 0 } else { PARTIAL })
 }
 
-/// How old the canary of a partition is.
+/// Formats the age of a partition's canary.
 fn canary(partition: &PartitionStatus) -> String {
     let age = partition.canary_age.as_ref().map(|age| format!("{}s", age.seconds));
     match (age, partition.canary_overdue) {
@@ -376,9 +381,8 @@ mod tests {
 
     use super::*;
 
-    /// Turns red when anything but a cluster without any trouble passes for one that is well.
     #[test]
-    fn only_a_cluster_without_troubles_is_well() {
+    fn only_a_cluster_without_problems_is_healthy() {
         let of = |alarms: usize, leaders: [u64; 2], reachable: [bool; 2]| {
             troubles(&StatusResponse {
                 alarms: vec!["odd".into(); alarms],

@@ -1,4 +1,4 @@
-//! `bosingak executor`: processes that do the work.
+//! `bosingak executor`: runs and lists executors, the worker processes that handle triggers.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,25 +17,25 @@ use crate::common::table::{Table, clean, cut};
 use crate::common::{json, timestamp};
 use crate::scheduling::trigger::payload;
 
-/// What can be done with executors.
 #[derive(Subcommand)]
 pub enum Verb {
-    /// Lists those that are connected to partitions the asked node leads.
+    /// Lists the executors that are connected to the partitions that the queried node leads.
     List,
-    /// Works on the triggers of a topic until interrupted.
+    /// Handles the triggers of a topic until it is interrupted.
     ///
-    /// What keeps it from its work is said on standard error, at once and then every minute, and it goes on trying.
-    /// Exit codes: 0 ended as asked; 5 work in hand was left to others; 6 (nobody answered), 7 (denied) or the code of
-    /// what else was wrong, when it was ended without ever having got to work.
+    /// If it cannot get work, it logs the reason to standard error, at once and then every minute, and keeps trying.
+    ///
+    /// Exit codes: 0 after a clean shutdown, and 5 if unfinished deliveries were left to other executors. If it never
+    /// connected: 6 (unavailable), 7 (denied), or the code of another error.
     ///
     /// SIGHUP reloads the files of --gift, --header and --sign-key-file.
     Run {
         #[command(flatten)]
         run: Box<RunOptions>,
-        /// Print each delivery on standard output, and succeed.
+        /// Prints each delivery to standard output, and reports success.
         #[arg(long, group = "work", conflicts_with = "headers")]
         print: bool,
-        /// End after this many reports are durable; 0 goes on until interrupted.
+        /// Stops after this many results are durable; 0 means no limit.
         #[arg(long, default_value_t = 0, value_name = "N")]
         count: u64,
     },
@@ -78,10 +78,10 @@ async fn work(context: &mut Context, run: RunOptions, print: bool, count: u64) -
             builder = builder.handler(topic, move |delivery: Delivery| {
                 let deliveries = deliveries.clone();
                 async move {
-                    // Done when it is printed: what nobody could read is not lost.
-                    let (told, heard) = tokio::sync::oneshot::channel();
-                    let _ = deliveries.send((delivery, told)).await;
-                    heard.await.map_or_else(|_| Outcome::retry("not printed"), |()| Outcome::Success)
+                    // Report success only after printing, so that no delivery is lost if the output fails.
+                    let (done, acknowledged) = tokio::sync::oneshot::channel();
+                    let _ = deliveries.send((delivery, done)).await;
+                    acknowledged.await.map_or_else(|_| Outcome::retry("not printed"), |()| Outcome::Success)
                 }
             });
         }
@@ -92,7 +92,11 @@ async fn work(context: &mut Context, run: RunOptions, print: bool, count: u64) -
             _ => Failure::usage("--http", error.message, "--http http://host:port/path"),
         };
         builder = run.with_handlers(builder).map_err(refused)?.ok_or_else(|| {
-            Failure::usage("executor run", "say what to do", "--exec COMMAND, --http URL, --gift FILE or --print")
+            Failure::usage(
+                "executor run",
+                "a handler is required",
+                "--exec COMMAND, --http URL, --gift FILE or --print",
+            )
         })?;
     }
     drop(deliveries);
@@ -114,10 +118,10 @@ async fn work(context: &mut Context, run: RunOptions, print: bool, count: u64) -
         tokio::select! {
             summary = &mut working => break summary,
             delivery = printed.recv(), if open => match delivery {
-                // A reader that has gone ends it: the delivery is not acknowledged, and comes again elsewhere.
-                Some((delivery, told)) => {
+                // A closed pipe ends the command. The delivery is not acknowledged, so it is delivered again.
+                Some((delivery, done)) => {
                     show(context, &delivery)?;
-                    let _ = told.send(());
+                    let _ = done.send(());
                 }
                 None => open = false,
             },

@@ -65,7 +65,7 @@ fn exit_codes_distinguish_the_kinds_of_failure() {
         (&["order", "refund", "s", "o", "--amount=1", "--id=c1", "--reason=r", "--operator=lee"], 2, "with --yes"),
         (&["notification", "get", "missing"], 3, "try: `bosingak notification list GIFT`"),
         (&["notification", "retry", "told"], 4, "try: `bosingak notification get ID`"),
-        (&["executor", "run", "--topic", "t"], 2, "say what to do"),
+        (&["executor", "run", "--topic", "t"], 2, "a handler is required"),
         (&["executor", "run", "--topic", "t", "--http", "ftp://x"], 2, "--http: http:// or https:// expected"),
         (
             &["executor", "run", "--topic", "t", "--http", "http://x", "--header", "hush"],

@@ -1,5 +1,6 @@
 //! `bosingak sale`: creates, changes and shows sales.
 
+mod compatibility;
 mod export;
 pub mod line;
 mod omissions;
@@ -10,7 +11,6 @@ mod refund_all;
 mod seats;
 mod settings;
 mod shows;
-mod support;
 mod top;
 mod update;
 mod view;

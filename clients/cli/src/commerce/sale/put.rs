@@ -6,9 +6,9 @@ use clap::Args;
 use client::Reason;
 use proto::sale::v1::{Item, PutSaleRequest, Sale};
 
+use super::compatibility;
 use super::omissions::{self, Given};
 use super::settings::{ItemOptions, SaleOptions};
-use super::support;
 use super::update::warn_if_reopened;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
@@ -60,9 +60,9 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
         return Err(Failure::usage("--yes", message, hint));
     }
     if create_only {
-        support::require(&context.client, &sale.id, "--create-only").await?;
+        compatibility::require(&context.client, &sale.id, "--create-only").await?;
     } else {
-        support::require_for_settings(&context.client, &before, &sale).await?;
+        compatibility::require_for_settings(&context.client, &before, &sale).await?;
     }
     let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();

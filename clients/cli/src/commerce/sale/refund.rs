@@ -3,7 +3,7 @@
 use clap::Args;
 use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrderRequest};
 
-use super::{order, support};
+use super::{compatibility, order};
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
@@ -71,7 +71,7 @@ pub struct RefundOptions {
 pub(super) async fn cancel(context: &Context, options: CancelOptions) -> Result<Order, Failure> {
     let Cancellation { sale, id, units, seats, vouchers, in_full } = options.cancellation;
     if options.expect.is_some() {
-        support::require(&context.client, &sale, "--expect").await?;
+        compatibility::require(&context.client, &sale, "--expect").await?;
     }
     let request = CancelOrderRequest {
         sale_id: sale,

@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt};
 use proto::sale::v1::{CancelOrderRequest, Order, OrderState, Sale, Voucher, VoucherState};
 
 use super::order::is_used;
-use super::{support, update};
+use super::{compatibility, update};
 use crate::common::confirm::Confirm;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
@@ -64,7 +64,7 @@ pub(super) async fn run(context: &mut Context, options: Options) -> Result<u8, F
     }
     let Preview { total: Total { orders, refund_won }, used, has_spent_card } = preview(client, &id, &items).await?;
     if has_spent_card {
-        support::require(client, &id, "what was spent of gift cards, and refund that too").await?;
+        compatibility::require(client, &id, "what was spent of gift cards, and refund that too").await?;
     }
     let sum = money::price(refund_won);
     confirm

@@ -4,8 +4,8 @@ use clap::{Args, ValueEnum};
 use client::{Client, Reason};
 use proto::sale::v1::{Item, PutSaleRequest, Sale, SaleState};
 
+use super::compatibility;
 use super::settings::{ItemOptions, SaleOptions};
-use super::support;
 use crate::common::context::Context;
 use crate::common::failure::Failure;
 use crate::common::output::warn;
@@ -82,7 +82,7 @@ pub(super) async fn change(
         if sale == before {
             return Ok((before, sale));
         }
-        support::require_for_settings(client, &before, &sale).await?;
+        compatibility::require_for_settings(client, &before, &sale).await?;
         attempts += 1;
         let request = PutSaleRequest { expected_version: before.version, sale: Some(sale), ..Default::default() };
         let may_retry =
