@@ -1,12 +1,12 @@
-//! Every trigger due in the past is completed, in a lease, in the retry lane, dead-lettered, cancelled, aborted
-//! or held.
+//! Checks that every trigger that is past due is completed, leased, waiting for a retry, dead-lettered, cancelled,
+//! aborted, or held by a paused topic.
 
 use crate::history::{FinalRead, History, State};
 use crate::verdict::{Options, Violation};
 
 pub(crate) const PROMISE: &str = "everything due is accounted for";
 
-/// Looks for final reads that are due and nowhere.
+/// Reports triggers that are overdue in their final read and in none of the allowed states.
 #[must_use]
 pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     history
@@ -18,7 +18,7 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
         .collect()
 }
 
-/// Why a trigger is nowhere, if it is.
+/// Returns a description of the problem if the trigger is not accounted for.
 fn nowhere(read: &FinalRead, options: &Options) -> Option<String> {
     let read_ms = read.read_us / 1_000;
     let overdue_ms = read_ms - read.due_ms;
@@ -63,25 +63,22 @@ mod tests {
         assert_eq!(ends_as(|read| read.state = State::DeadLettered), 0);
     }
 
-    /// Red when the overdue are not looked for.
     #[test]
     fn rejects_a_trigger_that_was_skipped() {
         assert_eq!(ends_as(|read| read.state = State::Scheduled), 1);
     }
 
-    /// Red when FIRED is taken for delivered.
+    /// Fails if FIRED is treated as delivered.
     #[test]
     fn rejects_a_trigger_nobody_holds() {
         assert_eq!(ends_as(|_| ()), 1);
     }
 
-    /// Red when a retry that is never made is waited for.
     #[test]
     fn rejects_a_retry_that_is_overdue() {
         assert_eq!(ends_as(|read| read.retry_at_ms = Some(DUE_MS)), 1);
     }
 
-    /// Red when pausing one topic excuses the others.
     #[test]
     fn a_held_topic_excuses_only_itself() {
         let mut history = History::default();

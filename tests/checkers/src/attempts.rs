@@ -1,5 +1,5 @@
-//! A failed attempt is counted once: a report that comes after its attempt was given up changes nothing. A snooze
-//! is not counted.
+//! Checks that a failed attempt is counted once: a report that arrives after its attempt was already counted changes
+//! nothing. A snooze is not counted.
 
 use std::collections::BTreeMap;
 
@@ -8,36 +8,35 @@ use crate::verdict::Violation;
 
 const PROMISE: &str = "attempts are counted once";
 
-/// An entry of the log counted a failed attempt, or decided a snooze.
+/// A failed attempt or a snooze, as decided by a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Counted {
-    /// Index of the entry,
+    /// The index of the log entry.
     pub index: u64,
-    /// and the place of the command in it.
+    /// The position of the command within the entry.
     pub place: usize,
-    /// Of which version.
     pub generation: u64,
-    /// The number of failed attempts after it.
+    /// The number of failed attempts after this command.
     pub attempt: u32,
     /// The token of the delivery.
     pub token: Token,
-    /// The command was a snooze, at a feature level that has snoozes.
+    /// Whether the command was a snooze, at a feature level that supports snoozes.
     pub is_snooze: bool,
 }
 
-/// Compares the attempts of each version, in the order of the log.
+/// Checks the attempt counts of each generation, in log order.
 #[must_use]
 pub fn check(counted: &[Counted]) -> Vec<Violation> {
     let mut in_order = counted.to_vec();
     in_order.sort_unstable();
-    // Every replica tells of every entry.
+    // Every replica reports every entry.
     in_order.dedup();
     let mut newest: BTreeMap<u64, Counted> = BTreeMap::new();
     let mut violations = Vec::new();
     for one in in_order {
         let before = newest.insert(one.generation, one);
         let expected = before.map_or(0, |before| before.attempt) + u32::from(!one.is_snooze);
-        // A snooze leaves the number as it is, so only the token shows that one was decided twice.
+        // A snooze does not change the count, so only the token reveals a snooze that was decided twice.
         let is_repeat = before.is_some_and(|before| before.is_snooze && before.token >= one.token);
         if one.attempt != expected || is_repeat {
             let detail = format!("{one:?} follows {before:?}");
@@ -65,14 +64,14 @@ mod tests {
         assert_eq!(check(&[snooze(3, 0), Counted { index: 4, ..snooze(3, 0) }]).len(), 1);
     }
 
-    /// Red when what several replicas tell counts several times.
+    /// Fails if an attempt that several replicas report is counted several times.
     #[test]
     fn accepts_attempts_that_grow() {
         let log = [counted(5, 0, 1, 1), counted(9, 1, 1, 2), counted(5, 0, 1, 1), counted(9, 0, 2, 1)];
         assert!(check(&log).is_empty());
     }
 
-    /// Red when attempts of one number pass, or entries are not taken in their order.
+    /// Fails if a repeated attempt number is accepted, or if entries are not checked in log order.
     #[test]
     fn rejects_an_attempt_that_is_counted_again() {
         assert_eq!(check(&[counted(9, 0, 1, 1), counted(5, 0, 1, 1)]).len(), 1);

@@ -1,7 +1,7 @@
-//! Payload and labels arrive as they were scheduled.
+//! Checks that payload and labels arrive as they were scheduled.
 //!
-//! Histories hold a checksum of them. Whoever records one has to give each id a content of its own, or a payload that was swapped for another's
-//! would pass.
+//! Histories hold only a checksum of them. The recorder must give each id different content, or swapped payloads would
+//! go unnoticed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "payload and labels arrive unchanged";
 
-/// Checksum of a payload and of labels in any order.
+/// Returns a checksum of a payload and its labels. The order of the labels does not matter.
 #[must_use]
 pub fn checksum<'a>(payload: &[u8], labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> u32 {
     let mut hasher = crc32fast::Hasher::new();
@@ -27,10 +27,10 @@ pub fn checksum<'a>(payload: &[u8], labels: impl IntoIterator<Item = (&'a str, &
     hasher.finalize()
 }
 
-/// Compares what was delivered, and what was read at the end, with what was asked for.
+/// Compares the content of deliveries and final reads with the content that was scheduled.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
-    // More than one where an answer was lost, or an id came back after its retention.
+    // An id can have several checksums if a response was lost, or if the id was reused after its retention.
     let mut asked: BTreeMap<&Key, BTreeSet<u32>> = BTreeMap::new();
     for operation in &history.operations {
         let may_count = matches!(operation.outcome, Outcome::Ok(Answer::Scheduled { .. }) | Outcome::Info { .. });
@@ -66,7 +66,7 @@ mod tests {
         assert!(check(&fixture::cancelled()).is_empty());
     }
 
-    /// Red when the content of a delivery, or of a read, is not compared.
+    /// Fails if the content of a delivery or of a final read is not compared.
     #[test]
     fn rejects_the_content_of_another_trigger() {
         let mut history = fixture::life();
@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(check(&history).len(), 2);
     }
 
-    /// Red when a part can move into another without a trace, or the order of labels counts.
+    /// Fails if moving bytes from one field to the next keeps the checksum, or if the order of labels changes it.
     #[test]
     fn a_checksum_knows_its_parts() {
         let plain = checksum(b"ab", [("c", "d"), ("e", "f")]);

@@ -1,4 +1,4 @@
-//! From protocol messages to recorded facts.
+//! Converts protocol messages to the records of a history.
 
 use std::collections::BTreeMap;
 
@@ -7,13 +7,13 @@ use proto::v1;
 use crate::content::checksum;
 use crate::history::{Decided, Delivery, Facts, FinalRead, Key, ReportVerdict, State, Token};
 
-/// Milliseconds since the Unix epoch; an unset moment is 0.
+/// Returns a timestamp in milliseconds since the Unix epoch, or 0 if it is unset.
 #[must_use]
 pub fn millis(moment: Option<&prost_types::Timestamp>) -> i64 {
     moment.map_or(0, |at| at.seconds.saturating_mul(1_000).saturating_add(i64::from(at.nanos) / 1_000_000))
 }
 
-/// The facts of a receipt.
+/// Extracts the fields of a receipt that the checkers use.
 #[must_use]
 pub fn facts(receipt: &v1::Receipt) -> Facts {
     Facts {
@@ -36,25 +36,26 @@ pub fn facts(receipt: &v1::Receipt) -> Facts {
     }
 }
 
-/// Where a receipt says it was decided.
+/// Returns the log position at which a receipt was decided.
 #[must_use]
 pub fn decided(receipt: &v1::Receipt) -> Decided {
     Decided { partition: receipt.partition, index: receipt.log_index }
 }
 
-/// A token; one that is unset is the lowest.
+/// Converts a fencing token. An unset token becomes the lowest one.
 #[must_use]
 pub fn token(token: Option<&v1::FencingToken>) -> Token {
     token.map_or_else(Token::default, |token| Token { epoch: token.epoch, term: token.term, counter: token.counter })
 }
 
-/// Checksum of payload and labels as messages carry them.
+/// Returns the checksum of a message's payload and labels.
 #[must_use]
 pub fn content(payload: &[u8], labels: &BTreeMap<String, String>) -> u32 {
     checksum(payload, labels.iter().map(|(key, value)| (key.as_str(), value.as_str())))
 }
 
-/// Checksum of what a read shows; `None` where payload and labels went with the row: it ended, or was dropped from the dead letters.
+/// Returns the checksum of a trigger's payload and labels, or `None` if they are no longer stored because the trigger
+/// has ended or was dropped from the dead letters.
 fn kept(trigger: &v1::Trigger) -> Option<u32> {
     let is_kept = match state(trigger.state()) {
         State::Scheduled | State::Fired => true,
@@ -64,7 +65,7 @@ fn kept(trigger: &v1::Trigger) -> Option<u32> {
     is_kept.then(|| content(&trigger.payload, &trigger.labels))
 }
 
-/// A delivery as `executor` received it at `received_us`.
+/// Converts a delivery that `executor` received at `received_us`.
 #[must_use]
 pub fn delivery(executor: &str, delivery: &v1::Delivery, received_us: i64) -> Delivery {
     Delivery {
@@ -82,7 +83,7 @@ pub fn delivery(executor: &str, delivery: &v1::Delivery, received_us: i64) -> De
     }
 }
 
-/// The server's word about a report.
+/// Converts the server's verdict on a report.
 #[must_use]
 pub fn verdict(verdict: v1::OutcomeVerdict) -> ReportVerdict {
     match verdict {
@@ -94,7 +95,6 @@ pub fn verdict(verdict: v1::OutcomeVerdict) -> ReportVerdict {
     }
 }
 
-/// A state of the API.
 #[must_use]
 pub fn state(state: v1::TriggerState) -> State {
     match state {
@@ -108,7 +108,7 @@ pub fn state(state: v1::TriggerState) -> State {
     }
 }
 
-/// What a read at `read_us` said.
+/// Converts the result of a read made at `read_us`.
 #[must_use]
 pub fn final_read(trigger: &v1::Trigger, read_us: i64) -> FinalRead {
     FinalRead {
@@ -126,7 +126,7 @@ pub fn final_read(trigger: &v1::Trigger, read_us: i64) -> FinalRead {
     }
 }
 
-/// A read that found nothing.
+/// Returns the record of a read that found no trigger.
 #[must_use]
 pub fn absent(trigger: Key, read_us: i64) -> FinalRead {
     FinalRead {

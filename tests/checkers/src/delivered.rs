@@ -1,7 +1,7 @@
-//! What is completed was delivered, and what has been completed is not delivered again.
+//! Checks that a completed trigger was delivered, and is not delivered again after its completion.
 //!
-//! An executor cannot report what it was never handed, and a leader that has applied a completion has nothing left to hand out. Only
-//! what was on its way at that moment may still arrive.
+//! An executor cannot report work that it never received, and a leader that has applied a completion has nothing left
+//! to dispatch. Only deliveries that were in flight at that time may still arrive.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use crate::verdict::{Options, Violation};
 
 pub(crate) const PROMISE: &str = "completed after a delivery, not delivered after that";
 
-/// Compares completions, accepted or read at the end, with the deliveries of the same version.
+/// Compares completions (accepted reports and final reads) with the deliveries of the same generation.
 #[must_use]
 pub fn check(history: &History, options: &Options) -> Vec<Violation> {
-    // The last delivery of each version.
+    // The time of the last delivery of each generation.
     let mut delivered: BTreeMap<(&Key, u64), i64> = BTreeMap::new();
     for delivery in &history.deliveries {
         let last = delivered.entry((&delivery.trigger, delivery.generation)).or_insert(delivery.received_us);
@@ -61,7 +61,7 @@ mod tests {
         assert_eq!((broken(&fixture::life(), 0), broken(&fixture::cancelled(), 0)), (0, 0));
     }
 
-    /// Red when a report, or a state that is read, is believed without a delivery of that very version.
+    /// Fails if a report or a final read is accepted without a delivery of the same generation.
     #[test]
     fn rejects_a_completion_without_a_delivery() {
         let mut history = fixture::life();
@@ -71,7 +71,7 @@ mod tests {
         assert_eq!(broken(&history, 0), 1);
     }
 
-    /// Red when a completed trigger may be delivered for ever, or what was on its way counts as a fault.
+    /// Fails if deliveries after a completion have no time limit, or if an in-flight delivery counts as a violation.
     #[test]
     fn rejects_a_delivery_long_after_the_completion() {
         let again = |later_ms: i64| {

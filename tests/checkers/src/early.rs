@@ -1,4 +1,5 @@
-//! Never fired early: in replicated time by not one millisecond, on the wall clock by no more than was granted.
+//! Checks that no trigger fires early. Replicated time has no tolerance. The wall clock may be off by
+//! [`Options::clock_error_us`].
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,8 @@ use crate::verdict::{Options, Violation};
 
 pub(crate) const PROMISE: &str = "never fired early";
 
-/// Compares deliveries and receipts with the due times that were acknowledged, and those with what was asked for.
+/// Compares deliveries and receipts with the acknowledged due times, and the acknowledged due times with the requested
+/// ones.
 #[must_use]
 pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     let acknowledged = acknowledged(history);
@@ -21,8 +23,8 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
         else {
             continue;
         };
-        // A moment in the past becomes the present, never the other way round. A repeated request is answered as the
-        // first of its kind, which may have been moved since.
+        // The server may move a past due time forward to the present, but never backward. A duplicate request gets the
+        // original request's response, and that trigger may have been rescheduled since.
         if let Outcome::Ok(Answer::Scheduled { due_ms, replayed: false, .. } | Answer::Rescheduled { due_ms, .. }) =
             operation.outcome
             && due_ms < asked
@@ -32,7 +34,7 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     }
     for delivery in &history.deliveries {
         let trigger = &delivery.trigger;
-        // What the client was told binds, not what the delivery says about itself.
+        // Use the due time that was acknowledged to the client. The one in the delivery may be wrong.
         let due_ms =
             acknowledged.get(&(trigger, delivery.generation)).copied().unwrap_or(delivery.due_ms).max(delivery.due_ms);
         if delivery.fired_ms < due_ms {
@@ -59,7 +61,7 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     violations
 }
 
-/// Due times by version, as clients were told.
+/// Returns the acknowledged due time of each generation.
 fn acknowledged(history: &History) -> BTreeMap<(&Key, u64), i64> {
     history
         .operations
@@ -87,7 +89,6 @@ mod tests {
         assert_eq!(found(&fixture::life()), 0);
     }
 
-    /// Red when the arrival is not compared with the due time.
     #[test]
     fn rejects_a_delivery_before_its_due_time() {
         let mut history = fixture::life();
@@ -97,7 +98,7 @@ mod tests {
         assert!(check(&history, &granted).is_empty());
     }
 
-    /// Red when replicated time is given the tolerance of the wall clock.
+    /// Fails if the wall clock's tolerance also applies to replicated time.
     #[test]
     fn rejects_an_early_watermark_whatever_is_granted() {
         let mut history = fixture::life();
@@ -106,7 +107,7 @@ mod tests {
         assert_eq!(check(&history, &granted).len(), 1);
     }
 
-    /// Red when the delivery's own due time is believed.
+    /// Fails if the checker trusts the due time in the delivery.
     #[test]
     fn rejects_a_delivery_that_carries_an_earlier_due_time() {
         let mut history = fixture::life();
@@ -117,7 +118,7 @@ mod tests {
         assert!(found(&history) > 0);
     }
 
-    /// Red when what was asked for is not compared.
+    /// Fails if the acknowledged due time is not compared with the requested one.
     #[test]
     fn rejects_a_promise_before_what_was_asked_for() {
         let mut history = fixture::life();
@@ -127,7 +128,6 @@ mod tests {
         assert_eq!(found(&history), 1);
     }
 
-    /// Red when receipts are not looked at.
     #[test]
     fn rejects_an_early_receipt() {
         let mut history = fixture::life();

@@ -1,4 +1,5 @@
-//! What is completed was done, and what an idempotent sink makes of it happened once.
+//! Checks that a handler has performed the side effect of every completed trigger. A side effect may be repeated,
+//! because an idempotent receiver applies it only once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,20 +8,18 @@ use crate::verdict::Violation;
 
 const PROMISE: &str = "completed means done";
 
-/// A handler did to the outside world what its trigger is for.
+/// A side effect that a handler performed for a trigger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Effect {
-    /// For which trigger.
     pub trigger: Key,
-    /// For which version: with the id the key by which a sink knows a repeat.
+    /// Together with the id, the key by which a receiver detects a duplicate.
     pub generation: u64,
-    /// By whom.
     pub executor: String,
-    /// When, microseconds since the Unix epoch.
+    /// The time of the effect, in microseconds since the Unix epoch.
     pub at_us: i64,
 }
 
-/// Compares completions with what was done.
+/// Compares completions with the recorded side effects.
 #[must_use]
 pub fn check(history: &History, effects: &[Effect]) -> Vec<Violation> {
     let mut done: BTreeMap<(&Key, u64), BTreeSet<&str>> = BTreeMap::new();
@@ -59,7 +58,7 @@ mod tests {
         Effect { trigger: fixture::key(ID), generation, executor: executor.into(), at_us: DUE_MS * 1_000 + 900 }
     }
 
-    /// Red when doing it again, which a lost lease leads to, counts as a fault.
+    /// Fails if a repeated effect, which a lost lease can cause, counts as a violation.
     #[test]
     fn accepts_what_was_done_once_or_again() {
         assert!(check(&fixture::life(), &[effect("e1", GENERATION)]).is_empty());
@@ -67,7 +66,7 @@ mod tests {
         assert!(check(&fixture::cancelled(), &[]).is_empty());
     }
 
-    /// Red when reports are believed.
+    /// Fails if the checker trusts reports.
     #[test]
     fn rejects_a_report_of_what_was_not_done() {
         let mut history = fixture::life();
@@ -77,7 +76,7 @@ mod tests {
         assert_eq!(check(&history, &[effect("e2", GENERATION)]).len(), 1);
     }
 
-    /// Red when only reports are looked at: the answer to one may have been lost.
+    /// Fails if only reports are checked. The response to a report may have been lost.
     #[test]
     fn rejects_a_completed_trigger_that_nobody_did() {
         let mut history = fixture::life();

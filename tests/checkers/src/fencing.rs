@@ -1,6 +1,5 @@
-//! Deliveries of one (id, generation) carry growing tokens: whoever led before has nothing to say any more. And what was
-//! counted as an attempt is not counted again: one leader hands out one attempt once, unless the delivery was
-//! [`Returned`].
+//! Checks that the deliveries of one (id, generation) carry increasing tokens, so that a former leader is fenced off.
+//! Also checks that a leader dispatches each attempt only once, unless the delivery was [`Returned`].
 
 use std::collections::BTreeMap;
 
@@ -9,8 +8,8 @@ use crate::verdict::{Options, Violation};
 
 pub(crate) const PROMISE: &str = "fencing";
 
-/// Looks for deliveries that arrived with a token lower than one seen before, for tokens used twice, and for attempts that
-/// one leader made twice.
+/// Reports deliveries that arrived after one with a higher token, tokens that were used twice, and attempts that one
+/// leader dispatched twice.
 #[must_use]
 pub fn check(history: &History, options: &Options) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -66,8 +65,9 @@ pub fn check(history: &History, options: &Options) -> Vec<Violation> {
             );
         }
     }
-    // A report for a retry or failure counts with the newest token only; a completion from any. A superseded report
-    // whose token was never overtaken was refused for no reason, and its trigger would hang until the lease runs out.
+    // A retry or failure report counts only with the newest token; a success counts with any token. If a report is
+    // superseded although no newer token exists, it was wrongly rejected, and its trigger is stuck until the lease
+    // expires.
     for completion in &history.completions {
         if completion.verdict != ReportVerdict::Superseded {
             continue;
@@ -99,8 +99,10 @@ fn take_return(returns: &mut Vec<&Returned>, token: Token) -> bool {
     true
 }
 
-/// Whether a delivery is of an older leader than one before it, and not later than what stood between its sending and its
-/// arrival explains. A process can be stopped after it has looked whether it leads; whoever has seen the higher token knows.
+/// Returns whether `delivery` comes from an older leader than `before` and arrived at most `within_us` after it.
+///
+/// This is allowed because a process can be paused between checking its leadership and sending. A receiver that has
+/// seen the higher token can reject the late delivery.
 fn held_back(before: &Delivery, delivery: &Delivery, within_us: i64) -> bool {
     let leader = |delivery: &Delivery| (delivery.token.epoch, delivery.token.term);
     leader(delivery) < leader(before) && delivery.received_us - before.received_us <= within_us
@@ -127,7 +129,7 @@ mod tests {
         assert!(check(&history, &Options::default()).is_empty());
     }
 
-    /// Red when attempts are not told apart by their number, or leaders by their term.
+    /// Fails if attempts are not distinguished by their number, or leaders by their term.
     #[test]
     fn rejects_one_attempt_made_twice_by_one_leader() {
         let mut history = fixture::life();
@@ -151,7 +153,7 @@ mod tests {
         assert_eq!(violations(&[(0, Released), (3, Snoozed)]), 2);
     }
 
-    /// Red when what is granted to a stopped process is granted to the leader itself, or for ever.
+    /// Fails if the tolerance for a paused process also applies within one term, or has no time limit.
     #[test]
     fn an_older_leader_may_be_heard_late_where_that_is_granted() {
         let mut history = fixture::life();
@@ -165,7 +167,7 @@ mod tests {
         assert_eq!(check(&history, &Options { held_back_us: 1_000, ..Options::default() }).len(), 1);
     }
 
-    /// Red when terms are not compared before counters.
+    /// Fails if terms are not compared before counters.
     #[test]
     fn rejects_a_delivery_of_an_old_leader() {
         let mut history = fixture::life();
@@ -174,7 +176,7 @@ mod tests {
         assert_eq!(check(&history, &Options::default()).len(), 1);
     }
 
-    /// Red when a counter that starts again is not noticed.
+    /// Fails if a token counter that restarts goes unnoticed.
     #[test]
     fn rejects_a_token_used_for_two_triggers() {
         let mut history = fixture::life();
@@ -182,7 +184,7 @@ mod tests {
         assert_eq!(check(&history, &Options::default()).len(), 1);
     }
 
-    /// Red when a refusal needs no cause.
+    /// Fails if a report may be superseded although there is no newer delivery.
     #[test]
     fn rejects_superseded_by_nothing() {
         let mut history = fixture::life();

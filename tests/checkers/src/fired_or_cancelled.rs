@@ -1,4 +1,4 @@
-//! Exactly one of fired and cancelled, per version of a trigger.
+//! Checks that each generation of a trigger either fires or is cancelled, never both.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "exactly one of fired and cancelled";
 
-/// Looks for versions that were both.
+/// Reports generations that both fired and were cancelled.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut cancelled: BTreeSet<(&Key, u64)> = BTreeSet::new();
@@ -44,7 +44,7 @@ pub fn check(history: &History) -> Vec<Violation> {
             );
         }
     }
-    // The other half of "the caller learns which": told that it had fired, it must not end as cancelled.
+    // The converse: if a caller got ALREADY_FIRED, the trigger must not end as cancelled.
     for operation in &history.operations {
         let Outcome::Ok(Answer::Refused(Refusal::AlreadyFired)) = &operation.outcome else {
             continue;
@@ -60,7 +60,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     violations
 }
 
-/// How often a trigger was given a new version after it was first scheduled.
+/// Returns how many acknowledged reschedule and run-now calls gave the trigger a new generation.
 fn moved(history: &History, trigger: &Key) -> usize {
     history
         .operations
@@ -84,7 +84,6 @@ mod tests {
         assert!(check(&fixture::cancelled()).is_empty());
     }
 
-    /// Red when deliveries are not compared with cancellations.
     #[test]
     fn rejects_a_delivery_of_a_cancelled_version() {
         let mut history = fixture::cancelled();
@@ -92,7 +91,7 @@ mod tests {
         assert_eq!(check(&history).len(), 1);
     }
 
-    /// Red when generations are ignored: an older version may have fired before a new one was cancelled.
+    /// Fails if generations are ignored: an older generation may have fired before a newer one was cancelled.
     #[test]
     fn accepts_a_cancelled_version_after_another_fired() {
         let mut history = fixture::cancelled();
@@ -100,7 +99,6 @@ mod tests {
         assert!(check(&history).is_empty());
     }
 
-    /// Red when receipts of reports are not looked at.
     #[test]
     fn rejects_a_completed_receipt_of_a_cancelled_version() {
         let mut history = fixture::cancelled();
@@ -108,7 +106,7 @@ mod tests {
         assert_eq!(check(&history).len(), 1);
     }
 
-    /// Red when a refusal is not held against the end.
+    /// Fails if an ALREADY_FIRED rejection is not compared with the final read.
     #[test]
     fn rejects_fired_for_the_caller_and_cancelled_at_the_end() {
         let mut history = fixture::life();

@@ -1,4 +1,4 @@
-//! Hand-made histories: a good life that every checker accepts, to be broken one way per test.
+//! Example histories that every checker accepts. Each test breaks one of them in one way.
 
 use crate::history::{
     Answer, Completion, Decided, Delivery, Event, Facts, FinalRead, History, Key, Operation, Outcome, Report,
@@ -7,11 +7,11 @@ use crate::history::{
 
 /// The trigger of [`life`].
 pub const ID: &str = "gift-1";
-/// Its due time.
+/// The due time of [`ID`].
 pub const DUE_MS: i64 = 1_000_000;
-/// Its generation: place 0 of entry 10.
+/// The generation of [`ID`]: command 0 of entry 10.
 pub const GENERATION: u64 = 10 << 12;
-/// Checksum of its payload and labels.
+/// The checksum of the payload and labels of [`ID`].
 const CONTENT: u32 = 0x5eed;
 
 pub fn key(id: &str) -> Key {
@@ -22,7 +22,7 @@ pub fn decided(index: u64) -> Decided {
     Decided { partition: 0, index }
 }
 
-/// An operation on `id` from `invoked_ms` to `returned_ms`.
+/// Returns an operation on `id` that lasts from `invoked_ms` to `returned_ms`.
 pub fn operation(id: &str, invoked_ms: i64, returned_ms: i64, request: Request, answer: Answer) -> Operation {
     Operation {
         client: 1,
@@ -97,13 +97,13 @@ pub fn delivery(id: &str, generation: u64, due_ms: i64) -> Delivery {
     }
 }
 
-/// The return of the delivery of [`ID`] that has this counter in the first term.
+/// Builds a `Returned` event for the delivery of [`ID`] whose token has this counter in the first term.
 pub fn returned(counter: u64, reason: ReturnReason) -> Event {
     let token = Token { epoch: 1, term: 1, counter };
     Event::Returned(Returned { trigger: key(ID), generation: GENERATION, token, reason })
 }
 
-/// An abort of [`ID`] that is called `after_ms` after its due time, and takes 5 ms.
+/// Returns an abort of [`ID`] that is called `after_ms` after its due time and takes 5 ms.
 pub fn abort(after_ms: i64, never_delivered: bool) -> Operation {
     let answer = Answer::Aborted { generation: GENERATION, decided: decided(25), never_delivered };
     operation(ID, DUE_MS + after_ms, DUE_MS + after_ms + 5, Request::Abort { expected_generation: 0 }, answer)
@@ -139,7 +139,7 @@ pub fn final_read(id: &str, state: State, generation: u64, due_ms: i64) -> Final
     }
 }
 
-/// One trigger that is scheduled, fired, delivered, completed and read.
+/// Returns the history of one trigger that is scheduled, fired, delivered, completed and read.
 pub fn life() -> History {
     let mut history = History::default();
     history.push(Event::Operation(schedule(ID, 100, 105, DUE_MS, 10)));
@@ -149,7 +149,7 @@ pub fn life() -> History {
     history
 }
 
-/// One trigger that is scheduled, delivered, aborted and read.
+/// Returns the history of one trigger that is scheduled, delivered, aborted and read.
 pub fn aborted() -> History {
     let mut history = History::default();
     history.push(Event::Operation(schedule(ID, 100, 105, DUE_MS, 10)));
@@ -159,7 +159,7 @@ pub fn aborted() -> History {
     history
 }
 
-/// One trigger that is scheduled, moved, cancelled and read.
+/// Returns the history of one trigger that is scheduled, rescheduled, cancelled and read.
 pub fn cancelled() -> History {
     let mut history = History::default();
     history.push(Event::Operation(schedule(ID, 100, 105, DUE_MS, 10)));

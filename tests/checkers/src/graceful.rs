@@ -14,9 +14,7 @@ pub const PROMISE: &str = "a graceful stop uses no attempt of work that never st
 /// The recorder lists it only if the executor could reach the server all the time: a lease may expire otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unstarted {
-    /// The executor's name.
     pub executor: String,
-    /// The trigger.
     pub trigger: Key,
     /// The token of the delivery.
     pub token: Token,

@@ -1,6 +1,6 @@
-//! What was recorded: operations with their times and outcomes, deliveries, completions, final reads.
+//! The recorded history of a run: operations with their times and outcomes, deliveries, completions and final reads.
 //!
-//! All times come from one clock, that of the machine the recorder and the executors run on.
+//! All times come from one clock: that of the machine on which the recorder and the executors run.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,18 +11,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::verdict::Checked;
 
-/// Names a trigger: namespace and id.
+/// The namespace and id of a trigger.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Key {
-    /// Tenant.
     pub namespace: String,
     /// Unique within the namespace.
     pub id: String,
 }
 
 impl Key {
-    /// Joins the two.
     pub fn new(namespace: impl Into<String>, id: impl Into<String>) -> Self {
         Self { namespace: namespace.into(), id: id.into() }
     }
@@ -40,7 +38,7 @@ impl From<Key> for String {
     }
 }
 
-/// A key without the slash between namespace and id.
+/// The error for a key that has no slash between namespace and id.
 #[derive(Debug, thiserror::Error)]
 #[error("a key is namespace/id")]
 pub struct NotAKey;
@@ -48,7 +46,7 @@ pub struct NotAKey;
 impl FromStr for Key {
     type Err = NotAKey;
     fn from_str(text: &str) -> Result<Self, NotAKey> {
-        // Namespaces have no slash, ids may.
+        // A namespace cannot contain a slash, but an id can.
         let (namespace, id) = text.split_once('/').ok_or(NotAKey)?;
         Ok(Self::new(namespace, id))
     }
@@ -65,172 +63,146 @@ impl TryFrom<String> for Key {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
-    /// A client asked for something.
+    /// A client made a call.
     Operation(Operation),
-    /// An executor was handed a trigger.
+    /// An executor received a trigger.
     Delivery(Delivery),
     /// A delivery went back to the server without using an attempt.
     Returned(Returned),
-    /// An executor's report was answered.
+    /// The server responded to an executor's report.
     Completion(Completion),
-    /// What a linearizable read said after everything had come to rest.
+    /// A linearizable read returned a trigger's state after the run had settled.
     FinalRead(FinalRead),
 }
 
 /// A call of a client, with all its retries.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Operation {
-    /// Which caller; callers are sequential.
+    /// The id of the caller. Each caller makes one call at a time.
     pub client: u64,
-    /// About which trigger.
     pub trigger: Key,
-    /// What was asked.
     pub request: Request,
-    /// Before the first byte was sent, microseconds since the Unix epoch.
+    /// The time before the first byte was sent, in microseconds since the Unix epoch.
     pub invoked_us: i64,
-    /// After the answer had been read. Unset when none came.
+    /// The time after the response was read, or `None` if no response came.
     pub returned_us: Option<i64>,
-    /// What came of it.
     pub outcome: Outcome,
 }
 
-/// What a client may ask.
+/// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
-    /// Schedule.
     Schedule {
-        /// The moment asked for; unset when it was a delay.
+        /// The requested due time, or `None` if the request gave a delay.
         due_ms: Option<i64>,
-        /// [`checksum`](crate::content::checksum) of payload and labels, where it was recorded.
+        /// The [`checksum`](crate::content::checksum) of payload and labels, if it was recorded.
         #[serde(default)]
         content: Option<u32>,
     },
-    /// Cancel.
     Cancel {
-        /// 0: whatever the generation.
+        /// 0 matches any generation.
         expected_generation: u64,
     },
-    /// Reschedule.
     Reschedule {
-        /// The new moment; unset when it was a delay.
+        /// The new due time, or `None` if the request gave a delay.
         due_ms: Option<i64>,
-        /// 0: whatever the generation.
+        /// 0 matches any generation.
         expected_generation: u64,
     },
-    /// Run now.
     RunNow {
-        /// 0: whatever the generation.
+        /// 0 matches any generation.
         expected_generation: u64,
     },
-    /// Abort.
     Abort {
-        /// 0: any generation.
+        /// 0 matches any generation.
         expected_generation: u64,
     },
-    /// Retry now.
     RetryNow {
-        /// 0: any generation.
+        /// 0 matches any generation.
         expected_generation: u64,
     },
     /// Linearizable read.
     Get,
 }
 
-/// What came of an operation.
+/// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// Answered; a refusal by the state machine is an answer.
+    /// A definite response, which may be a rejection by the state machine.
     Ok(Answer),
-    /// Certainly without effect: refused before it was proposed.
+    /// The request was rejected before it was proposed. It had no effect.
     Fail {
-        /// As the server said it.
+        /// The server's error text.
         reason: String,
     },
-    /// Nobody knows: timed out, or the connection broke.
-    Info {
-        /// What happened.
-        reason: String,
-    },
+    /// The outcome is unknown: the call timed out, or the connection broke.
+    Info { reason: String },
 }
 
-/// Where the log decided.
+/// The position of the log entry that decided a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Decided {
-    /// Whose log.
     pub partition: u32,
-    /// Index of the deciding entry.
     pub index: u64,
 }
 
-/// A definite answer.
+/// A definite response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// To schedule.
+    /// The response to schedule.
     Scheduled {
-        /// Version made.
+        /// The new generation.
         generation: u64,
-        /// Resolved moment.
+        /// The resolved due time.
         due_ms: i64,
-        /// The deciding entry.
         decided: Decided,
-        /// It answers a repeated request.
+        /// Whether the request was a duplicate.
         replayed: bool,
     },
-    /// To cancel, and to an abort of a trigger that has not fired.
+    /// The response to cancel, or to an abort of a trigger that has not fired.
     Cancelled {
-        /// Version that was cancelled.
+        /// The generation that was cancelled.
         generation: u64,
-        /// The deciding entry.
         decided: Decided,
     },
-    /// To reschedule.
+    /// The response to reschedule.
     Rescheduled {
-        /// Version made.
+        /// The new generation.
         generation: u64,
-        /// Resolved moment.
+        /// The resolved due time.
         due_ms: i64,
-        /// The deciding entry.
         decided: Decided,
     },
-    /// To run-now.
+    /// The response to run-now.
     Started {
-        /// Version made.
+        /// The new generation.
         generation: u64,
-        /// The deciding entry.
         decided: Decided,
     },
-    /// To an abort of a trigger that has fired.
+    /// The response to an abort of a trigger that has fired.
     Aborted {
         /// The generation that was aborted.
         generation: u64,
-        /// The deciding entry.
         decided: Decided,
         /// The receipt states that no executor has received the work.
         never_delivered: bool,
     },
-    /// To retry-now.
+    /// The response to retry-now.
     Retrying {
         /// The generation, which stays the same.
         generation: u64,
     },
-    /// To get.
-    Read {
-        /// State seen.
-        state: State,
-        /// Version seen.
-        generation: u64,
-        /// Its due time.
-        due_ms: i64,
-    },
-    /// Refused by the state machine, without effect.
+    /// The response to get.
+    Read { state: State, generation: u64, due_ms: i64 },
+    /// A rejection by the state machine. The request had no effect.
     Refused(Refusal),
 }
 
 impl Answer {
-    /// The deciding entry of a write that was carried out.
+    /// Returns the entry that decided a successful write, if the response names one.
     #[must_use]
     pub fn decided(&self) -> Option<Decided> {
         match self {
@@ -244,26 +216,26 @@ impl Answer {
     }
 }
 
-/// Why the state machine refused.
+/// The reason why the state machine rejected a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
     /// No such id.
     NotFound,
-    /// The id is taken by another content.
+    /// The id exists with different content.
     AlreadyExists,
-    /// Too late.
+    /// The trigger has already fired.
     AlreadyFired,
-    /// Cancelled, aborted, completed or dead before.
+    /// The trigger is already cancelled, aborted, completed or dead-lettered.
     AlreadyEnded,
-    /// The trigger does not wait for a retry.
+    /// The trigger is not waiting for a retry.
     NotRetrying,
-    /// Another generation than expected.
+    /// The generation differs from the expected one.
     VersionMismatch,
 }
 
 impl Refusal {
-    /// From the reason of an error; `None` for reasons that say nothing about the trigger.
+    /// Parses an error reason. Returns `None` for reasons that reveal nothing about the trigger.
     #[must_use]
     pub fn from_reason(reason: &str) -> Option<Self> {
         Some(match reason {
@@ -278,63 +250,57 @@ impl Refusal {
     }
 }
 
-/// State of a trigger as the API shows it, and its absence.
+/// The state of a trigger as the API shows it, or its absence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
     /// No such id.
     Absent,
-    /// Waits.
+    /// Waiting for its due time.
     Scheduled,
     /// Released for delivery.
     Fired,
-    /// Done.
     Completed,
-    /// Given up.
+    /// Failed permanently, or its retries are exhausted.
     DeadLettered,
-    /// Cancelled.
     Cancelled,
     /// Stopped after it fired.
     Aborted,
 }
 
-/// A fencing token: compare epoch, then term, then counter.
+/// A fencing token. Tokens are ordered by epoch, then term, then counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Token {
-    /// Of the cluster.
+    /// The cluster's epoch.
     pub epoch: u64,
-    /// Of the leader.
+    /// The leader's term.
     pub term: u64,
-    /// Of the delivery.
+    /// A number that grows with each delivery.
     pub counter: u64,
 }
 
-/// A trigger arrived at an executor.
+/// The arrival of a trigger at an executor.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Delivery {
-    /// Name of the executor.
     pub executor: String,
-    /// Which trigger.
     pub trigger: Key,
-    /// Which version.
     pub generation: u64,
     /// Counted from 1.
     pub attempt: u32,
     /// The server states that no executor has received this generation before.
     #[serde(default)]
     pub first: bool,
-    /// Of this delivery.
     pub token: Token,
-    /// Whose leader sent it.
+    /// The partition whose leader sent the delivery.
     pub partition: u32,
-    /// Due time it carried.
+    /// The due time in the delivery.
     pub due_ms: i64,
-    /// Replicated time it fired at.
+    /// The replicated time at which the trigger fired.
     pub fired_ms: i64,
-    /// [`checksum`](crate::content::checksum) of payload and labels, where it was recorded.
+    /// The [`checksum`](crate::content::checksum) of payload and labels, if it was recorded.
     #[serde(default)]
     pub content: Option<u32>,
-    /// When it was read, microseconds since the Unix epoch.
+    /// The time of arrival, in microseconds since the Unix epoch.
     pub received_us: i64,
 }
 
@@ -343,9 +309,7 @@ pub struct Delivery {
 /// It is recorded when the executor sends its report, because the response may be lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Returned {
-    /// The trigger.
     pub trigger: Key,
-    /// Its generation.
     pub generation: u64,
     /// The token of the delivery.
     pub token: Token,
@@ -365,106 +329,95 @@ pub enum ReturnReason {
     Unlisted,
 }
 
-/// What an executor reported.
+/// The outcome that an executor reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Report {
-    /// Done.
     Success,
-    /// Try again.
+    /// The attempt failed and should be retried.
     Retry,
-    /// Give up.
+    /// The attempt failed and must not be retried.
     Fail,
-    /// Postpone without using an attempt.
+    /// The work is postponed without using an attempt.
     Snooze,
 }
 
-/// What the server said about a report.
+/// The server's verdict on a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReportVerdict {
-    /// This report decided.
+    /// This report decided the outcome.
     Accepted,
-    /// Another report had.
+    /// Another report had already decided the outcome.
     AlreadyDecided,
-    /// Too old to count.
+    /// The report is too old to count.
     Superseded,
     /// No such trigger.
     NotFound,
-    /// Unknown; it will be repeated.
+    /// The result is unknown. The executor sends the report again.
     Error,
 }
 
-/// The facts of a receipt.
+/// The fields of a receipt that the checkers use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
-    /// Where the outcome was decided.
+    /// The entry that decided the outcome.
     pub decided: Decided,
-    /// Of which version.
     pub generation: u64,
-    /// Due time.
     pub due_ms: i64,
-    /// Replicated time and index it fired at.
+    /// The replicated time and the log index at which the trigger fired.
     pub fired: Option<(i64, u64)>,
-    /// What became of it; [`State::Fired`] while a retry is due.
+    /// [`State::Fired`] while a retry is pending.
     pub outcome: State,
-    /// Whose report was accepted.
+    /// The executor whose report was accepted.
     pub executor: String,
-    /// Attempt that ended it, counted from 1.
+    /// The attempt that ended the trigger, counted from 1.
     pub attempt: u32,
     /// The trigger was aborted, and the receipt states that no executor has received it.
     #[serde(default)]
     pub never_delivered: bool,
 }
 
-/// A report and its answer.
+/// An executor's report and the server's response to it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Completion {
-    /// Name of the executor.
     pub executor: String,
-    /// Which trigger.
     pub trigger: Key,
-    /// Which version.
     pub generation: u64,
-    /// Of the delivery.
+    /// The attempt number of the delivery.
     pub attempt: u32,
-    /// Of the delivery.
+    /// The token of the delivery.
     pub token: Token,
-    /// What was reported.
     pub report: Report,
-    /// What the server said.
     pub verdict: ReportVerdict,
-    /// The receipt it sent along.
+    /// The receipt in the response.
     pub receipt: Option<Facts>,
-    /// When the answer was read, microseconds since the Unix epoch.
+    /// The time at which the response was read, in microseconds since the Unix epoch.
     pub answered_us: i64,
 }
 
-/// What is there at the end.
+/// The state of a trigger at the end of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct FinalRead {
-    /// Which trigger.
     pub trigger: Key,
-    /// Its state.
     pub state: State,
-    /// Its topic; empty when absent.
+    /// Empty if the trigger is absent.
     pub topic: String,
-    /// Its version; 0 when absent.
+    /// 0 if the trigger is absent.
     pub generation: u64,
-    /// Its due time.
     pub due_ms: i64,
     /// Failed attempts so far.
     pub attempt: u32,
-    /// An executor holds it under a lease.
+    /// Whether an executor holds the trigger under a lease.
     pub leased: bool,
-    /// When a failed attempt is due to be made again.
+    /// The due time of the next retry.
     pub retry_at_ms: Option<i64>,
     /// The receipt, once fired.
     pub receipt: Option<Facts>,
-    /// [`checksum`](crate::content::checksum) of payload and labels, as long as these are kept.
+    /// The [`checksum`](crate::content::checksum) of payload and labels, while they are still stored.
     #[serde(default)]
     pub content: Option<u32>,
-    /// When it was read, microseconds since the Unix epoch.
+    /// The time of the read, in microseconds since the Unix epoch.
     pub read_us: i64,
 }
 
@@ -473,34 +426,31 @@ pub struct FinalRead {
 pub struct History {
     /// Client calls.
     pub operations: Vec<Operation>,
-    /// Deliveries.
     pub deliveries: Vec<Delivery>,
     /// Deliveries that used no attempt.
     pub returns: Vec<Returned>,
-    /// Reports.
+    /// Executors' reports with their responses.
     pub completions: Vec<Completion>,
-    /// Final reads, at most one per trigger: the newest.
+    /// The newest final read of each trigger.
     pub final_reads: BTreeMap<Key, FinalRead>,
 }
 
-/// A line that is no event.
+/// An error in reading a history.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The file cannot be read.
     #[error("cannot read the history: {0}")]
     Io(#[from] std::io::Error),
-    /// A line cannot be understood.
+    /// A line is not a valid event.
     #[error("line {line} of the history: {error}")]
     Line {
         /// Counted from 1.
         line: usize,
-        /// What is wrong.
         error: serde_json::Error,
     },
 }
 
 impl History {
-    /// Adds one event.
     pub fn push(&mut self, event: Event) {
         match event {
             Event::Operation(operation) => self.operations.push(operation),
@@ -513,11 +463,7 @@ impl History {
         }
     }
 
-    /// Reads JSON lines.
-    ///
-    /// # Errors
-    ///
-    /// When the source fails or a line is no event; the line's number is named.
+    /// Reads a history from JSON lines. A parse error includes the line number.
     pub fn read(source: impl BufRead) -> Result<Self, ReadError> {
         let mut history = Self::default();
         for (at, line) in source.lines().enumerate() {
@@ -530,11 +476,7 @@ impl History {
         Ok(history)
     }
 
-    /// Writes JSON lines, by kind of event.
-    ///
-    /// # Errors
-    ///
-    /// When the target fails.
+    /// Writes the history as JSON lines, grouped by kind of event.
     pub fn write(&self, mut target: impl Write) -> std::io::Result<()> {
         let operations = self.operations.iter().cloned().map(Event::Operation);
         let deliveries = self.deliveries.iter().cloned().map(Event::Delivery);
@@ -548,7 +490,7 @@ impl History {
         target.flush()
     }
 
-    /// How much there is to look at.
+    /// Counts the records that the checkers will examine.
     #[must_use]
     pub fn count(&self) -> Checked {
         let mut checked = Checked {
@@ -571,7 +513,7 @@ impl History {
         checked
     }
 
-    /// The operations about each trigger, in the order of the record.
+    /// Returns the operations on each trigger, in recorded order.
     #[must_use]
     pub fn by_trigger(&self) -> BTreeMap<&Key, Vec<&Operation>> {
         let mut by_trigger: BTreeMap<&Key, Vec<&Operation>> = BTreeMap::new();
@@ -587,7 +529,7 @@ mod tests {
     use super::*;
     use crate::fixture::{self, ID};
 
-    /// Red when an event loses a field on the way through JSON.
+    /// Fails if an event loses a field in the round trip through JSON.
     #[test]
     fn a_history_survives_its_file() {
         let mut history = fixture::life();
@@ -602,7 +544,7 @@ mod tests {
         assert_eq!(back.final_reads, history.final_reads);
     }
 
-    /// Red when a damaged line is skipped instead of named.
+    /// Fails if a damaged line is skipped instead of reported.
     #[test]
     fn a_bad_line_is_named() {
         let error = History::read(&b"\n{\"event\":\"nothing\"}\n"[..]).unwrap_err();

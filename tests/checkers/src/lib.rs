@@ -1,27 +1,40 @@
-//! Checkers over histories: what was asked and answered, delivered and completed, and what is there at the end.
+//! Checkers that decide whether a recorded run kept the product's promises. The simulation, the end-to-end tests, the
+//! chaos tests and the load test share them.
 //!
-//! One file per promise of the design. A checker knows the public protocol and nothing of how it is kept, so that a
-//! mistake in the product cannot repeat itself here. Every checker has been shown a history that breaks its promise.
+//! # Invariants
 //!
-//! | file | promise |
+//! - A checker depends only on the public protocol, so that it cannot share a bug with the implementation.
+//! - Every checker has a test with a history that breaks its promise.
+//!
+//! # Modules
+//!
+//! Start with [`history`], which defines the records: calls, deliveries, completions and final reads. [`convert`]
+//! builds them from protocol messages. [`check`] (in `verdict`) runs the checkers that need only a [`History`]:
+//!
+//! | module | promise |
 //! |---|---|
-//! | [`lost`] | no acknowledged write lost |
-//! | [`early`] | never fired early |
-//! | [`fired_or_cancelled`] | exactly one of fired and cancelled |
+//! | [`lost`] | no acknowledged write is lost |
+//! | [`early`] | no trigger fires early |
+//! | [`fired_or_cancelled`] | a generation fires or is cancelled, never both |
 //! | [`aborted`] | an abort is final, and its receipt is true |
-//! | [`once`] | effect at most once per (id, generation), and one receipt for everybody |
-//! | [`fencing`] | deliveries of one (id, generation) carry growing tokens |
+//! | [`once`] | one report completes an (id, generation), and all readers get the same receipt |
+//! | [`fencing`] | the deliveries of one (id, generation) carry increasing tokens |
 //! | [`first`] | a delivery that is marked as the first is the first |
-//! | [`delivered`] | completed after a delivery, and not delivered after that |
+//! | [`delivered`] | a completed trigger was delivered, and is not delivered again |
 //! | [`content`] | payload and labels arrive as they were scheduled |
-//! | [`accounted`] | everything due is completed, leased, in the retry lane, dead-lettered or held |
-//! | [`attempts`] | a failed attempt is counted once, and a snooze not at all (for runs that see the log) |
-//! | [`graceful`] | a graceful stop uses no attempt of work that never started (for runs that see the log) |
-//! | [`effects`] | what is completed was done (for runs that know what handlers did) |
-//! | [`replicas`] | replicas at one index are identical when read (for runs that see replicas) |
-//! | [`linearizable`], [`search`] | the calls about triggers are linearizable per id |
-//! | [`gifts`] | what is promised about gifts: nothing lost, nothing twice, the books are the provider's (for runs with gifts) |
-//! | [`sales`] | what is promised about sales: no unit twice, a fair line, no money without a voucher, cards that add up |
+//! | [`accounted`] | every due trigger has ended, is leased, waits for a retry, or is held by a pause |
+//! | [`linearizable`], [`search`] | the calls on each id are linearizable with respect to [`model`] |
+//!
+//! The other checkers need more records, and are called separately:
+//!
+//! | module | needs | promise |
+//! |---|---|---|
+//! | [`attempts`] | the log | a failed attempt is counted once, and a snooze is not counted |
+//! | [`graceful`] | the log | a graceful stop uses no attempt of work that never started |
+//! | [`effects`] | the handlers' side effects | completed work was really done |
+//! | [`replicas`] | the replicas' rows | replicas at the same index are identical |
+//! | [`gifts`] | a gift history | no gift is lost or sent twice, and the ledger agrees with the provider |
+//! | [`sales`] | a sale history | nothing is oversold, the line is fair, and payments and gift cards add up |
 
 pub mod aborted;
 pub mod accounted;

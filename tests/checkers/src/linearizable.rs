@@ -1,8 +1,11 @@
-//! Linearizability by witness: the log index in every receipt is the order, and the order has to fit.
+//! Checks linearizability, using the log index in each receipt as the order of the operations.
 //!
-//! For all operations, in O(n log n): an entry that was acknowledged before a call began lies before the entry that
-//! decided the call; and, per id, carrying out the answered writes in index order gives the answers that were given.
-//! Reads and refusals carry no index; [`crate::search`] decides about them.
+//! Two checks cover all operations in O(n log n):
+//!
+//! - An entry that was acknowledged before a call began precedes the entry that decided the call.
+//! - For each id, replaying the acknowledged writes in index order produces the recorded responses.
+//!
+//! Reads and rejections carry no index. [`crate::search`] checks them.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +15,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "linearizable by log index";
 
-/// Checks real-time order per partition and the replay per id.
+/// Checks the real-time order of each partition, and replays the writes of each id.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut violations = real_time(history);
@@ -22,7 +25,7 @@ pub fn check(history: &History) -> Vec<Violation> {
     violations
 }
 
-/// A write, its deciding entry, and whether the answer may be that of an earlier request.
+/// Returns each acknowledged write with its deciding entry, and whether the response may belong to an earlier request.
 fn writes<'a>(operations: impl Iterator<Item = &'a Operation>) -> impl Iterator<Item = (&'a Operation, Decided, bool)> {
     operations.filter_map(|operation| {
         let Outcome::Ok(answer) = &operation.outcome else {
@@ -53,7 +56,7 @@ fn real_time(history: &History) -> Vec<Violation> {
                 newest = newest.max(returned[passed].1);
                 passed += 1;
             }
-            // A repeated request is decided by the entry of the first, which may be as old as it likes.
+            // A duplicate request has the entry of the original request, which can be arbitrarily old.
             if *index <= newest && !replayed {
                 violations.push(Violation {
                     promise: PROMISE,
@@ -69,13 +72,13 @@ fn real_time(history: &History) -> Vec<Violation> {
 }
 
 fn replay(trigger: &Key, operations: &[&Operation]) -> Option<Violation> {
-    // What nobody knows may have happened anywhere in between; the search decides about such ids.
+    // An operation with an unknown outcome may have taken effect at any point. Leave such ids to the search.
     if operations.iter().any(|operation| matches!(operation.outcome, Outcome::Info { .. })) {
         return None;
     }
     let mut in_order: Vec<_> = writes(operations.iter().copied()).collect();
-    // Two changes of one id in one entry are told apart by their generation, which holds the place in the entry. An
-    // answer to a repeated request counts when nobody got the first, and else comes behind it.
+    // Two changes of one id in the same entry are ordered by generation, which encodes the position in the entry. The
+    // response to a duplicate request sorts after the original response, and replaces it if that was lost.
     in_order.sort_by_key(|(operation, decided, replayed)| (decided.index, made(operation), *replayed));
     let mut state = State::Absent;
     for (operation, decided, _) in in_order {
@@ -96,7 +99,8 @@ fn replay(trigger: &Key, operations: &[&Operation]) -> Option<Violation> {
     None
 }
 
-/// The version an operation made; the highest for one that makes none, so that it comes last in its entry.
+/// Returns the generation that an operation created, or `u64::MAX` if it created none, so that it sorts last in its
+/// entry.
 fn made(operation: &Operation) -> u64 {
     match &operation.outcome {
         Outcome::Ok(
@@ -136,14 +140,14 @@ mod tests {
         assert!(of(calls).is_empty());
     }
 
-    /// Red when real-time order between ids of one partition is not looked at.
+    /// Fails if real-time order is not checked across the ids of one partition.
     #[test]
     fn rejects_an_entry_before_one_that_was_acknowledged() {
         let calls = [schedule("a", 100, 105, DUE_MS, 10), schedule("b", 106, 110, DUE_MS, 10)];
         assert_eq!(of(calls).len(), 1);
     }
 
-    /// Red when an answer is not replayed in index order.
+    /// Fails if responses are not replayed in index order.
     #[test]
     fn rejects_a_cancellation_of_a_version_that_was_replaced() {
         let calls = [
@@ -154,14 +158,13 @@ mod tests {
         assert_eq!(of(calls).len(), 1);
     }
 
-    /// Red when a second creation of one id passes.
     #[test]
     fn rejects_an_id_scheduled_twice() {
         let calls = [schedule(ID, 100, 105, DUE_MS, 10), schedule(ID, 110, 115, DUE_MS, 11)];
         assert_eq!(of(calls).len(), 1);
     }
 
-    /// Red when an answer that only a repeat got is taken for no answer.
+    /// Fails if the response to a retry is ignored when the original response was lost.
     #[test]
     fn accepts_a_request_whose_first_answer_was_lost() {
         let mut repeated = schedule(ID, 100, 115, DUE_MS, 10);
@@ -171,7 +174,7 @@ mod tests {
         assert!(of([repeated, cancel(ID, 120, 125, 10 << 12, 12)]).is_empty());
     }
 
-    /// Red when a repeated request has to have an entry of its own.
+    /// Fails if a duplicate request must have its own log entry.
     #[test]
     fn accepts_a_repeated_request() {
         let first = schedule(ID, 100, 105, DUE_MS, 10);

@@ -1,4 +1,4 @@
-//! No acknowledged write lost: what a client was told is still so at the end, or something newer is.
+//! Checks that no acknowledged write is lost: the final read shows the acknowledged generation or a newer one.
 
 use crate::history::{Answer, History, Key, Outcome, Report, ReportVerdict, State};
 use crate::verdict::{Options, Violation};
@@ -88,7 +88,7 @@ mod tests {
         assert_eq!(found(&fixture::cancelled()), 0);
     }
 
-    /// Red when absence is taken for retention.
+    /// Fails if a missing trigger is excused as past its retention.
     #[test]
     fn rejects_a_trigger_that_is_gone() {
         let mut history = fixture::life();
@@ -96,7 +96,7 @@ mod tests {
         assert!(found(&history) > 0);
     }
 
-    /// Red when only the id is compared, not the generation.
+    /// Fails if only the id is compared, and not the generation.
     #[test]
     fn rejects_an_older_version() {
         let mut history = fixture::cancelled();
@@ -106,7 +106,6 @@ mod tests {
         assert!(found(&history) > 0);
     }
 
-    /// Red when the due time is not compared.
     #[test]
     fn rejects_another_due_time() {
         let mut history = fixture::life();
@@ -114,7 +113,6 @@ mod tests {
         assert!(found(&history) > 0);
     }
 
-    /// Red when cancellations are not followed to the end.
     #[test]
     fn rejects_a_cancellation_undone() {
         let mut history = fixture::cancelled();
@@ -122,7 +120,6 @@ mod tests {
         assert!(found(&history) > 0);
     }
 
-    /// Red when completions are not followed to the end.
     #[test]
     fn rejects_a_completion_undone() {
         let mut history = fixture::life();
@@ -130,7 +127,6 @@ mod tests {
         assert!(found(&history) > 0);
     }
 
-    /// Red when an id nobody read is passed over.
     #[test]
     fn rejects_an_acknowledged_id_that_was_never_read() {
         let mut history = fixture::life();

@@ -1,47 +1,38 @@
-//! What one trigger may answer, written from the protocol and not from the product.
+//! A sequential model of one trigger, written from the protocol and not from the implementation.
 //!
-//! A trigger fires, ends and dies by itself, at a time the caller does not choose; an answer may therefore show it
-//! further along its life than the last one did, never further back. Requeueing a dead letter is outside the model.
+//! A trigger fires, completes or is dead-lettered without any call from the client. A response may therefore show a
+//! later state than the previous response did, but never an earlier one. Requeueing a dead letter is not modelled.
 
 use crate::history::{Answer, Operation, Outcome, Refusal, Request, State as Seen};
 
-/// Everything one trigger can be, as far as its callers can tell.
+/// The state of one trigger, as far as its callers can observe it.
 ///
-/// A version is unknown (`None`) while the operation that made it has not been answered.
+/// A generation is `None` if the operation that created it got no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum State {
     /// Never scheduled.
     Absent,
-    /// Waits, or has fired and nobody has seen it yet.
+    /// Waiting, or fired without any caller having observed that.
     Waiting {
-        /// Version.
         generation: Option<u64>,
-        /// Due time.
         due_ms: Option<i64>,
     },
-    /// Seen fired.
+    /// Observed as fired.
     Fired {
-        /// Version.
         generation: Option<u64>,
     },
-    /// Seen completed or dead.
+    /// Observed as completed or dead-lettered.
     Ended {
-        /// Version.
         generation: Option<u64>,
     },
-    /// Cancelled.
     Cancelled {
-        /// Version.
         generation: Option<u64>,
     },
-    /// Aborted.
     Aborted {
-        /// Version.
         generation: Option<u64>,
     },
     /// Cancelled or aborted, by an abort that got no response.
     Stopped {
-        /// Version.
         generation: Option<u64>,
     },
 }
@@ -60,10 +51,10 @@ impl State {
     }
 }
 
-/// The state after `operation` took effect in `state`; `None` when its answer cannot come from there.
+/// Returns the state after `operation` takes effect in `state`, or `None` if its response is impossible in that state.
 ///
-/// An operation without an answer is taken to have been carried out if it could be. Replicated time may be `clock_error_us` ahead of the
-/// clock of the recorder.
+/// An operation without a response is applied if it can be. Replicated time may be up to `clock_error_us` ahead of the
+/// recorder's clock.
 #[must_use]
 pub fn step(state: State, operation: &Operation, clock_error_us: i64) -> Option<State> {
     match &operation.outcome {
@@ -78,7 +69,7 @@ fn answered(state: State, operation: &Operation, answer: &Answer, is_due: bool) 
     match answer {
         Answer::Scheduled { generation, due_ms, replayed, .. } => match state {
             State::Absent => Some(State::Waiting { generation: Some(*generation), due_ms: Some(*due_ms) }),
-            // The answer of the first request, whatever has become of it.
+            // A duplicate request gets the original response, whatever has happened to the trigger since.
             _ if *replayed => state.generation().is_none_or(|now| *generation <= now).then_some(state),
             _ => None,
         },
@@ -208,12 +199,12 @@ fn unanswered(state: State, request: &Request) -> Option<State> {
     }
 }
 
-/// An unknown version may be any.
+/// Compares generations. An unknown generation matches any.
 fn same(now: Option<u64>, generation: u64) -> bool {
     now.is_none_or(|now| now == generation)
 }
 
-/// Whether a request that names a version allows `generation`.
+/// Returns whether the request's expected generation, if it has one, matches `generation`.
 fn expected(request: &Request, generation: u64) -> bool {
     match request {
         Request::Cancel { expected_generation }
@@ -225,7 +216,7 @@ fn expected(request: &Request, generation: u64) -> bool {
     }
 }
 
-/// Whether the due time had come before the operation was answered.
+/// Returns whether the trigger may have been due before the operation returned.
 fn can_be_due(state: State, operation: &Operation, clock_error_us: i64) -> bool {
     match (state, operation.returned_us) {
         (State::Waiting { due_ms: Some(due_ms), .. }, Some(returned_us)) => {

@@ -1,4 +1,4 @@
-//! Effect at most once per (id, generation): one report decides, and everybody gets its receipt.
+//! Checks that each (id, generation) is completed at most once: one report decides, and all readers get its receipt.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "effect at most once";
 
-/// Counts deciding reports and compares the receipts of ended versions.
+/// Counts the accepted success reports of each generation, and compares the receipts of completed generations.
 #[must_use]
 pub fn check(history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -30,7 +30,7 @@ pub fn check(history: &History) -> Vec<Violation> {
         .iter()
         .filter_map(|completion| Some((&completion.trigger, completion.receipt.as_ref()?)))
         .chain(history.final_reads.values().filter_map(|read| Some((&read.trigger, read.receipt.as_ref()?))))
-        // A retry's receipt is replaced by the next attempt's; a dead letter may be requeued. Only completion is final.
+        // Only a completion is final. The next attempt replaces a retry's receipt, and a dead letter may be requeued.
         .filter(|(_, facts)| facts.outcome == State::Completed);
     for (trigger, facts) in seen {
         let first = receipts.entry((trigger, facts.generation)).or_insert(facts);
@@ -53,7 +53,7 @@ mod tests {
         assert!(check(&fixture::cancelled()).is_empty());
     }
 
-    /// Red when a second delivery's report may count again.
+    /// Fails if the report of a second delivery may also be accepted.
     #[test]
     fn rejects_two_deciding_reports() {
         let mut history = fixture::life();
@@ -61,7 +61,7 @@ mod tests {
         assert_eq!(check(&history).len(), 1);
     }
 
-    /// Red when every report is counted, not the deciding ones.
+    /// Fails if all reports are counted, instead of only the accepted ones.
     #[test]
     fn accepts_a_repeated_report() {
         let mut history = fixture::life();
@@ -71,7 +71,6 @@ mod tests {
         assert!(check(&history).is_empty());
     }
 
-    /// Red when receipts are not compared.
     #[test]
     fn rejects_two_receipts() {
         let mut history = fixture::life();

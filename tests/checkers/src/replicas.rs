@@ -1,4 +1,4 @@
-//! Replicas at the same index are identical when read, and wrote the same to come there.
+//! Checks that replicas write the same rows for each entry, and show the same rows at the same index.
 
 use std::collections::BTreeMap;
 
@@ -7,29 +7,27 @@ use crate::verdict::Violation;
 
 const PROMISE: &str = "replicas are identical";
 
-/// What applying one entry wrote, on one replica, once: a replica that starts again applies some entries again.
+/// The writes from applying one entry on one replica. A replica that restarts applies, and reports, some entries again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Applied {
-    /// Which replica.
     pub replica: u64,
-    /// Index of the entry.
+    /// The index of the log entry.
     pub index: u64,
     /// Hash of the writes, in their order.
     pub digest: u64,
 }
 
-/// Everything a reader can see of one replica.
+/// The readable state of one replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// Which replica.
     pub replica: u64,
-    /// How far it has come.
+    /// The replica's applied index.
     pub index: u64,
-    /// Hash of all rows that are visible there.
+    /// Hash of all visible rows.
     pub digest: Vec<u8>,
 }
 
-/// Compares what was written for each entry, and what can be read at each index.
+/// Compares the writes of each entry, and the visible rows at each index.
 #[must_use]
 pub fn check(applied: &[Applied], seen: &[Seen]) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -74,14 +72,13 @@ mod tests {
         assert!(check(&logs, &[seen(0, 2, 9), seen(1, 1, 8), seen(2, 2, 9)]).is_empty());
     }
 
-    /// Red when only neighbours are compared, or a replica with itself is not.
+    /// Fails if only adjacent records are compared, or if a replica is not compared with its own earlier writes.
     #[test]
     fn rejects_an_entry_that_wrote_two_things() {
         assert_eq!(check(&[applied(0, 1, 5), applied(1, 2, 6), applied(2, 1, 4)], &[]).len(), 1);
         assert_eq!(check(&[applied(0, 1, 5), applied(0, 2, 6), applied(0, 2, 7)], &[]).len(), 1);
     }
 
-    /// Red when the rows at the end are not looked at.
     #[test]
     fn rejects_rows_that_differ() {
         assert_eq!(check(&[], &[seen(0, 2, 9), seen(1, 3, 8), seen(2, 2, 1)]).len(), 1);

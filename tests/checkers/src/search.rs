@@ -1,7 +1,9 @@
-//! Linearizability as a black box: is there any order of the calls, within their times, that explains the answers?
+//! Checks linearizability as a black box: searches for an order of the calls that respects their times and explains the
+//! responses.
 //!
-//! Wing and Gong's search with Lowe's memo of (done, state), per id (ids are independent, and the property is local).
-//! Log indices are ignored, so that a wrong index cannot vouch for itself; reads and refusals take part.
+//! This is Wing and Gong's search, with Lowe's cache of (linearized calls, state). Each id is searched separately,
+//! because ids are independent and linearizability is a local property. Log indices are ignored, so a wrong index
+//! cannot hide a violation. Reads and rejections are included.
 
 use std::collections::HashSet;
 
@@ -11,17 +13,17 @@ use crate::verdict::{Options, Violation};
 
 pub(crate) const PROMISE: &str = "linearizable by search";
 
-/// More operations than this on one id are not searched.
+/// Ids with more operations than this are not searched, and count as undecided.
 const OPERATIONS_MAX: usize = 200;
 
-/// What the search found.
+/// The result of searching all ids.
 #[derive(Clone, Debug, Default)]
 pub struct Search {
-    /// Ids whose answers no order explains.
+    /// Ids whose responses no order explains.
     pub violations: Vec<Violation>,
-    /// Ids decided.
+    /// The number of ids for which the search finished.
     pub decided: usize,
-    /// Ids given up: too many states or operations.
+    /// The number of ids with too many states or operations.
     pub undecided: usize,
 }
 
@@ -65,14 +67,12 @@ fn describe(operations: &[&Operation]) -> String {
     format!("no order explains: {}", calls.join("; "))
 }
 
-/// Whether some order explains the answers.
+/// Whether some order of the calls explains the responses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Explained {
-    /// There is one.
     Yes,
-    /// There is none.
     No,
-    /// Given up.
+    /// The search reached a limit.
     Unknown,
 }
 
@@ -88,7 +88,7 @@ pub fn explain(operations: &[&Operation], steps: usize, clock_error_us: i64) -> 
     frame.search(State::Absent)
 }
 
-/// Which calls are placed.
+/// A bit set of the calls that are already linearized.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Done([u64; OPERATIONS_MAX.div_ceil(64)]);
 
@@ -111,9 +111,10 @@ struct Frame<'a> {
 }
 
 impl Frame<'_> {
-    /// Depth is bounded by [`OPERATIONS_MAX`].
+    /// Searches depth first. The recursion depth is bounded by [`OPERATIONS_MAX`].
     fn search(&mut self, state: State) -> Explained {
-        // Whoever began after somebody else had returned comes after them. What nobody knows never returned.
+        // A call that began after another call returned must come after it. A call with an unknown outcome never
+        // returns.
         let mut answered_left = false;
         let mut first_return_us = i64::MAX;
         for (at, call) in self.calls.iter().enumerate() {
@@ -169,7 +170,7 @@ mod tests {
         }
     }
 
-    /// Red when calls may be placed outside their times.
+    /// Fails if a call may be linearized outside its time interval.
     #[test]
     fn rejects_a_stale_read() {
         let calls = [
@@ -190,7 +191,6 @@ mod tests {
         assert_eq!(explained(&calls), Explained::Yes);
     }
 
-    /// Red when a read may go back in the life of a trigger.
     #[test]
     fn rejects_scheduled_after_fired() {
         let after = DUE_MS + 10;
@@ -202,7 +202,7 @@ mod tests {
         assert_eq!(explained(&calls), Explained::No);
     }
 
-    /// Red when a trigger may be seen fired before it is due.
+    /// Fails if a trigger may be observed as fired before it is due.
     #[test]
     fn rejects_too_late_before_it_was_due() {
         let refused =
@@ -217,7 +217,7 @@ mod tests {
         assert_eq!([64_000, 65_000].map(|error_us| explain(&calls, 100, error_us)), [Explained::No, Explained::Yes]);
     }
 
-    /// Red when two cancellations racing with one reschedule may both win against it.
+    /// Fails if a cancelled trigger may be rescheduled.
     #[test]
     fn rejects_a_reschedule_after_the_cancellation() {
         let calls = [
@@ -228,7 +228,7 @@ mod tests {
         assert_eq!(explained(&calls), Explained::No);
     }
 
-    /// Red when an unknown outcome is taken for a failure, or for a success.
+    /// Fails if an unknown outcome is always treated as a failure, or always as a success.
     #[test]
     fn an_unknown_outcome_may_be_either() {
         let mut unknown = cancel(ID, 110, 115, GENERATION, 11);
@@ -239,7 +239,7 @@ mod tests {
             let read = get(ID, 200, 205, seen, GENERATION, DUE_MS);
             assert_eq!(explained(&[scheduled.clone(), unknown.clone(), read]), Explained::Yes);
         }
-        // But not both in the wrong order.
+        // The cancellation cannot take effect and then be undone.
         let calls = [
             scheduled,
             unknown,
@@ -249,7 +249,7 @@ mod tests {
         assert_eq!(explained(&calls), Explained::No);
     }
 
-    /// Red when giving up is called a success.
+    /// Fails if a search that reaches a limit counts as a success.
     #[test]
     fn gives_up_honestly() {
         let calls = [schedule(ID, 100, 105, DUE_MS, 10), cancel(ID, 110, 115, GENERATION, 11)];

@@ -1,4 +1,4 @@
-//! All checkers over one history, and what they found.
+//! Runs the checkers over one history and collects their results.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,7 +8,7 @@ use crate::{
     aborted, accounted, content, delivered, early, fencing, fired_or_cancelled, first, linearizable, lost, once, search,
 };
 
-/// Every promise a checker decides, in their order.
+/// The promises that [`check`] verifies, in the order of their checkers.
 pub const PROMISES: [&str; 12] = [
     lost::PROMISE,
     early::PROMISE,
@@ -24,25 +24,25 @@ pub const PROMISES: [&str; 12] = [
     search::PROMISE,
 ];
 
-/// What a run allows.
+/// The tolerances of a run.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// How far behind its due time the wall clock of the recorder may be when a delivery arrives: the clock error
-    /// granted in the run, in microseconds. 0 unless clocks were disturbed. In replicated time nothing is ever granted.
+    /// The allowed clock error, in microseconds: how long before its due time a delivery may arrive on the recorder's
+    /// wall clock. 0 unless the run disturbs clocks. It never applies to replicated time.
     pub clock_error_us: i64,
-    /// How long after a delivery of a newer leader one of an older leader may arrive, in microseconds: what a network or a process
-    /// that stands still can hold back. 0 unless they were disturbed.
+    /// The time by which an older leader's delivery may arrive after a newer leader's, in microseconds. It covers
+    /// network delays and paused processes, and is 0 unless the run injects those faults.
     pub held_back_us: i64,
     /// The longest time from the dispatch of a delivery to its record when nothing was disturbed, in microseconds. The
     /// default is generous, because executors and nodes share a machine that may stall.
     pub in_transit_us: i64,
-    /// How long after its due time a trigger may still be on its way, in milliseconds.
+    /// The time after its due time for which a trigger may still be undelivered, in milliseconds.
     pub grace_ms: i64,
-    /// Topics that were paused at the end: what is due there is held.
+    /// Topics that were paused at the end of the run. Their triggers may be overdue.
     pub held_topics: BTreeSet<String>,
     /// Whether every acknowledged id was read at the end; an id without a final read then counts as lost.
     pub all_read: bool,
-    /// How many states the search may visit per id before it says "unknown".
+    /// The number of states that the search may visit per id before the id counts as undecided.
     pub search_steps: usize,
 }
 
@@ -63,11 +63,10 @@ impl Default for Options {
 /// One broken promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which promise, in a few words.
+    /// The name of the promise.
     pub promise: &'static str,
-    /// The trigger it is about.
     pub trigger: Key,
-    /// What was seen, with the numbers.
+    /// A description of the violation, with the observed values.
     pub detail: String,
 }
 
@@ -77,14 +76,14 @@ impl fmt::Display for Violation {
     }
 }
 
-/// How much a run gave the checkers to look at. A run without faults, deliveries or reads proves nothing.
+/// The numbers of records that were checked. A run without faults, deliveries or reads proves nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Checked {
-    /// Operations with a definite answer.
+    /// Operations with a definite response.
     pub answered: usize,
-    /// Operations whose outcome nobody knows.
+    /// Operations with an unknown outcome.
     pub unknown: usize,
-    /// Operations that were refused before they could have an effect.
+    /// Operations that were rejected before they could have an effect.
     pub refused: usize,
     /// Deliveries seen by executors.
     pub deliveries: usize,
@@ -94,21 +93,20 @@ pub struct Checked {
     pub final_reads: usize,
     /// Ids the black-box search decided.
     pub searched: usize,
-    /// Ids the search gave up on. Anything but 0 means the run is not accepted.
+    /// Ids for which the search reached a limit. The run is accepted only if this is 0.
     pub undecided: usize,
 }
 
-/// Everything that was found.
+/// The result of all checkers.
 #[derive(Clone, Debug, Default)]
 pub struct Verdict {
     /// Broken promises, in the order of the checkers.
     pub violations: Vec<Violation>,
-    /// What was looked at.
     pub checked: Checked,
 }
 
 impl Verdict {
-    /// No promise broken, and no search given up.
+    /// Returns whether no promise was broken and every search finished.
     #[must_use]
     pub fn is_good(&self) -> bool {
         self.violations.is_empty() && self.checked.undecided == 0
@@ -128,7 +126,7 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Runs every checker.
+/// Runs the checkers of [`PROMISES`].
 #[must_use]
 pub fn check(history: &History, options: &Options) -> Verdict {
     let mut violations = lost::check(history, options);

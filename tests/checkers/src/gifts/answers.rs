@@ -1,5 +1,9 @@
-//! What was answered stays true: states only go forward, what was taken back in time was not too late for anybody else, a code
-//! is used once and by the shop that was told so, and nothing has happened that nobody asked for.
+//! Checks that the responses about a gift stay true:
+//!
+//! - States only move forward.
+//! - If one cancellation succeeds, no other is rejected as too late.
+//! - A code is redeemed once, by the shop that got the successful response.
+//! - A gift is cancelled, accepted or redeemed only on request.
 
 use super::About;
 use super::history::{Answer, Call, FinalGift, Outcome, Request, State};
@@ -7,7 +11,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "what was answered about gifts stays true";
 
-/// Compares the answers about each gift with each other and with its end.
+/// Compares the responses about each gift with each other and with its final state.
 #[must_use]
 pub fn check(about: &[About<'_>]) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -24,7 +28,7 @@ pub fn check(about: &[About<'_>]) -> Vec<Violation> {
     violations
 }
 
-/// What a call was, for those that were done.
+/// Returns the successful calls with their responses.
 fn done<'a>(gift: &About<'a>) -> impl Iterator<Item = (&'a Call, &'a Answer)> {
     gift.calls.clone().into_iter().filter_map(|call| match &call.outcome {
         Outcome::Done(answer) => Some((call, answer)),
@@ -32,14 +36,14 @@ fn done<'a>(gift: &About<'a>) -> impl Iterator<Item = (&'a Call, &'a Answer)> {
     })
 }
 
-/// Whether a call was done or may have been.
+/// Returns whether a call succeeded or has an unknown outcome.
 fn may_be_done(call: &Call) -> bool {
     matches!(call.outcome, Outcome::Done(_) | Outcome::Unknown { .. })
 }
 
-/// In the order of the log, states go along the ways there are, up to the last one.
+/// Checks that the states, in log order and including the final one, follow the allowed transitions.
 fn forward(gift: &About<'_>, wrong: &mut Vec<String>) {
-    // A repetition shows the gift as it is by then, and names the entry of the first time.
+    // Skip responses to duplicate requests: they show the current state, but the log index of the original request.
     let told = done(gift).filter(|(_, answer)| !answer.replayed && answer.log_index > 0);
     let mut states: Vec<(u64, State)> = told.map(|(_, answer)| (answer.log_index, answer.state)).collect();
     states.sort_unstable();
@@ -52,7 +56,7 @@ fn forward(gift: &About<'_>, wrong: &mut Vec<String>) {
     }
 }
 
-/// A code is used once, a gift passed on once: each call is one request with all its retries.
+/// Checks that a gift is redeemed at most once and transferred at most once. A call includes all its retries.
 fn once(gift: &About<'_>, wrong: &mut Vec<String>) {
     let redeemed: Vec<&str> = done(gift)
         .filter_map(|(call, _)| match &call.request {
@@ -69,7 +73,8 @@ fn once(gift: &About<'_>, wrong: &mut Vec<String>) {
     }
 }
 
-/// Its trigger has fired, or it never will: what is too late for one is not in time for another.
+/// Checks that a gift does not have both a successful cancellation and one that was too late. Its trigger either fired
+/// or never will.
 fn cancels(gift: &About<'_>, wrong: &mut Vec<String>) {
     let of_cancel = |call: &&&Call| call.request == Request::Cancel;
     let in_time = done(gift).any(|(call, _)| call.request == Request::Cancel);
@@ -108,14 +113,14 @@ fn ends(gift: &About<'_>, end: &FinalGift, wrong: &mut Vec<String>) {
     moment(gift, end, wrong);
 }
 
-/// The moment to be sent at is that of the newest change that was answered, or of one of which nobody knows.
+/// Checks that the final send time comes from the newest acknowledged change, or from a change with an unknown outcome.
 fn moment(gift: &About<'_>, end: &FinalGift, wrong: &mut Vec<String>) {
     let asked = |call: &Call| match call.request {
         Request::Reserve { send_at_ms, .. } => Some(send_at_ms),
         Request::Edit { send_at_ms } => send_at_ms,
         _ => None,
     };
-    // A repetition names the entry of the first time.
+    // The response to a duplicate request has the log index of the original request.
     let newest =
         done(gift).filter_map(|(call, answer)| Some((answer.log_index, asked(call)?))).max_by_key(|(index, _)| *index);
     let Some((_, newest)) = newest.filter(|_| end.state != State::Absent) else { return };
@@ -136,7 +141,7 @@ mod tests {
         check(&About::all(gifts)).len()
     }
 
-    /// Red when an answer is not followed to the end.
+    /// Fails if responses are not compared with the final state.
     #[test]
     fn rejects_a_gift_that_goes_back() {
         let mut gifts = fixture::used();
@@ -147,19 +152,19 @@ mod tests {
         assert_eq!(found(&gifts), 1);
     }
 
-    /// Red when two shops may be told that they have it.
+    /// Fails if two shops may both redeem the code.
     #[test]
     fn rejects_a_gift_that_is_used_twice() {
         let mut gifts = fixture::used();
         let redeem = Request::Redeem { code: CODE, shop: "s-2".into() };
         gifts.calls.push(call("g", SEND_AT_MS + 20, redeem.clone(), done(State::Used, 31)));
         assert_eq!(found(&gifts), 2, "twice, and not by the one at the end");
-        // Nobody knows of one of them: it may have been refused.
+        // With an unknown outcome, the second call may have been rejected.
         gifts.calls[3] = call("g", SEND_AT_MS + 20, redeem, unknown());
         assert_eq!(found(&gifts), 0);
     }
 
-    /// Red when a use that nobody was told of passes: its only request was refused.
+    /// Fails if a gift may be used although its only redeem request was rejected.
     #[test]
     fn rejects_what_nobody_asked_for() {
         let mut gifts = fixture::used();
@@ -169,7 +174,7 @@ mod tests {
         assert_eq!(found(&gifts), 0);
     }
 
-    /// Red when the log may decide twice about one trigger.
+    /// Fails if one trigger may be both cancelled and fired.
     #[test]
     fn rejects_in_time_and_too_late() {
         let mut gifts = fixture::cancelled();
@@ -177,7 +182,7 @@ mod tests {
         assert_eq!(found(&gifts), 1);
     }
 
-    /// Red when a change may be lost.
+    /// Fails if a change of the send time may be lost.
     #[test]
     fn rejects_another_moment_than_the_newest_answered() {
         let mut gifts = fixture::used();
@@ -192,7 +197,6 @@ mod tests {
         assert_eq!(found(&gifts), 0, "or not");
     }
 
-    /// Red when a transfer may be lost or repeated.
     #[test]
     fn rejects_a_transfer_undone_or_done_twice() {
         let mut gifts = fixture::passed_on();

@@ -1,4 +1,4 @@
-//! Hand-made records: good lives that every checker accepts, to be broken one way per test.
+//! Example gift histories that every checker accepts. Each test breaks one of them in one way.
 
 use super::Options;
 use super::history::{Answer, Books, Call, Capture, FinalGift, Gifts, Kind, Message, Outcome, Refund, Request, State};
@@ -79,7 +79,7 @@ fn reserved(id: &str) -> Gifts {
     }
 }
 
-/// One gift that is reserved, sent, accepted and used.
+/// Returns the history of a gift that is reserved, sent, accepted and used.
 pub fn used() -> Gifts {
     let mut gifts = reserved("g");
     gifts.messages.push(message("g", Kind::Gift, LINK, SEND_AT_MS + 5));
@@ -91,7 +91,7 @@ pub fn used() -> Gifts {
     gifts
 }
 
-/// One that is taken back in time.
+/// Returns the history of a gift that is cancelled in time and refunded.
 pub fn cancelled() -> Gifts {
     let mut gifts = reserved("c");
     gifts.calls.push(call("c", 200, Request::Cancel, done(State::Cancelled, 15)));
@@ -101,7 +101,7 @@ pub fn cancelled() -> Gifts {
     gifts
 }
 
-/// One that was accepted and passed on; the new holder uses it.
+/// Returns the history of a gift that is accepted, transferred, and used by the new holder.
 pub fn passed_on() -> Gifts {
     let mut gifts = reserved("p");
     gifts.messages.push(message("p", Kind::Gift, LINK, SEND_AT_MS + 5));

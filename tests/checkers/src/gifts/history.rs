@@ -1,43 +1,41 @@
-//! What was recorded of gifts: what callers asked and were answered, what the providers saw, what is there at the end.
+//! The recorded history of gifts: calls and their responses, the providers' records, and the final states.
 //!
-//! Links and codes are here as digests, never themselves. All times come from one clock.
+//! Links and codes are recorded only as digests. All times come from one clock.
 
 use serde::{Deserialize, Serialize};
 
 use crate::history::Key;
 
-/// State of a gift as the API shows it, and its absence.
+/// The state of a gift as the API shows it, or its absence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum State {
-    /// No such gift.
+    /// The gift does not exist.
     Absent,
     /// Not paid yet.
     PendingPayment,
-    /// Paid; it waits for its moment.
+    /// Paid, and waiting for its send time.
     Reserved,
-    /// It is being sent.
+    /// Being sent.
     Sending,
-    /// It may have been sent.
+    /// The message may or may not have been sent.
     SendUnknown,
     /// The recipient has the link.
     Sent,
-    /// The recipient took it.
+    /// The recipient has accepted the gift.
     Accepted,
-    /// A shop took the code.
+    /// A shop has redeemed the code.
     Used,
-    /// Nobody used it in time.
+    /// Not used before its expiry.
     Expired,
-    /// Taken back before it was sent.
+    /// Cancelled before it was sent.
     Cancelled,
-    /// Not paid, or not sent.
+    /// The payment or the sending failed.
     Failed,
-    /// The money is back.
     Refunded,
 }
 
 impl State {
-    /// Every state there is.
     pub const ALL: [State; 12] = [
         State::Absent,
         State::PendingPayment,
@@ -53,14 +51,14 @@ impl State {
         State::Refunded,
     ];
 
-    /// As the API writes it, with or without the prefix of the protocol's enumeration; `None` for anything else.
+    /// Parses the API's name of a state, with or without the `GIFT_STATE_` prefix.
     #[must_use]
     pub fn from_name(name: &str) -> Option<State> {
         let name = name.strip_prefix("GIFT_STATE_").unwrap_or(name);
         State::ALL.into_iter().find(|state| state.name() == name)
     }
 
-    /// As the API writes it.
+    /// Returns the name that the API uses.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -79,7 +77,8 @@ impl State {
         }
     }
 
-    /// The ways of the diagram in `docs/guides/gift.md`, and the one out of it: a payment that was never begun.
+    /// Returns the states that can directly follow this one. These are the transitions in `docs/guides/gift.md`, plus
+    /// one: a gift whose payment never started becomes absent.
     fn next(self) -> &'static [State] {
         match self {
             State::PendingPayment => &[State::Reserved, State::Cancelled, State::Failed, State::Absent],
@@ -93,13 +92,13 @@ impl State {
         }
     }
 
-    /// Whether a gift that was in this state can be in that one later.
+    /// Returns whether `later` is reachable from this state.
     #[must_use]
     pub fn may_become(self, later: State) -> bool {
         self == later || self.next().iter().any(|next| next.may_become(later))
     }
 
-    /// Whether the recipient was sent the gift and has not lost it.
+    /// Returns whether the gift was sent to the recipient and has not expired.
     #[must_use]
     pub fn is_delivered(self) -> bool {
         matches!(self, State::Sent | State::Accepted | State::Used)
@@ -109,194 +108,174 @@ impl State {
 /// A call about a gift, with all its retries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Call {
-    /// Which caller.
+    /// The id of the caller.
     pub client: u64,
-    /// About which gift.
     pub gift: Key,
-    /// What was asked.
     pub request: Request,
-    /// Before the first byte was sent, microseconds since the Unix epoch.
+    /// The time before the first byte was sent, in microseconds since the Unix epoch.
     pub invoked_us: i64,
-    /// After the answer had been read. Unset when none came.
+    /// The time after the response was read, or `None` if no response came.
     pub returned_us: Option<i64>,
-    /// What came of it.
     pub outcome: Outcome,
 }
 
-/// What callers ask.
+/// A request about a gift.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Request {
-    /// The sender reserves it.
+    /// The sender reserves the gift.
     Reserve {
-        /// Price.
+        /// The price.
         won: u64,
-        /// When it is to be sent.
         send_at_ms: i64,
     },
-    /// The sender changes it.
+    /// The sender changes the gift.
     Edit {
-        /// The new moment, if it is changed.
+        /// The new send time, if it changes.
         send_at_ms: Option<i64>,
     },
-    /// The sender takes it back.
+    /// The sender cancels the gift.
     Cancel,
-    /// The recipient takes it.
+    /// The recipient accepts the gift.
     Accept {
         /// Digest of the link.
         link: u64,
     },
-    /// The recipient passes it on.
+    /// The recipient transfers the gift to another person.
     Transfer {
-        /// Digest of the link that dies by it.
+        /// Digest of the link that the transfer invalidates.
         link: u64,
     },
-    /// A shop takes the code.
+    /// A shop redeems the code.
     Redeem {
         /// Digest of the code.
         code: u64,
-        /// Which shop.
         shop: String,
     },
 }
 
-/// What came of a call.
+/// The outcome of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// It was done.
+    /// The call succeeded.
     Done(Answer),
-    /// A rule refused it: certainly without effect.
+    /// A business rule rejected the call. It had no effect.
     Refused {
         /// The reason's name, such as `TOO_LATE`.
         reason: String,
-        /// The state it named, if it did.
+        /// The gift's state, if the rejection included it.
         state: Option<State>,
     },
-    /// Certainly without effect: refused before it was proposed.
+    /// The call was rejected before it was proposed. It had no effect.
     Failed {
-        /// As the server said it.
+        /// The server's error text.
         reason: String,
     },
-    /// Nobody knows.
-    Unknown {
-        /// What happened.
-        reason: String,
-    },
+    /// The call may or may not have taken effect.
+    Unknown { reason: String },
 }
 
-/// A definite answer.
+/// The response to a successful call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// The gift's state in it.
+    /// The gift's state in the response.
     pub state: State,
-    /// The entry that decided; 0 when it was not told.
+    /// The index of the log entry that decided the call, or 0 if the response has none.
     pub log_index: u64,
-    /// It answers a repeated request, and shows the gift as it is by now.
+    /// Whether the request was a duplicate. If so, `state` is the gift's current state.
     pub replayed: bool,
-    /// Digest of the code that was shown.
+    /// Digest of the code in the response.
     pub code: Option<u64>,
 }
 
-/// What the provider of payments took: one entry per capture.
+/// One capture, as recorded by the payment provider.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capture {
-    /// For which gift: the order.
+    /// The gift, which the provider knows as the order.
     pub gift: Key,
-    /// How much.
     pub won: u64,
 }
 
-/// What the provider of payments gave back: one entry per refund.
+/// One refund, as recorded by the payment provider.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refund {
-    /// For which gift: the order.
+    /// The gift, which the provider knows as the order.
     pub gift: Key,
-    /// How much.
     pub won: u64,
 }
 
-/// What a provider of messages took.
+/// A message that a message provider accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// About which gift.
     pub gift: Key,
-    /// The gift itself, or news.
     pub kind: Kind,
-    /// By which channel.
     pub channel: String,
-    /// Digest of the link in it.
+    /// Digest of the link in the message.
     pub link: Option<u64>,
-    /// The key it was sent with; empty where the provider sees none.
+    /// The idempotency key. Empty if the provider receives none.
     pub key: String,
-    /// It reached the recipient, as far as the provider knows.
+    /// Whether the message reached the recipient, as far as the provider knows.
     pub delivered: bool,
-    /// When it was taken, microseconds since the Unix epoch.
+    /// The time at which the provider accepted it, in microseconds since the Unix epoch.
     pub at_us: i64,
 }
 
-/// What a message is.
+/// The kind of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// The gift.
+    /// The gift itself.
     Gift,
-    /// News about it.
+    /// A notification about the gift.
     News,
 }
 
-/// A gift at the end.
+/// The state of a gift at the end of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FinalGift {
-    /// Which.
     pub gift: Key,
-    /// Its state; [`State::Absent`] when there is none.
+    /// [`State::Absent`] if the gift does not exist.
     pub state: State,
-    /// What the books say was captured for it.
+    /// The captured amount according to the ledger.
     pub captured_won: u64,
-    /// When it was to be sent, after all changes.
+    /// The send time after all changes.
     pub send_at_ms: i64,
-    /// It was passed on.
     pub transferred: bool,
-    /// It has expired, whatever came then.
+    /// Whether the gift expired, even if it was refunded afterwards.
     pub expired: bool,
-    /// It waits for a human.
+    /// Whether the gift needs manual review.
     pub attention: bool,
-    /// Nobody could be reached: the sender passes the link on.
+    /// Whether the recipient was unreachable, so that the sender forwards the link.
     pub by_sender: bool,
-    /// Where it was redeemed.
+    /// The shop that redeemed the gift.
     pub shop: String,
 }
 
-/// What the books say in all, in won.
+/// The totals of the ledger, in won.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Books {
-    /// Captured, ever.
+    /// The sum of all captures. The other fields are its parts.
     pub captured: i64,
-    /// Of that: not sent yet.
+    /// For gifts that are not sent yet.
     pub held: i64,
-    /// Of that: being sent, or on its way back.
+    /// For gifts that are being sent or refunded.
     pub in_transit: i64,
-    /// Of that: the recipients have the gifts.
+    /// For gifts that their recipients have received.
     pub delivered: i64,
-    /// Of that: back.
     pub refunded: i64,
 }
 
 /// Everything recorded about gifts in a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gifts {
-    /// Calls.
     pub calls: Vec<Call>,
-    /// What was captured.
     pub captures: Vec<Capture>,
-    /// What was given back.
     pub refunds: Vec<Refund>,
-    /// What was sent.
     pub messages: Vec<Message>,
-    /// Gifts at the end, at most one entry each.
+    /// The final states, at most one per gift.
     pub at_end: Vec<FinalGift>,
-    /// The books at the end.
+    /// The ledger at the end of the run.
     pub books: Books,
 }
 

@@ -1,5 +1,5 @@
-//! One code and one link per holder: never a second one for a gift that was not passed on, never an earlier holder's that still
-//! counts, never one that two gifts share.
+//! Checks that each holder of a gift gets one link and one code. Only a transfer issues new ones, and it invalidates
+//! the old ones. No two gifts share a link or a code.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "one code and one link per holder";
 
-/// Looks at every link that was sent or taken, and every code that was shown or taken.
+/// Checks every link that was sent or accepted, and every code that was shown or redeemed.
 #[must_use]
 pub fn check(about: &[About<'_>]) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -32,12 +32,12 @@ pub fn check(about: &[About<'_>]) -> Vec<Violation> {
     violations
 }
 
-/// Links in messages about a gift.
+/// Returns the links in the messages about a gift.
 fn links(gift: &About<'_>) -> BTreeSet<u64> {
     gift.messages.iter().filter_map(|message| message.link).collect()
 }
 
-/// Codes that holders were shown, with the entry that decided it.
+/// Returns the codes that holders were shown, as (log index, code).
 fn shown<'a>(gift: &'a About<'_>) -> impl Iterator<Item = (u64, u64)> + 'a {
     gift.calls.iter().filter_map(|call| match &call.outcome {
         Outcome::Done(answer) => Some((answer.log_index, answer.code?)),
@@ -64,7 +64,7 @@ fn numbers(gift: &About<'_>, links: &BTreeSet<u64>, codes: &BTreeSet<u64>, wrong
     }
 }
 
-/// From the entry on that passed it on, the old link and the old code are dead.
+/// Checks that the old link and the old code are not accepted after the entry that transferred the gift.
 fn earlier_holder(gift: &About<'_>, wrong: &mut Vec<String>) {
     let passed_on = gift.calls.iter().find_map(|call| match (&call.request, &call.outcome) {
         (Request::Transfer { link }, Outcome::Done(answer)) if answer.log_index > 0 => Some((*link, answer.log_index)),
@@ -99,7 +99,6 @@ mod tests {
         check(&About::all(gifts)).len()
     }
 
-    /// Red when a second draw for the same holder passes.
     #[test]
     fn rejects_two_links_or_codes_for_one_holder() {
         let mut gifts = fixture::used();
@@ -113,7 +112,7 @@ mod tests {
         assert_eq!(found(&gifts), 1);
     }
 
-    /// Red when a transfer leaves the old link or code alive.
+    /// Fails if the old link or code may stay valid after a transfer.
     #[test]
     fn rejects_an_earlier_holders_link_and_code() {
         let mut gifts = fixture::passed_on();
@@ -124,7 +123,6 @@ mod tests {
         assert_eq!(found(&gifts), 1);
     }
 
-    /// Red when codes of two gifts may meet.
     #[test]
     fn rejects_a_code_that_two_gifts_have() {
         let mut gifts = fixture::used();

@@ -1,4 +1,5 @@
-//! No gift is lost: whoever was told that it is reserved finds it at the end, and it has come to an end or a human was told.
+//! Checks that no gift is lost: every acknowledged reservation still exists at the end of the run, and has been sent,
+//! refunded or flagged for manual review, unless it is not due yet or failed without a payment.
 
 use super::history::{Outcome, State};
 use super::{About, Options};
@@ -6,7 +7,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "no gift lost";
 
-/// Looks where each gift is at the end.
+/// Checks the final state of each gift.
 #[must_use]
 pub fn check(about: &[About<'_>], options: &Options) -> Vec<Violation> {
     about.iter().filter_map(|gift| Some(gift.broken(PROMISE, wrong(gift, options)?))).collect()
@@ -22,7 +23,7 @@ fn wrong(gift: &About<'_>, options: &Options) -> Option<String> {
     };
     let waits = end.send_at_ms > options.end_ms;
     match end.state {
-        // A payment that was never begun: as if nobody had reserved it, taken back meanwhile or not.
+        // A reservation whose payment never started disappears, whether or not it was cancelled.
         State::Absent => seen
             .filter(|state| *state != State::PendingPayment)
             .map(|state| format!("{} was answered, and it is absent at the end", state.name()))
@@ -45,7 +46,7 @@ mod tests {
         check(&About::all(gifts), &options()).len()
     }
 
-    /// Red when absence is taken for a withdrawn reservation.
+    /// Fails if a missing gift is always treated as an unpaid reservation.
     #[test]
     fn rejects_a_gift_that_is_gone() {
         let mut gifts = fixture::used();
@@ -55,7 +56,6 @@ mod tests {
         assert_eq!(found(&gifts), 1);
     }
 
-    /// Red when a gift may stand still.
     #[test]
     fn rejects_a_gift_that_is_stuck() {
         for state in [State::PendingPayment, State::Sending, State::SendUnknown, State::Cancelled, State::Expired] {
@@ -68,7 +68,7 @@ mod tests {
         }
     }
 
-    /// Red when a gift whose moment has passed may still wait.
+    /// Fails if a gift may stay RESERVED after its send time.
     #[test]
     fn rejects_a_gift_that_was_forgotten() {
         let mut gifts = fixture::used();
@@ -79,7 +79,7 @@ mod tests {
         assert_eq!(found(&gifts), 0);
     }
 
-    /// Red when money that was taken for a failed gift may stay.
+    /// Fails if a failed gift that was paid may stay without a refund.
     #[test]
     fn rejects_a_failed_gift_that_was_paid() {
         let mut gifts = fixture::used();

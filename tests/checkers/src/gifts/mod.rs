@@ -1,12 +1,12 @@
-//! Gifts: what is promised beyond triggers, from the point of view of callers and of the providers outside.
+//! Checkers for gifts, from the point of view of callers and external providers.
 //!
-//! | file | promise |
+//! | module | promise |
 //! |---|---|
-//! | [`lost`] | no gift is lost: each ends, or a human was told |
-//! | [`answers`] | what was answered stays true: in time is never sent, used is used once |
-//! | [`issued`] | one code and one link per holder |
-//! | [`sent`] | never sent twice, never early, never both sent and given back |
-//! | [`money`] | the books are the provider's |
+//! | [`lost`] | no gift is lost: each one finishes or is flagged for manual review |
+//! | [`answers`] | responses stay true: states only move forward, and a code is redeemed once |
+//! | [`issued`] | each holder gets one code and one link |
+//! | [`sent`] | a gift is never sent twice or early, and a sent gift is refunded only after it expires |
+//! | [`money`] | the ledger agrees with the payment provider |
 
 pub mod answers;
 pub mod history;
@@ -27,12 +27,12 @@ use history::{Call, FinalGift, Gifts, Message};
 /// Every promise about gifts, in the order of their checkers.
 pub const PROMISES: [&str; 5] = [lost::PROMISE, answers::PROMISE, issued::PROMISE, sent::PROMISE, money::PROMISE];
 
-/// What a run allows.
+/// The tolerances of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Replicated time at the end, in milliseconds: what is to be sent later may still wait.
+    /// Replicated time at the end of the run, in milliseconds. Gifts with a later send time may still be waiting.
     pub end_ms: i64,
-    /// How far the clock of whoever recorded messages may be behind that of the cluster, in microseconds.
+    /// The time by which the clock that recorded the messages may lag the cluster's clock, in microseconds.
     pub clock_error_us: i64,
 }
 
@@ -48,25 +48,24 @@ pub fn check(gifts: &Gifts, options: &Options) -> Vec<Violation> {
     violations
 }
 
-/// Everything about one gift.
+/// All records about one gift.
 #[derive(Debug)]
 pub struct About<'a> {
-    /// Which.
     pub gift: &'a Key,
-    /// Calls, in the order of the record.
+    /// Calls, in recorded order.
     pub calls: Vec<&'a Call>,
     /// Captures, in won.
     pub captures: Vec<u64>,
     /// Refunds, in won.
     pub refunds: Vec<u64>,
-    /// Messages, in the order of the record.
+    /// Messages, in recorded order.
     pub messages: Vec<&'a Message>,
-    /// At the end; `None` when it was not read.
+    /// The final state, or `None` if it was not read.
     pub at_end: Option<&'a FinalGift>,
 }
 
 impl<'a> About<'a> {
-    /// Everything, by gift, in the order of their keys.
+    /// Groups the records by gift, in key order.
     #[must_use]
     pub fn all(gifts: &'a Gifts) -> Vec<About<'a>> {
         let mut all: BTreeMap<&'a Key, About<'a>> = BTreeMap::new();
@@ -115,7 +114,7 @@ mod tests {
         }
     }
 
-    /// Red when a record loses a field on its way through a file.
+    /// Fails if a field is lost in the round trip through JSON.
     #[test]
     fn a_record_survives_its_file() {
         let gifts = fixture::used();

@@ -1,4 +1,5 @@
-//! The books are the provider's: taken once, given back once, and every account is the sum over its gifts.
+//! Checks that the ledger agrees with the payment provider: each gift is captured once and refunded at most once, and
+//! every account is the sum over its gifts.
 
 use super::About;
 use super::history::{Books, State};
@@ -7,7 +8,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "the books are the provider's";
 
-/// Compares the provider's captures and refunds with each gift, and the books with all of them.
+/// Compares the provider's captures and refunds with each gift, and the ledger with the sums over all gifts.
 #[must_use]
 pub fn check(about: &[About<'_>], books: Books) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -38,7 +39,7 @@ fn wrong(gift: &About<'_>) -> Vec<String> {
         }
         return wrong;
     };
-    // What a human was told of is not settled yet.
+    // A gift that needs manual review is not settled yet.
     if end.attention {
         return wrong;
     }
@@ -82,7 +83,7 @@ mod tests {
         check(&About::all(gifts), gifts.books).len()
     }
 
-    /// Red when sums are compared and not captures.
+    /// Fails if only sums are compared, and not the individual captures.
     #[test]
     fn rejects_a_payment_taken_twice() {
         let mut gifts = fixture::used();
@@ -91,7 +92,7 @@ mod tests {
         assert_eq!(found(&gifts), 3, "twice, not what the books say, and given back");
     }
 
-    /// Red when money that was taken for a gift that is not there is passed over.
+    /// Fails if a capture for a gift that does not exist is ignored.
     #[test]
     fn rejects_money_for_a_gift_that_is_not_there() {
         let mut gifts = fixture::used();
@@ -103,7 +104,7 @@ mod tests {
         assert_eq!(found(&gifts), 1);
     }
 
-    /// Red when what the books call back is believed.
+    /// Fails if the checker trusts the refunds in the ledger.
     #[test]
     fn rejects_a_refund_that_was_not_made() {
         let mut gifts = fixture::cancelled();
@@ -113,7 +114,7 @@ mod tests {
         assert_eq!(found(&gifts), 2);
     }
 
-    /// Red when an account is not compared.
+    /// Fails if any account is not compared.
     #[test]
     fn rejects_books_that_are_not_the_sum() {
         let accounts: [fn(&mut Books) -> &mut i64; 5] = [

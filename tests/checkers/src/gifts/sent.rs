@@ -1,4 +1,5 @@
-//! Never sent twice, never early, and never both sent and given back; and what is called sent was sent.
+//! Checks that a gift is never sent twice, never sent early, and never both sent and refunded (unless it expired). Also
+//! checks that a gift whose state is SENT or later was really sent.
 
 use super::history::{Kind, Message, Outcome, Request, State};
 use super::{About, Options};
@@ -6,7 +7,7 @@ use crate::verdict::Violation;
 
 pub(crate) const PROMISE: &str = "sent once, at its moment, or not at all";
 
-/// Compares what providers of messages took with what became of each gift.
+/// Compares the messages that providers accepted with the final state of each gift.
 #[must_use]
 pub fn check(about: &[About<'_>], options: &Options) -> Vec<Violation> {
     let mut violations = Vec::new();
@@ -41,7 +42,7 @@ fn one(gift: &About<'_>, options: &Options, wrong: &mut Vec<String>) {
     if end.state.is_delivered() && !has_arrived && !end.by_sender {
         wrong.push(format!("it is {}, and no provider has taken it", end.state.name()));
     }
-    // What has expired was sent, and is given back too.
+    // An expired gift is both sent and refunded.
     let given_back = end.state == State::Refunded && !end.expired;
     let not_sent =
         given_back || matches!(end.state, State::Absent | State::Reserved | State::Cancelled | State::Failed);
@@ -60,18 +61,18 @@ mod tests {
         check(&About::all(gifts), &options()).len()
     }
 
-    /// Red when the same link counts as the same message.
+    /// Fails if two messages with the same link count as one.
     #[test]
     fn rejects_a_gift_sent_twice() {
         let mut gifts = fixture::used();
         gifts.messages.push(message("g", Kind::Gift, LINK, SEND_AT_MS + 9));
         assert_eq!(found(&gifts), 1);
-        // A channel that took it and could not reach anybody makes way for the next.
+        // If a channel accepts the message but cannot deliver it, the next channel may send it.
         gifts.messages[0].delivered = false;
         assert_eq!(found(&gifts), 0);
     }
 
-    /// Red when a message is not compared with the answer to the cancellation.
+    /// Fails if messages are not compared with the response to the cancellation.
     #[test]
     fn rejects_a_gift_that_was_taken_back_and_sent() {
         let mut gifts = fixture::cancelled();
@@ -90,7 +91,7 @@ mod tests {
         assert!(check(&About::all(&gifts), &Options { clock_error_us, ..options() }).is_empty());
     }
 
-    /// Red when the state is believed.
+    /// Fails if the checker trusts the gift's state.
     #[test]
     fn rejects_sent_that_was_not_and_failed_that_was() {
         let mut gifts = fixture::used();
@@ -103,7 +104,7 @@ mod tests {
         assert_eq!(found(&gifts), 1);
     }
 
-    /// Red when money may go back for a gift that somebody has.
+    /// Fails if a gift that the recipient still holds may be refunded.
     #[test]
     fn rejects_what_was_given_back_and_sent_unless_it_expired() {
         let mut gifts = fixture::used();

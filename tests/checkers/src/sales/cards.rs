@@ -34,11 +34,11 @@ pub struct CardCall {
 /// A change of a gift card's balance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CardAction {
-    /// A shop spends so many won.
+    /// A shop spends this amount, in won.
     Use(u64),
     /// A shop undoes a use.
     Return,
-    /// An operator refunds so many won.
+    /// An operator refunds this amount, in won.
     Refund(u64),
 }
 
@@ -204,7 +204,7 @@ mod tests {
     use super::CardOutcome::{Accepted, Rejected, Unknown};
     use super::*;
 
-    /// A card of 1,000 won of which 300 are spent and 100 refunded, after these further calls.
+    /// Returns a card of 1,000 won, of which 300 are spent and 100 refunded, and its calls followed by `more`.
     fn history(more: &[(&str, CardAction, CardOutcome)]) -> (Snapshot, Seen) {
         let card = Voucher {
             value_won: 1_000,

@@ -1,4 +1,4 @@
-//! What is known about a sale: its state at a moment, and what callers and providers saw.
+//! The recorded history of a sale: snapshots of its state, and the observations of callers and providers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,25 +6,25 @@ use proto::sale::v1::{self, OrderState, VoucherState};
 
 use super::cards::CardCall;
 
-/// A sale and all its orders, at one moment.
+/// A sale and all its orders at one point in time.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot {
-    /// With its items and its line.
+    /// The sale, with its items and its line (waiting room).
     pub sale: v1::Sale,
-    /// All of them.
     pub orders: Vec<v1::Order>,
 }
 
-/// What was seen from outside during a run.
+/// The observations of callers, executors and providers during a run.
 #[derive(Clone, Debug, Default)]
 pub struct Seen {
     /// Orders that were acknowledged.
     pub placed: BTreeSet<String>,
-    /// Those that were shown as COMPLETED.
+    /// Orders that were shown as COMPLETED.
     pub completed: BTreeSet<String>,
-    /// The positions of each place, in the order in which they were seen.
+    /// The positions of each place (queue entry) in the line, in the order in which they were observed.
     pub positions: BTreeMap<String, Vec<u32>>,
-    /// Won that left a payer and did not come back, as provider and wallets say. A payer is a payment's id, or the user of a wallet.
+    /// The amount that each payer paid minus refunds, in won, according to the provider and the wallets. The key is a
+    /// payment's id, or the user of a wallet.
     pub kept: BTreeMap<String, i64>,
     /// Orders that were to be paid from a wallet.
     pub from_wallet: BTreeSet<String>,
@@ -43,7 +43,7 @@ pub struct Seen {
 }
 
 impl Seen {
-    /// A caller was shown this order.
+    /// Records that a caller was shown this order.
     pub fn order(&mut self, order: &v1::Order) {
         self.placed.insert(order.id.clone());
         if order.state() == OrderState::Completed {
@@ -58,7 +58,7 @@ impl Seen {
         }
     }
 
-    /// A place was shown at this position.
+    /// Records that a place in the line was shown at this position.
     pub fn position(&mut self, place: &str, position: u32) {
         let seen = self.positions.entry(place.to_owned()).or_default();
         if seen.last() != Some(&position) {

@@ -1,4 +1,4 @@
-//! What is promised about sales. Some promises hold after every entry, the others when everything has come to rest.
+//! Checkers for sales. Some promises hold after every log entry, the others only after the run has settled.
 
 mod cards;
 mod history;
@@ -17,19 +17,19 @@ use crate::history::Key;
 use crate::verdict::Violation;
 use history::{is_used, live_units, millis};
 
-/// Orders have no more than the stock, a user no more than the limit, and the counters agree with the orders.
+/// Orders do not exceed the stock, no user exceeds the limit, and the counters agree with the orders.
 pub const STOCK: &str = "nothing is oversold";
-/// No two live orders have one seat, also in different price classes of a show.
+/// No two live orders have the same seat, even in different price classes of a show.
 pub const SEAT: &str = "one owner per seat";
-/// Active places and offers are within `active_max`. For runs that do not lower it.
+/// Admitted users and open offers do not exceed `active_max`. Applies only to runs that do not lower it.
 pub const ADMITTED: &str = "no more users get in than allowed";
-/// Until it is 0: a user who misses the turn gets a new one.
+/// A position in the line never grows, except from 0: a user who misses their turn gets a new position.
 pub const POSITION: &str = "no position grows";
-/// One that was shown as COMPLETED keeps its vouchers, and failures, cancellations and refunds are not undone.
+/// An order that was shown as COMPLETED keeps its vouchers. Failures, cancellations and refunds are not undone.
 pub const KEPT: &str = "no acknowledged order is lost";
-/// Each payer is short of the price of what was issued, less its refunds.
+/// Each payer has paid exactly the price of the issued vouchers, minus refunds.
 pub const MONEY: &str = "money is kept for vouchers only";
-/// No order is pending, no refund is owed and nobody is in the line, unless an operator is told.
+/// The line is empty, and no order is pending or waits for a refund, unless it is flagged for manual review.
 pub const SETTLED: &str = "nothing of a sale is stuck";
 /// For every gift card, spent + refunded + forfeited + balance = face value.
 pub const CARD: &str = "every gift card adds up";
@@ -42,13 +42,13 @@ pub const LEDGER: &str = "the ledger of sales reconciles";
 
 type Found = Vec<(&'static str, String)>;
 
-/// Checks what holds after every entry.
+/// Checks the promises that hold after every entry.
 #[must_use]
 pub fn check_moment(now: &Snapshot) -> Vec<Violation> {
     violations(now, [stock(now), seats(now), admitted(now)].concat())
 }
 
-/// Checks that too, and what callers and providers saw. Nothing may be under way at a provider.
+/// Runs [`check_moment`], and checks the observations of callers and providers. No provider request may be in flight.
 #[must_use]
 pub fn check(end: &Snapshot, seen: &Seen) -> Vec<Violation> {
     [check_moment(end), violations(end, [positions(seen), kept(end, seen), money(end, seen)].concat())].concat()
@@ -94,7 +94,7 @@ pub fn check_ledger(ledger: &Balance, sales: &[&Seen], in_wallets_won: i64) -> O
     })
 }
 
-/// Checks a sale whose users have left long enough ago.
+/// Checks that a sale has settled. Call it long enough after the last user has left.
 #[must_use]
 pub fn check_settled(end: &Snapshot) -> Vec<Violation> {
     let open = end.orders.iter().filter(|order| {
@@ -234,7 +234,8 @@ fn money(end: &Snapshot, seen: &Seen) -> Found {
         }
         excused.extend(order.attention.then_some(payer));
     }
-    // An operator is told of money that is still owed. Nothing excuses a voucher that was not paid for.
+    // Money that is still owed to a payer is excused if the order needs manual review. An unpaid voucher is never
+    // excused.
     differences.retain(|payer, won| *won < 0 || (*won > 0 && !excused.contains(&payer)));
     differences
         .iter()

@@ -2,7 +2,7 @@ use proto::sale::v1::{Line, OrderEvent, Results, Sale, SeatBlock, Voucher, Vouch
 
 use super::*;
 
-/// Two users have paid for a seat each.
+/// Returns a valid sale in which two users have each paid for one seat.
 fn sound() -> (Snapshot, Seen) {
     let order = |name: &str| Order {
         id: name.into(),
