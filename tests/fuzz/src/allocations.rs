@@ -6,11 +6,11 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 thread_local! {
-    /// Not lazy and with nothing to drop, so that the allocator may use it at any time.
+    /// Has a constant initializer and no destructor, so the allocator can use it at any time.
     static BYTES: Cell<usize> = const { Cell::new(0) };
 }
 
-/// The system's allocator, counted: `#[global_allocator] static COUNTED: Counted = Counted;`.
+/// The system allocator with a byte counter. Install it with `#[global_allocator] static COUNTED: Counted = Counted;`.
 #[derive(Clone, Copy, Debug)]
 pub struct Counted;
 
@@ -18,7 +18,7 @@ fn count(bytes: usize) {
     BYTES.with(|counted| counted.set(counted.get().saturating_add(bytes)));
 }
 
-// SAFETY: every call goes to the system's allocator as it came; counting neither allocates nor touches the memory.
+// SAFETY: every call is forwarded unchanged to the system allocator. Counting neither allocates nor touches the memory.
 unsafe impl GlobalAlloc for Counted {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         count(layout.size());
@@ -44,14 +44,14 @@ unsafe impl GlobalAlloc for Counted {
     }
 }
 
-/// What `work` returns, and how many bytes this thread allocated meanwhile, whether it gave them back or not.
+/// Runs `work`, and returns its result and the bytes that this thread allocated meanwhile, including freed ones.
 pub fn during<T>(work: impl FnOnce() -> T) -> (T, usize) {
     let before = BYTES.get();
     let result = work();
     (result, BYTES.get().saturating_sub(before))
 }
 
-/// Whether [`Counted`] is the allocator of this program.
+/// Returns whether [`Counted`] is this program's global allocator.
 pub fn are_counted() -> bool {
     during(|| drop(std::hint::black_box(Box::new(1u64)))).1 > 0
 }

@@ -1,12 +1,18 @@
-//! Fuzzing of whatever is read from a disk, a network or a person.
+//! Shared code for fuzzing everything that is read from a disk, a network or a user.
 //!
-//! A [`Target`] takes any bytes and panics when a promise about them is broken: that they are read or refused, that what was read is
-//! written and read again as the same. Targets stand beside the code they are about, in a module `fuzzing` of its crate, because much of
-//! it is that crate's own; this crate knows none of them. It has what they share: inputs that are kept ([`corpus`]), changes that get past
-//! the first decoder ([`mutate`]), a count of what is allocated ([`allocations`]).
+//! A [`Target`] takes arbitrary bytes and panics if a property is violated. For example, every input must be either
+//! decoded or rejected, and a decoded value must survive a round trip. The targets are in the `fuzzing` module of the
+//! crate that they test, because they use its private items. This crate depends on none of them.
 //!
-//! [`sweep`] is a short run that is the same every time, for the tests of each crate. `./dev fuzz` runs the same targets with libFuzzer,
-//! which is guided by the code an input reaches (`libfuzzer/`).
+//! [`sweep`] is a short, deterministic run for each crate's tests. `./dev fuzz` runs the same targets with libFuzzer,
+//! which is guided by coverage (see `libfuzzer/`).
+//!
+//! | module | purpose |
+//! |---|---|
+//! | [`corpus`] | the stored inputs of each target |
+//! | [`mutate`] | structure-aware mutations, which get past the first decoder |
+//! | [`allocations`] | an allocator that counts bytes, to limit what an input can make a decoder allocate |
+//! | `random` | a seeded random number generator |
 
 pub mod allocations;
 pub mod corpus;
@@ -17,17 +23,17 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 pub use random::Random;
 
-/// What a decoder may allocate, however small its input, in bytes.
+/// The number of bytes that a decoder may allocate for any input, however small.
 const ALLOCATED_MIN: usize = 256 << 10;
 
-/// What it may allocate for each byte of its input. An empty message of two bytes may be a struct of a few hundred, in a list that grows
-/// by doubling.
+/// The additional bytes that a decoder may allocate per byte of input. An empty message of two bytes may become a
+/// struct of a few hundred, in a vector that grows by doubling.
 const ALLOCATED_PER_BYTE: usize = 1_024;
 
-/// Something that any bytes can be given to.
+/// A fuzz target: a function that accepts arbitrary bytes, and its limits.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// Its name, which is that of its file in `corpus/`.
+    /// The target's name, which is also the name of its file in `corpus/`.
     pub name: &'static str,
     run: fn(&[u8]) -> bool,
     rounds: u64,
@@ -36,31 +42,31 @@ pub struct Target {
 }
 
 impl Target {
-    /// A target. `run` panics when a promise is broken, and tells whether it understood the bytes.
+    /// Creates a target. `run` panics if a property is violated, and returns whether it accepted the input as valid.
     pub const fn new(name: &'static str, run: fn(&[u8]) -> bool) -> Target {
         Target { name, run, rounds: 20_000, understood_percent: 5, allocated_min: ALLOCATED_MIN }
     }
 
-    /// A sweep makes so many inputs; 20,000 unless said.
+    /// Sets the number of inputs that a sweep generates. The default is 20,000.
     pub const fn rounds(self, rounds: u64) -> Target {
         Target { rounds, ..self }
     }
 
-    /// A sweep in which fewer are understood is vacuous: it shows only that rubbish is refused. 5 % unless said.
+    /// Sets the share of generated inputs that the target must accept. The default is 5 %. A sweep below it fails as
+    /// vacuous, because it shows only that invalid input is rejected.
     pub const fn understood(self, percent: u64) -> Target {
         Target { understood_percent: percent, ..self }
     }
 
-    /// Allocates so much whatever it is given; 256 KiB unless said.
+    /// Sets the number of bytes that the target may allocate for any input. The default is 256 KiB.
     pub const fn allocates(self, bytes: usize) -> Target {
         Target { allocated_min: bytes, ..self }
     }
 
-    /// Gives it some bytes. Returns whether it understood them.
+    /// Runs the target on one input, and returns whether it accepted the input as valid.
     ///
-    /// # Panics
-    ///
-    /// If a promise is broken, or more is allocated than the input justifies, where that is counted.
+    /// Panics if a property is violated. With the counting allocator, also panics if the target allocates more than the
+    /// input's length allows.
     pub fn check(&self, input: &[u8]) -> bool {
         let (understood, allocated) = allocations::during(|| (self.run)(input));
         let allowed = self.allocated_min + ALLOCATED_PER_BYTE * input.len();
@@ -73,13 +79,12 @@ impl Target {
     }
 }
 
-/// Gives a target everything that is kept for it, `valid` inputs, and inputs made of both by a fixed seed; the same ones every time.
+/// Runs a target on its corpus, on the `valid` inputs, and on mutations of both. The seeds are fixed, so every sweep
+/// uses the same inputs.
 ///
-/// With `CORPUS=write` the valid inputs are added to those kept, for libFuzzer to begin with.
+/// With `CORPUS=write`, the valid inputs are added to the corpus as seeds for libFuzzer.
 ///
-/// # Panics
-///
-/// If the target does, with the input; if a valid input is not understood; if too few of those made are.
+/// Panics if the target panics (after printing the input), rejects a valid input, or accepts too few of the mutations.
 pub fn sweep(target: &Target, valid: &[Vec<u8>]) {
     assert!(allocations::are_counted(), "the test binary has no counting allocator");
     let mut kept = corpus::read(target.name);
@@ -112,7 +117,7 @@ pub fn sweep(target: &Target, valid: &[Vec<u8>]) {
     assert!(understood >= least, "{}: {understood} inputs were understood, fewer than {least}: vacuous", target.name);
 }
 
-/// Gives it an input; a panic is told with the input, as a line for its file in `corpus/`.
+/// Runs the target on one input. If it panics, prints the input as a line for its file in `corpus/`.
 fn tell(target: &Target, what: &str, input: &[u8]) -> bool {
     match catch_unwind(AssertUnwindSafe(|| target.check(input))) {
         Ok(understood) => understood,
@@ -161,7 +166,8 @@ mod tests {
         sweep(&Target::new("test", |input| input == VALID).understood(50), &[VALID.to_vec()]);
     }
 
-    /// Red when fewer of the changes keep the structure: then targets see little but the first refusal.
+    /// Fails if too few mutations keep the message structure. Targets would then reject most inputs in their first
+    /// decoder.
     #[test]
     fn half_of_what_is_made_of_a_message_is_a_message() {
         let made = (0..1_000).map(|round| mutate::mutate(&mut Random::new(round), VALID, VALID));

@@ -1,4 +1,5 @@
-//! Brings kept inputs to libFuzzer, which wants a file for each, and back: `bosingak-fuzz unpack|pack TARGET DIR`.
+//! Converts a target's corpus to and from libFuzzer's format, a directory with one file per input: `bosingak-fuzz
+//! unpack|pack TARGET DIR`.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -25,7 +26,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Writes a file for each input that is kept.
+/// Writes each input of the corpus to its own file in `dir`.
 fn unpack(target: &str, dir: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(dir)?;
     for (number, input) in corpus::read(target).iter().enumerate() {
@@ -34,7 +35,7 @@ fn unpack(target: &str, dir: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Adds every file to the inputs that are kept.
+/// Adds every file in `dir` to the corpus.
 fn pack(target: &str, dir: &Path) -> std::io::Result<()> {
     let mut inputs = corpus::read(target);
     for entry in std::fs::read_dir(dir)? {

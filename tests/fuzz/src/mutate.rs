@@ -1,4 +1,5 @@
-//! Changes an input so that it stays much of what it was: bytes, fields of messages however deep, numbers and words of text.
+//! Mutations that keep most of an input's structure. They change bytes, protobuf fields (including nested ones), or the
+//! numbers and words of a text.
 
 mod bytes;
 mod message;
@@ -8,10 +9,10 @@ pub use message::is_message;
 
 use crate::Random;
 
-/// Longest input that is made.
+/// The maximum length of a generated input.
 const BYTES_MAX: usize = 64 << 10;
 
-/// Numbers at which something ends.
+/// Boundary values.
 const NUMBERS: [u64; 24] = [
     0,
     1,
@@ -39,11 +40,11 @@ const NUMBERS: [u64; 24] = [
     u64::MAX,
 ];
 
-/// An input made of two, by one to four changes.
+/// Applies one to four mutations to `input`. Some of them copy parts of `other`.
 pub fn mutate(random: &mut Random, input: &[u8], other: &[u8]) -> Vec<u8> {
     let mut made = input.to_vec();
     for _ in 0..=random.below(4) {
-        // A change that does not fit what is there leaves it to the bytes.
+        // If the chosen kind of mutation does not apply to this input, mutate its bytes instead.
         let changed = match random.below(8) {
             0..4 => message::change(random, &made, other, 0),
             4..6 => text::change(random, &made, other),
@@ -55,7 +56,7 @@ pub fn mutate(random: &mut Random, input: &[u8], other: &[u8]) -> Vec<u8> {
     made
 }
 
-/// A number near `now`, or one at which something ends.
+/// Returns a number near `now`, a random number or a boundary value.
 fn number(random: &mut Random, now: u64) -> u64 {
     match random.below(4) {
         0 => now.wrapping_add(1 + random.below(3) as u64),
@@ -65,10 +66,10 @@ fn number(random: &mut Random, now: u64) -> u64 {
     }
 }
 
-/// Inputs that are nothing but nested: whoever follows them by calling itself runs out of stack.
+/// Returns deeply nested inputs, which overflow the stack of a recursive parser that has no depth limit.
 pub fn nested() -> Vec<Vec<u8>> {
     let mut made: Vec<Vec<u8>> = [1, 2, 3, 10].map(|field| message::nested(field, 2_000)).into();
-    // Groups need no length, so that each level takes one byte.
+    // Protobuf groups have no length prefix, so each level takes one byte.
     made.push(vec![0x0b; 50_000]);
     for open in ["[", "{\"a\":", "a={a=", "(", "[[a]]\n"] {
         made.push(open.repeat(20_000).into_bytes());

@@ -1,16 +1,15 @@
-//! splitmix64: a failure is one number away from being seen again.
+//! A splitmix64 generator. The seed is enough to reproduce a failure.
 
-/// A sequence of numbers that is the same with every release.
+/// A random number generator whose sequence is the same in every release.
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
 impl Random {
-    /// The sequence that begins with `seed`.
     pub fn new(seed: u64) -> Random {
         Random(seed.wrapping_mul(0xd134_2543_de82_ef95))
     }
 
-    /// The next number.
+    /// Returns the next number.
     pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.0;
@@ -19,21 +18,13 @@ impl Random {
         bits ^ bits >> 31
     }
 
-    /// The next number below `end`.
-    ///
-    /// # Panics
-    ///
-    /// If there is none.
+    /// Returns a number in `0..end`. Panics if `end` is 0.
     pub fn below(&mut self, end: usize) -> usize {
         assert!(end > 0, "no number is below 0");
         (self.draw() % end as u64) as usize
     }
 
-    /// One of some.
-    ///
-    /// # Panics
-    ///
-    /// If there are none.
+    /// Returns a random element. Panics if the slice is empty.
     pub fn pick<T: Copy>(&mut self, of: &[T]) -> T {
         of[self.below(of.len())]
     }

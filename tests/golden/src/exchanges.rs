@@ -1,18 +1,23 @@
-//! Kept exchanges: what a released build was asked, and what it answered. Programs were written against that.
+//! Recorded requests and responses of a released build. Users' programs depend on these responses.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-/// A file of exchanges, played again one by one: `> ` begins a request, `< ` the answer in JSON below it; other lines are for readers.
+/// A file of recorded exchanges, which a test replays one by one.
 ///
-/// Fields may be added to answers. Nothing may be missing, or say something else. `GOLDEN=write` writes the answers that are missing, and
-/// changes none that are there. Where the release was wrong, a line that begins with `! ` has the right answer below the kept one.
+/// A line that starts with `> ` is a request. The line below it starts with `< ` and holds the response as JSON. If the
+/// release's response was wrong, a further line that starts with `! ` holds the correct one. All other lines are
+/// comments.
+///
+/// A response may gain fields, but no recorded field may be missing or have a different value. `GOLDEN=write` records
+/// missing responses and never changes existing ones.
 #[derive(Debug)]
 pub struct Exchanges {
     path: PathBuf,
-    /// Fields whose value is another one in every run, or a sentence for people: they are there, and of the same kind.
+    /// Fields whose value differs in every run, or is a message for people. They must be present with the same JSON
+    /// type.
     any: Vec<&'static str>,
     lines: Vec<String>,
     at: usize,
@@ -21,11 +26,7 @@ pub struct Exchanges {
 }
 
 impl Exchanges {
-    /// Those of a file; of fields called as in `any` the value does not count.
-    ///
-    /// # Panics
-    ///
-    /// If it cannot be read.
+    /// Reads a file of exchanges, and panics if that fails. The values of the fields named in `any` are not compared.
     pub fn of(path: impl AsRef<Path>, any: &[&'static str]) -> Exchanges {
         let path = path.as_ref().to_owned();
         let text = fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -33,18 +34,16 @@ impl Exchanges {
         Exchanges { path, any: any.to_vec(), lines, at: 0, wrong: Vec::new(), written: false }
     }
 
-    /// The next request; its answer goes to [`answered`](Self::answered).
+    /// Returns the next request. Pass its response to [`answered`](Self::answered).
     pub fn next_request(&mut self) -> Option<String> {
         let at = self.lines[self.at..].iter().position(|line| line.starts_with("> "))?;
         self.at += at + 1;
         Some(self.lines[self.at - 1][2..].to_owned())
     }
 
-    /// What the request is answered today.
+    /// Compares the current build's response with the recorded one. [`done`](Self::done) reports the differences.
     ///
-    /// # Panics
-    ///
-    /// If no answer is kept, and none is to be written.
+    /// Panics if no response is recorded and `GOLDEN=write` is not set.
     pub fn answered(&mut self, today: &Value) {
         let request = self.lines[self.at - 1].clone();
         match self.lines.get(self.at).and_then(|line| line.strip_prefix("< ")) {
@@ -63,11 +62,8 @@ impl Exchanges {
         }
     }
 
-    /// All requests were answered.
-    ///
-    /// # Panics
-    ///
-    /// If an answer is less than the kept one, or another: it says what.
+    /// Saves newly recorded responses, and panics with the list of differences if there are any. Call it after the last
+    /// request.
     pub fn done(self) {
         if self.written {
             fs::write(&self.path, self.lines.join("\n") + "\n").expect("a kept file can be written");
@@ -77,7 +73,7 @@ impl Exchanges {
     }
 }
 
-/// What is missing or otherwise, by the path of the field.
+/// Lists the recorded fields that are missing or different in `today`, each with its path.
 fn differences(any: &[&str], path: &str, kept: &Value, today: &Value) -> Vec<String> {
     let name = path.rsplit('.').next().unwrap_or_default();
     match (kept, today) {

@@ -1,8 +1,14 @@
-//! Kept bytes: what a crate stores or sends, written to a file once and compared ever after.
+//! Golden files: the bytes that a crate stores or sends, recorded once and compared in every later test run.
 //!
-//! `tests/golden/NAME.1.hex` of the crate holds the bytes of format 1. A new format gets a file of its own, `NAME.2.hex`, and a case that
-//! decodes to what it means; the case of the old one keeps the old bytes and then only decodes. `GOLDEN=write cargo test … golden` writes
-//! the files that are missing. One that is there is never written again: a test that is red over it found a change of format.
+//! [`Golden`] compares encoded bytes. [`Exchanges`] (in `exchanges`) compares the JSON responses of a released build.
+//!
+//! A golden file is never rewritten. If its test fails, the format has changed.
+//!
+//! # Adding a format
+//!
+//! A crate's `tests/golden/NAME.1.hex` holds the bytes of format 1. A new format gets its own file, `NAME.2.hex`, and a
+//! test case that decodes it to the expected value. The old case keeps its bytes, and from then on only tests decoding.
+//! `GOLDEN=write cargo test … golden` writes the files that are missing.
 
 mod exchanges;
 
@@ -15,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-/// The kept files of one directory, and which of them had a case.
+/// The golden files of one directory. Tracks which of them a test case has used.
 #[derive(Debug)]
 pub struct Golden {
     dir: PathBuf,
@@ -23,16 +29,12 @@ pub struct Golden {
 }
 
 impl Golden {
-    /// The files in `dir`.
     pub fn of(dir: impl Into<PathBuf>) -> Golden {
         Golden { dir: dir.into(), seen: BTreeSet::new() }
     }
 
-    /// The bytes kept under a name; `today` becomes them where there are none and `GOLDEN=write` is set.
-    ///
-    /// # Panics
-    ///
-    /// If there are none.
+    /// Returns the golden bytes of `name`. If the file is missing, writes `today` to it when `GOLDEN=write` is set, and
+    /// panics otherwise.
     pub fn kept(&mut self, name: &str, today: &[u8]) -> Vec<u8> {
         let file = format!("{name}.1.hex");
         let path = self.dir.join(&file);
@@ -44,22 +46,14 @@ impl Golden {
         read(&path)
     }
 
-    /// Bytes that are written today: the same as those kept.
-    ///
-    /// # Panics
-    ///
-    /// If they differ.
+    /// Asserts that `today`, the current encoding, equals the golden bytes, and returns them.
     pub fn bytes(&mut self, name: &str, today: &[u8]) -> Vec<u8> {
         let kept = self.kept(name, today);
         assert_eq!(hex(today), hex(&kept), "{name}: what is written today differs from what was");
         kept
     }
 
-    /// A value that is written today as it was, and that what was written still means.
-    ///
-    /// # Panics
-    ///
-    /// If one of them is otherwise.
+    /// Asserts that `value` encodes to the golden bytes, and that the golden bytes decode to `value`.
     pub fn value<T: Debug + PartialEq>(
         &mut self,
         name: &str,
@@ -71,22 +65,15 @@ impl Golden {
         assert_eq!(decode(Bytes::from(kept)), value, "{name}: what was written means something else today");
     }
 
-    /// Every file has had its case.
-    ///
-    /// # Panics
-    ///
-    /// If one has not: a format that was written once must be read for ever.
+    /// Asserts that a test case has used every file: a format that was once written must stay readable.
     pub fn done(self) {
         let there: BTreeSet<String> = files(&self.dir).iter().map(|path| name(path)).collect();
         assert_eq!(there, self.seen, "every file has a case, and every case a file");
     }
 }
 
-/// Every kept file in `dir` by name, in order of it.
-///
-/// # Panics
-///
-/// If there is none, or one holds something else than hexadecimal digits.
+/// Returns the name and bytes of every golden file in `dir`, sorted by name. Panics if there are no files, or if one is
+/// not hexadecimal.
 pub fn all(dir: &Path) -> Vec<(String, Vec<u8>)> {
     let all: Vec<_> = files(dir).iter().map(|path| (name(path), read(path))).collect();
     assert!(!all.is_empty(), "{} holds no kept bytes", dir.display());
@@ -110,7 +97,7 @@ fn read(path: &Path) -> Vec<u8> {
     unhex(&text).unwrap_or_else(|| panic!("{} is not hexadecimal", path.display()))
 }
 
-/// Bytes as lines of 32 in hexadecimal digits, so that a change shows where it is.
+/// Formats bytes as hexadecimal, 32 bytes per line, so that a diff shows where they changed.
 pub fn hex(bytes: &[u8]) -> String {
     let mut text = String::new();
     for line in bytes.chunks(32) {
@@ -123,7 +110,7 @@ pub fn hex(bytes: &[u8]) -> String {
     text
 }
 
-/// What [`hex`] wrote; `None` when it is something else.
+/// Parses the output of [`hex`]. Returns `None` for invalid text.
 pub fn unhex(text: &str) -> Option<Vec<u8>> {
     let digits: Option<Vec<u8>> =
         text.chars().filter(|c| !c.is_whitespace()).map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();

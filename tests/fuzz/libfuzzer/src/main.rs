@@ -1,4 +1,5 @@
-//! Every fuzz target in one program, because RocksDB is linked into it: `BOSINGAK_FUZZ` says which one runs.
+//! The libFuzzer program for the fuzz targets of `scheduler`, `raft` and `server`. All targets share one program, so
+//! that RocksDB is linked only once. The environment variable `BOSINGAK_FUZZ` names the target to run.
 
 #![no_main]
 

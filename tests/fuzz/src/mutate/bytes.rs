@@ -1,9 +1,9 @@
-//! Changes of bytes that know nothing of what they mean.
+//! Byte-level mutations, which ignore the format of the input.
 
 use super::number;
 use crate::Random;
 
-/// The bytes with one change.
+/// Returns the input with one mutation.
 pub(super) fn change(random: &mut Random, input: &[u8], other: &[u8]) -> Vec<u8> {
     let mut bytes = input.to_vec();
     let at = random.below(bytes.len() + 1);
@@ -16,7 +16,7 @@ pub(super) fn change(random: &mut Random, input: &[u8], other: &[u8]) -> Vec<u8>
             let part = bytes[at..to].to_vec();
             bytes.splice(at..at, part.repeat(1 + random.below(20))).for_each(drop);
         }
-        // The longest number of a message, and too long by one.
+        // A varint that is one byte longer than the maximum.
         4 => bytes.splice(at..at, [0xff; 10]).for_each(drop),
         5 => {
             let from = random.below(other.len() + 1);
@@ -40,7 +40,7 @@ fn flip(random: &mut Random, bytes: &mut [u8], at: usize) {
     }
 }
 
-/// A number of fixed width, whichever end is first.
+/// Mutates a fixed-width integer at `at`, as either big-endian or little-endian.
 fn overwrite(random: &mut Random, bytes: &mut [u8], at: usize) {
     let width = random.pick(&[1, 2, 4, 8]);
     let Some(place) = bytes.get_mut(at..at + width) else { return flip(random, bytes, at) };

@@ -1,11 +1,11 @@
-//! Changes of messages in the encoding of Protocol Buffers, which leave the messages around the change whole.
+//! Mutations of Protocol Buffers messages. The messages that enclose the mutated field stay valid.
 
 use std::ops::Range;
 
 use super::{bytes, number};
 use crate::Random;
 
-/// How deep a change goes down.
+/// The maximum nesting depth of a mutation.
 const DEPTH_MAX: usize = 8;
 
 const VARINT: u64 = 0;
@@ -13,13 +13,13 @@ const FIXED64: u64 = 1;
 const BYTES: u64 = 2;
 const FIXED32: u64 = 5;
 
-/// A field, by where it stands.
+/// The location of a field in an encoded message.
 #[derive(Clone, Debug)]
 struct Field {
     tag: u64,
-    /// All of it.
+    /// The bytes of the whole field, including its tag.
     whole: Range<usize>,
-    /// What it holds.
+    /// The bytes of the value.
     value: Range<usize>,
 }
 
@@ -44,7 +44,7 @@ fn put_varint(out: &mut Vec<u8>, mut number: u64) {
     out.push(number as u8);
 }
 
-/// The fields, if the bytes are nothing but fields.
+/// Parses the fields of a message. Returns `None` if the bytes are not a valid sequence of fields.
 fn fields(bytes: &[u8]) -> Option<Vec<Field>> {
     let mut fields = Vec::new();
     let mut at = 0;
@@ -74,7 +74,7 @@ fn fields(bytes: &[u8]) -> Option<Vec<Field>> {
     Some(fields)
 }
 
-/// Whether the bytes are nothing but fields.
+/// Returns whether the bytes are a valid sequence of protobuf fields.
 pub fn is_message(bytes: &[u8]) -> bool {
     fields(bytes).is_some()
 }
@@ -87,7 +87,7 @@ fn put(out: &mut Vec<u8>, tag: u64, value: &[u8]) {
     out.extend_from_slice(value);
 }
 
-/// A message that holds itself, so often.
+/// Returns a message that is nested `depth` levels deep in `field`.
 pub(super) fn nested(field: u64, depth: usize) -> Vec<u8> {
     let mut message = Vec::new();
     for _ in 0..depth {
@@ -98,31 +98,31 @@ pub(super) fn nested(field: u64, depth: usize) -> Vec<u8> {
     message
 }
 
-/// The message with one field changed, somewhere in it; `None` when it is none.
+/// Mutates one field, which may be nested. Returns `None` if the input is not a message.
 pub(super) fn change(random: &mut Random, input: &[u8], other: &[u8], depth: usize) -> Option<Vec<u8>> {
     let fields = fields(input)?;
     if fields.is_empty() {
-        // Nothing to change: something of the other.
+        // There is no field to mutate, so use a part of `other`.
         return Some(part(random, other));
     }
     let field = fields[random.below(fields.len())].clone();
     let value = &input[field.value.clone()];
     let mut new = Vec::new();
     match random.below(12) {
-        // Further down, as far as there are messages.
+        // Descend into the field, and mutate it as a message if it is one.
         0..5 if depth < DEPTH_MAX && field.tag & 7 == BYTES && !value.is_empty() => {
             let inner = change(random, value, other, depth + 1).unwrap_or_else(|| bytes::change(random, value, other));
             put(&mut new, field.tag, &inner);
         }
         0..7 => put(&mut new, field.tag, &other_value(random, &field, value, other)),
-        // Left out.
+        // Remove the field.
         7 => {}
         8 => {
             let whole = &input[field.whole.clone()];
             new = whole.repeat(2 + random.below(40));
         }
         9 => {
-            // Another number, or another type.
+            // Change the field number or the wire type.
             let tag =
                 if random.below(3) == 0 { field.tag ^ 1 } else { number(random, field.tag >> 3) << 3 | field.tag & 7 };
             put(&mut new, tag, value);
@@ -132,7 +132,7 @@ pub(super) fn change(random: &mut Random, input: &[u8], other: &[u8], depth: usi
             new.extend(part(random, other));
         }
         _ if field.tag & 7 == BYTES && random.below(2) == 0 => {
-            // A message in itself.
+            // Nest the field inside itself.
             new = input[field.whole.clone()].to_vec();
             for _ in 0..1 + random.below(120) {
                 let mut outer = Vec::new();
@@ -141,7 +141,7 @@ pub(super) fn change(random: &mut Random, input: &[u8], other: &[u8], depth: usi
             }
         }
         _ => {
-            // A length that is not that of what follows.
+            // Write a length that does not match the value.
             put_varint(&mut new, field.tag);
             put_varint(&mut new, number(random, value.len() as u64));
             new.extend_from_slice(value);
@@ -167,7 +167,7 @@ fn other_value(random: &mut Random, field: &Field, value: &[u8], other: &[u8]) -
     }
 }
 
-/// A field of a message, from anywhere in it; the whole when it is none.
+/// Returns a random field of a message, at any depth. Returns all the bytes if they are not a message.
 fn part(random: &mut Random, message: &[u8]) -> Vec<u8> {
     let Some(fields) = fields(message).filter(|fields| !fields.is_empty()) else { return message.to_vec() };
     let field = &fields[random.below(fields.len())];

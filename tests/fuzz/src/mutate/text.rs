@@ -1,9 +1,9 @@
-//! Changes of text that leave it text: numbers, words, lines.
+//! Mutations of the numbers, words and lines of a text. The result is valid UTF-8.
 
 use super::number;
 use crate::Random;
 
-/// What parsers look for, and what they forget to.
+/// Tokens that parsers treat specially, and characters that they often mishandle.
 const WORDS: [&str; 28] = [
     "-",
     "+",
@@ -35,7 +35,7 @@ const WORDS: [&str; 28] = [
     "１",
 ];
 
-/// The text with one change; `None` when the input is none.
+/// Returns the text with one mutation, or `None` if the input is not UTF-8 or the chosen mutation does not apply.
 pub(super) fn change(random: &mut Random, input: &[u8], other: &[u8]) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(input).ok()?;
     let made = match random.below(6) {
@@ -67,7 +67,7 @@ pub(super) fn change(random: &mut Random, input: &[u8], other: &[u8]) -> Option<
     Some(made.into_bytes())
 }
 
-/// A place between two characters.
+/// Returns a random character boundary.
 fn border(random: &mut Random, text: &str) -> usize {
     let mut at = random.below(text.len() + 1);
     while !text.is_char_boundary(at) {
@@ -76,7 +76,7 @@ fn border(random: &mut Random, text: &str) -> usize {
     at
 }
 
-/// Another number in the place of one.
+/// Replaces one number in the text. Returns `None` if the text has no digits.
 fn numbers(random: &mut Random, text: &str) -> Option<String> {
     let digits = |c: char| c.is_ascii_digit();
     let starts: Vec<usize> =
